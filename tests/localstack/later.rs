@@ -65,3 +65,20 @@ async fn a_message_that_has_failed_several_times_stays_away_for_longer() {
     // Waits for ten seconds.
     assert_eq!(queue.receive().await, None);
 }
+
+/// Its hundred receives would not fit into the four days for which the queue keeps it.
+#[tokio::test]
+async fn an_old_message_comes_back_in_time_to_become_a_dead_letter() {
+    let (queue, mut consumer, _bank) = queue_and_consumer(5).await;
+    queue.send("later").await;
+    let mut record = queue.receive().await.expect("the message");
+    let sent_at: u64 = record["attributes"]["SentTimestamp"]
+        .as_str()
+        .unwrap()
+        .parse()
+        .unwrap();
+    record["attributes"]["SentTimestamp"] = (sent_at - 3 * 86_400_000).to_string().into();
+    record["attributes"]["ApproximateReceiveCount"] = "80".into();
+    fail(&mut consumer, record).await;
+    assert_eq!(queue.next_body().await, "later");
+}

@@ -18,6 +18,7 @@ mod migrate;
 mod outbox;
 mod partial;
 mod poll;
+mod poll_duties;
 mod prune;
 mod redrive;
 mod saga;

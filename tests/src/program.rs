@@ -12,7 +12,7 @@ use tokio::time::sleep;
 #[derive(Debug)]
 pub struct Program {
     child: Child,
-    _folder: tempfile::TempDir,
+    _folder: Option<tempfile::TempDir>,
 }
 
 impl Program {
@@ -29,7 +29,14 @@ impl Program {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join(binary);
         unpack(&emulator.package(binary), &path);
-        let child = Command::new(&path)
+        let mut program = Self::start(Command::new(path), queue, variables);
+        program._folder = Some(folder);
+        program
+    }
+
+    /// The same for a program that is not packaged.
+    pub fn start(mut command: Command, queue: &Queue, variables: &[(&str, &str)]) -> Self {
+        let child = command
             .env("LAMBDA_INBOX_QUEUE_URL", queue.url())
             .env("AWS_REGION", REGION)
             .env("AWS_ACCESS_KEY_ID", "test")
@@ -39,7 +46,7 @@ impl Program {
             .spawn();
         Self {
             child: child.expect("the program starts"),
-            _folder: folder,
+            _folder: None,
         }
     }
 

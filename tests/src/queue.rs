@@ -161,6 +161,17 @@ impl Queue {
         records
     }
 
+    /// The body of the next message, even if that takes two minutes.
+    pub async fn next_body(&self) -> Value {
+        let mut record = None;
+        eventually("that a message comes", true, async || {
+            record = self.receive().await;
+            record.is_some()
+        })
+        .await;
+        record.unwrap_or_default()["body"].take()
+    }
+
     /// Returns when nothing is left in the queue, hidden or not.
     ///
     /// While an emulator hands out a message, it counts it neither as visible nor as hidden. So the queue must look empty

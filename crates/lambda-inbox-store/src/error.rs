@@ -323,6 +323,8 @@ pub(crate) fn kind_of(stage: Stage, error: &sqlx::Error) -> ErrorKind {
         (Claim, "42P10") => ErrorKind::Setup,
         (Begin | Claim | Statement, "55P03") => ErrorKind::Busy,
         (_, "40001" | "40P01") => ErrorKind::Conflict,
+        // Another transaction holds a message group for too long.
+        (Settle, "55P03") => ErrorKind::Conflict,
         // At COMMIT only deferred triggers run, so the error belongs to this message.
         (Settle, "42P01" | "42703" | "42501" | "3F000" | "57014" | "55000") => ErrorKind::Refused,
         (Statement, "42501" | "55000" | "25006") if is_within_a_function(answer) => {

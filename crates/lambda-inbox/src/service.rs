@@ -5,8 +5,6 @@ use crate::batch::Batch;
 use crate::batch::prepare::Records;
 use crate::deadline::Deadline;
 use crate::error::InboxError;
-#[cfg(feature = "poll")]
-use crate::poll;
 use crate::record::event::InboxEvent;
 use crate::settings::Settings;
 use crate::span;
@@ -86,10 +84,7 @@ impl InboxService {
         );
         let batch = Batch::new(settings, deadline, records);
         let answer = async {
-            let run = self.runner.run(&batch);
-            #[cfg(feature = "poll")]
-            let run = poll::while_hidden(&batch, run);
-            let lost = run.await.err();
+            let lost = self.runner.run(&batch).await.err();
             batch.answer(lost).await
         };
         answer.instrument(span).await

@@ -9,6 +9,7 @@
 mod doctor;
 mod key;
 mod questions;
+mod relay;
 mod support;
 
 use support::{World, inboxctl};

@@ -35,6 +35,10 @@ impl Ended {
         serde_json::from_str(&self.good()).unwrap()
     }
 
+    pub(crate) fn json_whatever_the_code(self) -> Value {
+        serde_json::from_str(&self.output).expect(&self.log)
+    }
+
     /// The findings of the doctor, by their codes.
     pub(crate) fn findings(self) -> Vec<String> {
         let report: Value = serde_json::from_str(&self.output).expect(&self.log);

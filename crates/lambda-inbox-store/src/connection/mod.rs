@@ -136,6 +136,14 @@ impl Store {
         Ok(())
     }
 
+    /// Opens a connection that is never kept and takes no slot, for work that must not hold messages up.
+    ///
+    /// # Errors
+    /// As [`Slot::fresh_connection`].
+    pub async fn extra_connection(&self) -> Result<PgConnection, StoreError> {
+        self.shared.open(Instant::now() + CONNECT_MAX).await
+    }
+
     /// Waits for the right to hold one connection. Hold no other slot while you wait, or two holders can wait for each
     /// other.
     ///
@@ -205,10 +213,7 @@ impl Slot {
     pub async fn fresh_connection(&self, until: Instant) -> Result<Connection, StoreError> {
         self.shared.make_room();
         let until = until.min(Instant::now() + CONNECT_MAX);
-        let mut pg = timeout_at(until, self.shared.connector.connect(until))
-            .await
-            .map_err(|_| StoreError::no_answer(Stage::Connect))?
-            .map_err(StoreError::no_connection)?;
+        let mut pg = self.shared.open(until).await?;
         if let Some(version) = pg.server_version_num().filter(|v| *v < SERVER_VERSION_MIN) {
             let text = format!("the server is version {version}, PostgreSQL 14 or later is needed");
             return Err(StoreError::setup(Stage::Connect, text));
@@ -244,6 +249,13 @@ impl Slot {
 }
 
 impl Shared {
+    async fn open(&self, until: Instant) -> Result<PgConnection, StoreError> {
+        timeout_at(until, self.connector.connect(until))
+            .await
+            .map_err(|_| StoreError::no_answer(Stage::Connect))?
+            .map_err(StoreError::no_connection)
+    }
+
     pub(crate) fn table(&self) -> &Table {
         &self.table
     }

@@ -1,5 +1,8 @@
 //! What a person decides about messages.
 
+use super::{AGAIN, BY_INDEX};
+use crate::sql::literal::Arguments;
+use crate::sql::statements::Template;
 use crate::tables::Schema;
 use sqlx::{AssertSqlSafe, PgConnection};
 use std::time::Duration;
@@ -24,35 +27,59 @@ pub async fn decide(
     schema: &Schema,
     decision: Decision<'_>,
 ) -> Result<u64, sqlx::Error> {
-    const AGAIN: &str =
-        "status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL";
     const SKIPPED: &str = "status = 'skipped', done_at = now()";
+    // Says nothing of `done_at`, so that only the primary key can find the rows.
+    const NAMED: &str = "o.status IN ('waiting', 'parked') AND o.id = ANY (?1::uuid[])";
     let outbox = format!("{}.outbox", schema.quoted());
-    let (change, which) = match decision {
-        Decision::Retry(None) => (AGAIN, "o.done_at IS NULL AND o.error IS NOT NULL"),
-        Decision::Retry(Some(_)) => (AGAIN, "o.done_at IS NULL AND o.id::text = ANY ($1)"),
-        Decision::Skip(_) => (SKIPPED, "o.done_at IS NULL AND o.id::text = ANY ($1)"),
-        Decision::Resend(..) => (
+    let named = |ids: &[String]| {
+        let ids = ids.iter().map(|id| id.trim()).filter(|id| is_uuid(id));
+        Arguments::default().texts(ids.map(Some))
+    };
+    let (change, which, order, arguments) = match decision {
+        Decision::Retry(None) => (
             AGAIN,
-            "o.status = 'sent' AND o.destination = $1 AND o.done_at > now() - make_interval(secs => $2)",
+            "o.done_at IS NULL AND o.status IN ('waiting', 'parked') AND (o.error IS NOT NULL) = true",
+            "o.status",
+            Arguments::default(),
+        ),
+        Decision::Retry(Some(ids)) => (AGAIN, NAMED, "o.id", named(ids)),
+        Decision::Skip(ids) => (SKIPPED, NAMED, "o.id", named(ids)),
+        Decision::Resend(destination, since) => (
+            AGAIN,
+            "o.status = 'sent' AND o.destination = ?1 AND o.done_at > now() - make_interval(secs => ?2)",
+            "o.done_at",
+            Arguments::default()
+                .text(Some(destination))
+                .text(Some(&since.as_secs_f64().to_string())),
         ),
     };
     // A sender has locked the first row of a group alone, and may have those behind it in its hands. So we wait for what is
-    // before our rows too, in the sender's order.
+    // before our rows too, in the sender's order. After the wait, we look at each row again.
     let sql = format!(
-        "WITH chosen AS MATERIALIZED (SELECT o.id, o.destination, o.group_id, o.position FROM {outbox} AS o WHERE {which}), \
+        "{BY_INDEX}; WITH chosen AS MATERIALIZED (\
+           SELECT o.id, o.destination, o.group_id, o.position FROM {outbox} AS o WHERE {which} ORDER BY {order}), \
+         wanted AS MATERIALIZED (\
+           SELECT id, position FROM chosen UNION SELECT before.* FROM (\
+             SELECT destination, group_id, max(position) AS position FROM chosen GROUP BY 1, 2) AS last \
+           CROSS JOIN LATERAL (\
+             SELECT o.id, o.position FROM {outbox} AS o WHERE o.destination = last.destination AND o.group_id = last.group_id \
+             AND o.position < last.position AND o.done_at IS NULL ORDER BY o.position) AS before \
+           ORDER BY position, id), \
          turn AS MATERIALIZED (\
-           SELECT w.id FROM {outbox} AS w WHERE w.id IN (SELECT id FROM chosen) OR w.done_at IS NULL AND EXISTS (\
-             SELECT FROM chosen AS c WHERE c.destination = w.destination AND c.group_id = w.group_id \
-             AND c.position > w.position) \
-           ORDER BY w.position, w.id FOR UPDATE OF w) \
-         UPDATE {outbox} AS o SET {change} FROM turn, chosen WHERE o.id = turn.id AND o.id = chosen.id AND {which}"
+           SELECT locked.* FROM wanted CROSS JOIN LATERAL (\
+             SELECT o.id, {which} AS is_chosen FROM {outbox} AS o WHERE o.id = wanted.id FOR UPDATE) AS locked) \
+         UPDATE {outbox} SET {change} WHERE id = ANY (ARRAY(SELECT id FROM turn WHERE is_chosen))"
     );
-    let query = sqlx::query(AssertSqlSafe(sql)).persistent(false);
-    let query = match decision {
-        Decision::Retry(None) => query,
-        Decision::Retry(Some(ids)) | Decision::Skip(ids) => query.bind(ids),
-        Decision::Resend(destination, since) => query.bind(destination).bind(since.as_secs_f64()),
-    };
-    Ok(query.execute(connection).await?.rows_affected())
+    let sql = AssertSqlSafe(Template(sql).with(&arguments));
+    Ok(sqlx::raw_sql(sql)
+        .execute(connection)
+        .await?
+        .rows_affected())
+}
+
+fn is_uuid(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && text
+            .bytes()
+            .all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }

@@ -3,7 +3,7 @@
 //! Whoever sends rows holds locks on them until it has noted what became of them. So a sender that dies leaves nothing to
 //! clean up, and two senders never have the same row.
 
-use super::OutboxRow;
+use super::{BY_INDEX, OutboxRow};
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use crate::sql::statements::Template;
@@ -12,7 +12,7 @@ use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;
 
-/// How many rows without an order, and how many groups, one query returns.
+/// How many rows without an order, and how many groups, one query looks at.
 const ROWS_MAX: usize = 100;
 
 /// How many rows of one group a query returns.
@@ -21,17 +21,18 @@ const GROUP_ROWS_MAX: usize = 10;
 /// When a query returns no more rows, because their bodies must fit a small function's memory.
 const BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// When to try a row again that could not be sent. Less than the time between two scheduled runs. A row that was refused
-/// waits as many times as long.
-const RETRY: &str = "interval '30 seconds'";
+/// A message group: its destination and its name.
+pub type Group = (String, String);
 
 /// Rows that are to be sent now. A transaction is open that has locked them.
 #[derive(Clone, Debug, Default)]
 pub struct Due {
     /// Those of one group are in their order.
     pub rows: Vec<OutboxRow>,
-    /// Whether there may be more.
+    /// Whether the same search may find more, once these are sent.
     pub has_more: bool,
+    /// The last group that was looked at, if there may be others after it.
+    pub last: Option<Group>,
 }
 
 /// Which rows to look for.
@@ -41,9 +42,13 @@ pub struct Search<'a> {
     pub only: Option<&'a [String]>,
     /// Nothing for these destinations.
     pub except: &'a [String],
+    /// Only groups after this one: the [`Due::last`] of the search before.
+    pub after: Option<&'a Group>,
+    /// How long a row that has failed before is left to other senders, once it is due.
+    pub leaves_failed: Duration,
 }
 
-/// Opens a transaction and returns what is to be sent in it. One round trip. End the transaction with [`note`], or close the
+/// Opens a transaction and returns what is to be sent in it. One round trip. End the transaction with [`note`](super::note()), or close the
 /// connection. The server ends it after `limit`; behind a pooler the role's timeouts do.
 ///
 /// # Errors
@@ -59,7 +64,7 @@ pub async fn due(
         // A handler may have left another role in the session.
         Profile::Direct => format!(
             "RESET SESSION AUTHORIZATION; RESET ROLE; {BEGIN}; SET LOCAL statement_timeout = {limit}; \
-             SET LOCAL idle_in_transaction_session_timeout = {limit}",
+             SET LOCAL idle_in_transaction_session_timeout = {limit}; {BY_INDEX}",
             limit = milliseconds(limit)
         ),
         // RDS Proxy shares no session in which somebody has said SET.
@@ -69,7 +74,15 @@ pub async fn due(
     let rows = sqlx::raw_sql(AssertSqlSafe(sql))
         .fetch_all(connection)
         .await?;
-    let rows: Vec<OutboxRow> = rows.iter().map(read).collect::<Result<_, _>>()?;
+    let (mut last, mut found) = (None, Vec::new());
+    for row in &rows {
+        let destination: Option<String> = row.try_get("last_destination")?;
+        last = destination.zip(row.try_get("last_group")?);
+        if row.try_get::<Option<&str>, _>("id")?.is_some() {
+            found.push(row);
+        }
+    }
+    let rows: Vec<OutboxRow> = found.into_iter().map(read).collect::<Result<_, _>>()?;
     let bytes: usize = rows.iter().map(|row| row.body.len()).sum();
     let has_long_group = rows
         .chunk_by(OutboxRow::goes_before)
@@ -77,6 +90,7 @@ pub async fn due(
     Ok(Due {
         has_more: rows.len() >= ROWS_MAX || bytes >= BYTES_MAX || has_long_group,
         rows,
+        last,
     })
 }
 
@@ -85,37 +99,32 @@ pub async fn due(
 /// after it has the lock.
 fn due_rows(schema: &Schema, search: Search<'_>) -> String {
     let outbox = format!("{}.outbox", schema.quoted());
-    let texts = |values: Option<&[String]>, arguments: Arguments| {
-        let values = values.unwrap_or_default().iter();
-        arguments.texts(values.map(|value| Some(value.as_str())))
-    };
-    let arguments = texts(
-        Some(search.except),
-        texts(search.only, Arguments::default()),
+    let (destination, group) = search.after.cloned().unwrap_or_default();
+    let arguments = Arguments::default()
+        .texts(search.only.unwrap_or_default().iter().map(|id| Some(&**id)))
+        .texts(search.except.iter().map(|it| Some(&**it)))
+        .text(Some(&destination))
+        .text(Some(&group));
+    let is_due = format!(
+        "o.status = 'waiting' AND o.due_at <= now() AND (o.error IS NULL OR o.due_at <= now() - interval '{} seconds')",
+        search.leaves_failed.as_secs()
     );
-    // A row, or the first of its group.
-    let is_asked_for = match search.only {
-        None => String::new(),
-        Some(_) => format!(
-            " AND o.id = ANY (ARRAY(SELECT coalesce(first.id, mine.id) FROM {outbox} AS mine \
-               LEFT JOIN LATERAL (SELECT e.id FROM {outbox} AS e WHERE e.destination = mine.destination \
-                 AND e.group_id = mine.group_id AND e.position <= mine.position AND e.done_at IS NULL \
-                 ORDER BY e.position LIMIT 1) AS first ON true \
-               WHERE mine.id = ANY (?1::uuid[])))"
+    let (firsts, unordered) = match search.only {
+        None => (
+            first_of_each_group(&outbox),
+            format!("UNION ALL ({})", unordered(&outbox, &is_due)),
         ),
+        Some(_) => (first_before_each(&outbox), String::new()),
     };
     let columns = "n.id::text, n.destination, n.group_id, n.position, n.body, n.attributes::text, n.delay_seconds, \
          n.trace, n.refusals";
     let behind = GROUP_ROWS_MAX - 1;
     let sql = format!(
-        "WITH head AS MATERIALIZED (\
-           SELECT o.id, o.destination, o.group_id, o.position, o.due_at FROM {outbox} AS o \
-           WHERE o.done_at IS NULL AND o.status = 'waiting' AND o.due_at <= now(){is_asked_for} \
-           AND o.destination <> ALL (?2::text[]) \
-           AND (o.position IS NULL OR NOT EXISTS (\
-             SELECT FROM {outbox} AS e WHERE e.destination = o.destination AND e.group_id = o.group_id \
-             AND e.position < o.position AND e.done_at IS NULL)) \
-           ORDER BY o.due_at LIMIT {ROWS_MAX} FOR UPDATE SKIP LOCKED), \
+        "WITH RECURSIVE first (id, destination, group_id, step) AS ({firsts}), \
+         head AS MATERIALIZED ((\
+           SELECT locked.* FROM first CROSS JOIN LATERAL (\
+             SELECT {HEAD} FROM {outbox} AS o WHERE o.id = first.id AND {is_due} FOR UPDATE SKIP LOCKED) AS locked \
+           WHERE first.destination <> ALL (?2::text[]) LIMIT {ROWS_MAX}) {unordered}), \
          found AS (\
            SELECT head.due_at, head.id AS head_id, next.*, sum(octet_length(next.body)) OVER (\
              ORDER BY head.due_at, head.id, next.position) AS bytes \
@@ -125,10 +134,59 @@ fn due_rows(schema: &Schema, search: Search<'_>) -> String {
              SELECT {columns} FROM {outbox} AS n WHERE n.destination = head.destination \
                AND n.group_id = head.group_id AND n.position > head.position AND n.done_at IS NULL \
              ORDER BY n.position LIMIT {behind})) AS next) \
-         SELECT * FROM found WHERE bytes - octet_length(body) < {BYTES_MAX} \
+         SELECT * FROM (\
+           SELECT max(destination) AS last_destination, max(group_id) AS last_group FROM first WHERE step = {ROWS_MAX}) AS last \
+         LEFT JOIN found ON bytes - octet_length(body) < {BYTES_MAX} \
          ORDER BY due_at, head_id, position"
     );
     Template(sql).with(&arguments)
+}
+
+/// What we need to know of a row that we lock.
+const HEAD: &str = "o.id, o.destination, o.group_id, o.position, o.due_at";
+
+/// Jumps through the index from one group to the next, however long they are. One more jump passes all groups of a destination that
+/// is left out, because names of groups are printable ASCII.
+fn first_of_each_group(outbox: &str) -> String {
+    format!(
+        "SELECT NULL::uuid, ?3::text COLLATE \"C\", ?4::text COLLATE \"C\", 0 \
+         UNION ALL SELECT next.*, step + 1 FROM first CROSS JOIN LATERAL (\
+           SELECT o.id, o.destination, o.group_id FROM {outbox} AS o WHERE o.done_at IS NULL AND o.position IS NOT NULL \
+           AND (o.destination, o.group_id) > (first.destination, \
+             greatest(first.group_id, CASE WHEN first.destination = ANY (?2::text[]) THEN chr(127) END, '')) \
+           ORDER BY o.destination, o.group_id, o.position LIMIT 1) AS next \
+         WHERE step < {ROWS_MAX}"
+    )
+}
+
+/// Each row that is asked for, or the first of its group.
+fn first_before_each(outbox: &str) -> String {
+    format!(
+        "SELECT DISTINCT coalesce((\
+             SELECT e.id FROM {outbox} AS e WHERE e.destination = mine.destination AND e.group_id = mine.group_id \
+             AND e.position <= mine.position AND e.done_at IS NULL ORDER BY e.position LIMIT 1), mine.id), \
+           mine.destination, mine.group_id, 0 \
+         FROM {outbox} AS mine WHERE mine.id = ANY (?1::uuid[])"
+    )
+}
+
+/// Locks rows that have no place in a group. Their destinations take turns at random, so that a backlog holds up no other one.
+///
+/// With a plain `=` for the destination, the index of all due rows would have the right order too.
+fn unordered(outbox: &str, is_due: &str) -> String {
+    let waiting = format!(
+        "{outbox} AS o WHERE o.done_at IS NULL AND o.status = 'waiting' AND o.position IS NULL"
+    );
+    format!(
+        "WITH RECURSIVE known (destination) AS (\
+           SELECT '' COLLATE \"C\" UNION ALL SELECT next.* FROM known CROSS JOIN LATERAL (\
+             SELECT o.destination FROM {waiting} AND o.destination > known.destination ORDER BY o.destination LIMIT 1) AS next) \
+         SELECT locked.* FROM (SELECT * FROM known WHERE destination <> ALL (?2::text[]) ORDER BY random()) AS turn \
+         CROSS JOIN LATERAL (\
+           SELECT {HEAD} FROM {waiting} AND o.destination = ANY (ARRAY[turn.destination]) AND {is_due} \
+           ORDER BY o.destination, o.due_at LIMIT {ROWS_MAX} FOR UPDATE SKIP LOCKED) AS locked \
+         LIMIT {ROWS_MAX}"
+    )
 }
 
 fn read(row: &PgRow) -> Result<OutboxRow, sqlx::Error> {
@@ -143,70 +201,4 @@ fn read(row: &PgRow) -> Result<OutboxRow, sqlx::Error> {
         trace: row.try_get("trace")?,
         refusals: row.try_get("refusals")?,
     })
-}
-
-/// What became of a row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Noted {
-    /// The row.
-    pub id: String,
-    /// What happened to it.
-    pub fate: Fate,
-    /// How often it was refused.
-    pub refusals: i32,
-    /// Why it was not sent.
-    pub error: Option<String>,
-}
-
-/// What happens to a row after somebody tried to send it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It was sent.
-    Sent,
-    /// It is tried again soon.
-    Waits,
-    /// A person must look at it.
-    Parked,
-}
-
-/// Notes what became of rows, and ends the transaction of [`due`]. One round trip.
-///
-/// # Errors
-/// Those of the statement. Close the connection then; the rows are sent again.
-pub async fn note(
-    connection: &mut PgConnection,
-    schema: &Schema,
-    noted: &[Noted],
-) -> Result<(), sqlx::Error> {
-    let sql = match noted {
-        [] => "COMMIT".to_owned(),
-        _ => format!("{}; COMMIT", update(schema, noted)),
-    };
-    sqlx::raw_sql(AssertSqlSafe(sql))
-        .execute(connection)
-        .await
-        .map(drop)
-}
-
-fn update(schema: &Schema, noted: &[Noted]) -> String {
-    let status = |fate| match fate {
-        Fate::Sent => "sent",
-        Fate::Waits => "waiting",
-        Fate::Parked => "parked",
-    };
-    let arguments = Arguments::default()
-        .texts(noted.iter().map(|row| Some(row.id.as_str())))
-        .texts(noted.iter().map(|row| Some(status(row.fate))))
-        .numbers(noted.iter().map(|row| Some(i64::from(row.refusals))))
-        .texts(noted.iter().map(|row| row.error.as_deref()));
-    // The clock goes on during the transaction, and now() does not.
-    let sql = format!(
-        "UPDATE {}.outbox AS o SET status = r.status, refusals = r.refusals, error = r.error, \
-           due_at = clock_timestamp() + {RETRY} * greatest(r.refusals, 1), \
-           done_at = CASE r.status WHEN 'sent' THEN clock_timestamp() END \
-         FROM unnest(?1::uuid[], ?2::text[], ?3::int4[], ?4::text[]) \
-           AS r (id, status, refusals, error) WHERE o.id = r.id",
-        schema.quoted()
-    );
-    Template(sql).with(&arguments)
 }

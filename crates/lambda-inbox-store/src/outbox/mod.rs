@@ -2,13 +2,25 @@
 
 mod decide;
 mod due;
+mod note;
 mod publish;
 mod waiting;
 
 pub use decide::{Decision, decide};
-pub use due::{Due, Fate, Noted, Search, due, note};
-pub use publish::publish;
+pub use due::{Due, Group, Search, due};
+pub use note::{Fate, Noted, note};
+pub use publish::{publish, publish_again};
 pub use waiting::{Backlog, Unsent, backlog, unsent};
+
+/// After an outage the statistics still say that nothing waits, and every plan looks cheap. So each look at the table asks for the
+/// order of the index that it needs, and these settings leave Postgres no other choice. They make plans look expensive, which would
+/// start the compiler.
+const BY_INDEX: &str = "SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; \
+     SET LOCAL enable_incremental_sort = off; SET LOCAL jit = off";
+
+/// Has a row sent anew.
+const AGAIN: &str =
+    "status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL";
 
 /// A message for another service.
 #[derive(Clone, Debug, PartialEq, Eq)]

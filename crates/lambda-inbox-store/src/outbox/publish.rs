@@ -1,12 +1,11 @@
 //! Stores messages in the transaction of the effect.
 
-use super::OutboxRow;
+use super::{AGAIN, OutboxRow};
 use crate::tables::Schema;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-/// Stores a message in the caller's transaction. One round trip, or two if it is not to be prepared by name.
-///
-/// If the destination keeps an order, this waits until no other open transaction has published to the same group.
+/// Stores a message in the caller's transaction. Returns `false` and stores nothing if its id is there already. One round trip, or
+/// two if it is not to be prepared by name.
 ///
 /// # Errors
 /// Those of the statement.
@@ -15,22 +14,17 @@ pub async fn publish(
     schema: &Schema,
     row: &OutboxRow,
     is_prepared: bool,
-) -> Result<(), sqlx::Error> {
+) -> Result<bool, sqlx::Error> {
     let schema = schema.quoted();
-    let columns = "id, destination, group_id, body, attributes, delay_seconds, trace";
-    let values = "$1::text::uuid, $2::text, $3::text, $4, $5::text::jsonb, $6, $7";
-    let sql = match row.is_ordered {
-        // The position is taken after the lock, so the order of positions is the order of commits.
-        true => format!(
-            "WITH turn AS MATERIALIZED (\
-               SELECT pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda_inbox/outbox', $2, $3), 0))) \
-             INSERT INTO {schema}.outbox ({columns}) SELECT {values} FROM turn"
-        ),
-        false => {
-            format!("INSERT INTO {schema}.outbox ({columns}, position) VALUES ({values}, NULL)")
-        }
+    let position = match row.is_ordered {
+        true => position(&schema),
+        false => "NULL".to_owned(),
     };
-    sqlx::query(AssertSqlSafe(sql))
+    let sql = format!(
+        "INSERT INTO {schema}.outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position) \
+         VALUES ($1::text::uuid, $2::text, $3::text, $4, $5::text::jsonb, $6, $7, {position}) ON CONFLICT DO NOTHING"
+    );
+    let stored = sqlx::query(AssertSqlSafe(sql))
         .persistent(is_prepared)
         .bind(&row.id)
         .bind(&row.destination)
@@ -40,6 +34,49 @@ pub async fn publish(
         .bind(row.delay_seconds)
         .bind(&row.trace)
         .execute(connection)
+        .await?;
+    Ok(stored.rows_affected() == 1)
+}
+
+/// A negative position, which a trigger replaces during the COMMIT: see `migrations/0007_outbox_places.sql`.
+///
+/// If the table lacks the trigger, we lock the group now and take the place at once. So does a serializable transaction, because
+/// what the trigger reads would put it in conflict with all other publishers.
+fn position(schema: &str) -> String {
+    let next = format!("nextval('{schema}.outbox_position')");
+    format!(
+        "CASE WHEN current_setting('transaction_isolation') <> 'serializable' AND EXISTS (\
+           SELECT FROM pg_catalog.pg_trigger \
+           WHERE tgrelid = '{schema}.outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A') \
+         THEN -{next} ELSE (\
+           SELECT {next} FROM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda_inbox/outbox', $2, $3), 0))) END"
+    )
+}
+
+/// Has the stored message with this id sent once more. Returns `false` and changes nothing if it is not the same message.
+///
+/// # Errors
+/// Those of the statement.
+pub async fn publish_again(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    row: &OutboxRow,
+) -> Result<bool, sqlx::Error> {
+    // A row that still waits is not locked, because a sender may have it in its hands.
+    let sql = format!(
+        "WITH same AS (\
+           SELECT id, done_at FROM {outbox} WHERE id = $1::text::uuid \
+           AND (group_id, body, attributes) IS NOT DISTINCT FROM ($2::text, $3::text, $4::text::jsonb)), \
+         again AS (UPDATE {outbox} SET {AGAIN} WHERE id = (SELECT id FROM same WHERE done_at IS NOT NULL)) \
+         SELECT EXISTS (SELECT FROM same)",
+        outbox = format_args!("{}.outbox", schema.quoted())
+    );
+    sqlx::query_scalar(AssertSqlSafe(sql))
+        .persistent(false)
+        .bind(&row.id)
+        .bind(&row.group_id)
+        .bind(&row.body)
+        .bind(&row.attributes)
+        .fetch_one(connection)
         .await
-        .map(drop)
 }

@@ -1,7 +1,8 @@
 //! What has not been sent yet.
 
+use super::BY_INDEX;
 use crate::tables::Schema;
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::{AssertSqlSafe, PgConnection, Row};
 
 /// What waits in the outbox.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -20,20 +21,29 @@ pub async fn backlog(
     connection: &mut PgConnection,
     schema: &Schema,
 ) -> Result<Backlog, sqlx::Error> {
+    let outbox = format!("{}.outbox", schema.quoted());
     let sql = format!(
-        "SELECT count(*) FILTER (WHERE status = 'parked'), \
-           coalesce(extract(epoch FROM now() - min(published_at)), 0)::float8 \
-         FROM {}.outbox WHERE done_at IS NULL",
-        schema.quoted()
+        "{BY_INDEX}; SELECT (SELECT count(*) FROM {parked}), \
+           (SELECT coalesce(extract(epoch FROM now() - min(published_at)), 0)::float8 FROM {oldest})",
+        parked = oldest(&outbox, "parked", "true, false", i64::MAX),
+        oldest = oldest(&outbox, "waiting, parked", "true, false", 1),
     );
-    let (parked, oldest_seconds) = sqlx::query_as(AssertSqlSafe(sql))
-        .persistent(false)
+    let row = sqlx::raw_sql(AssertSqlSafe(sql))
         .fetch_one(connection)
         .await?;
     Ok(Backlog {
-        parked,
-        oldest_seconds,
+        parked: row.try_get(0)?,
+        oldest_seconds: row.try_get(1)?,
     })
+}
+
+/// The oldest unsent rows, as `o`: `limit` of them for each of the statuses, with and without an error as `have_failed` says.
+fn oldest(outbox: &str, statuses: &str, have_failed: &str, limit: i64) -> String {
+    format!(
+        "unnest('{{{statuses}}}'::text[]) AS wanted, unnest(ARRAY[{have_failed}]) AS has_failed, LATERAL (\
+           SELECT * FROM {outbox} WHERE done_at IS NULL AND status = wanted AND (error IS NOT NULL) = has_failed \
+           ORDER BY published_at LIMIT {limit}) AS o"
+    )
 }
 
 /// A message that could not be sent so far.
@@ -64,26 +74,24 @@ pub async fn unsent(
 ) -> Result<Vec<Unsent>, sqlx::Error> {
     let outbox = format!("{}.outbox", schema.quoted());
     let sql = format!(
-        "SELECT id::text, destination, group_id, status, error, (\
-           SELECT count(*) FROM {outbox} AS b WHERE b.destination = o.destination \
-           AND b.group_id = o.group_id AND b.position > o.position AND b.done_at IS NULL) \
-         FROM {outbox} AS o WHERE done_at IS NULL AND error IS NOT NULL ORDER BY published_at, id LIMIT $1"
+        "{BY_INDEX}; SELECT id::text, destination, group_id, status, error, (SELECT count(*) FROM (\
+           SELECT FROM {outbox} AS b WHERE b.destination = o.destination AND b.group_id = o.group_id \
+           AND b.position > o.position AND b.done_at IS NULL ORDER BY b.position) AS behind) \
+         FROM {failed} ORDER BY published_at, id LIMIT {limit}",
+        failed = oldest(&outbox, "waiting, parked", "true", limit),
     );
-    let rows: Vec<(String, String, Option<String>, String, String, i64)> =
-        sqlx::query_as(AssertSqlSafe(sql))
-            .persistent(false)
-            .bind(limit)
-            .fetch_all(connection)
-            .await?;
-    let rows = rows.into_iter();
-    Ok(rows
-        .map(|(id, destination, group, status, error, behind)| Unsent {
-            id,
-            destination,
-            group,
-            status,
-            error,
-            behind,
+    let rows = sqlx::raw_sql(AssertSqlSafe(sql))
+        .fetch_all(connection)
+        .await?;
+    let rows = rows.iter().map(|row| {
+        Ok(Unsent {
+            id: row.try_get(0)?,
+            destination: row.try_get(1)?,
+            group: row.try_get(2)?,
+            status: row.try_get(3)?,
+            error: row.try_get(4)?,
+            behind: row.try_get(5)?,
         })
-        .collect())
+    });
+    rows.collect()
 }

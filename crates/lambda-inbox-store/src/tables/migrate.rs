@@ -30,6 +30,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         include_str!("../../migrations/0004_outbox.sql"),
     ),
     (5, "claim", include_str!("../../migrations/0005_claim.sql")),
+    (
+        7,
+        "outbox places",
+        include_str!("../../migrations/0007_outbox_places.sql"),
+    ),
 ];
 
 /// The migrations that a schema of this version lacks: their numbers and names.

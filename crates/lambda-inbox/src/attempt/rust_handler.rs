@@ -16,7 +16,6 @@ use sqlx::PgConnection;
 use std::collections::HashMap;
 use std::future::Future;
 use std::marker::PhantomData;
-use std::sync::Arc;
 use tokio::time::Instant;
 
 /// What runs on the messages that were claimed.
@@ -117,11 +116,11 @@ impl<D: Decode, H: Work<D::Body>> RustHandler<D, H> {
         let batch = worker.batch;
         let began = Instant::now();
         let is_used = claim.has_a_used_session();
-        let record = match &set.units[..] {
-            [unit] => Some(Arc::clone(&unit.prepared.record)),
+        let message = match &set.units[..] {
+            [unit] => Some(unit.prepared.clone()),
             _ => None,
         };
-        let scope = Scope::new(&batch.published, record);
+        let scope = Scope::new(&batch.published, claim.connection(), message);
         // In an async block, so that a panic before the first await is caught too.
         let work = async {
             if !messages.is_empty() {

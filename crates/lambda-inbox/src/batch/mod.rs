@@ -184,15 +184,6 @@ impl<'a> Batch<'a> {
             .collect()
     }
 
-    /// What SQS knows the batch's deliveries by.
-    #[cfg(feature = "poll")]
-    pub(crate) fn receipts(&self) -> Vec<String> {
-        let records = self.identities.iter().filter_map(|it| it.record.as_ref());
-        records
-            .filter_map(|record| record.receipt_handle.clone())
-            .collect()
-    }
-
     fn finish(self) -> Result<SqsBatchResponse, InboxError> {
         let verdicts = self
             .verdicts

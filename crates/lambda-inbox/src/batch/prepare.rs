@@ -321,7 +321,7 @@ impl Prepared {
         })?;
         Ok(Some(Message::new(
             body,
-            &self.entry,
+            Arc::clone(&self.entry),
             Arc::clone(&self.record),
             Arc::clone(&self.content),
             Some(deadline.handler_until()),

@@ -80,8 +80,10 @@ impl InboxBuilder {
             failure_log: false,
             #[cfg(feature = "sqs")]
             retry_pause_max: None,
-            #[cfg(feature = "sqs")]
+            #[cfg(all(feature = "sqs", not(feature = "poll")))]
             sends_outbox: false,
+            #[cfg(feature = "poll")]
+            sends_outbox: crate::poll::queue_url().is_some(),
         }
     }
 
@@ -241,6 +243,7 @@ impl InboxBuilder {
 
     /// Sends what handlers have [published](crate::outbox::publish) before the response goes out, in two seconds at most.
     /// Without it, and after a failure, those messages wait for the outbox's next scheduled run.
+    /// In a program that polls its queue it is on by default, and there it also does the scheduled runs.
     ///
     /// The function needs a way to SQS, and the right `sqs:SendMessage` on the queues.
     #[cfg(feature = "sqs")]

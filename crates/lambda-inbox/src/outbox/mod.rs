@@ -24,25 +24,33 @@
 //! ```
 //!
 //! Who sends? The consumer itself before it returns, if [`InboxBuilder::send_outbox`](crate::InboxBuilder::send_outbox) is
-//! on. All else is sent by the function `lambda-inbox-operate`, which runs every minute, or by `relay`.
+//! on. All else is sent by the function `lambda-inbox-operate`, which runs every minute, or by `relay`. A program that polls its
+//! queue sends all of it by itself.
 
+mod cause;
 mod own;
 #[cfg(feature = "sqs")]
 mod relay;
 mod scope;
 #[cfg(feature = "sqs")]
 mod send;
+#[cfg(feature = "poll")]
+mod sweep;
 
 #[cfg(feature = "sqs")]
 pub use relay::{RelayError, Relayed, relay};
 
 pub(crate) use own::send_own;
 pub(crate) use scope::{Published, Scope};
+#[cfg(feature = "poll")]
+pub(crate) use sweep::sweep;
 
 use crate::address::Address;
 use crate::handler::{Advice, BoxError};
+use crate::record::message::Message;
+use cause::Cause;
 use lambda_inbox_connect::sqlstate;
-use lambda_inbox_store::outbox::{OutboxRow, publish as store};
+use lambda_inbox_store::outbox::{OutboxRow, publish as store, publish_again};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use sqlx::PgConnection;
@@ -71,6 +79,7 @@ pub struct Outgoing {
     group: Option<String>,
     delay: Duration,
     attributes: Map<String, Value>,
+    cause: Option<Cause>,
 }
 
 impl Outgoing {
@@ -92,11 +101,12 @@ impl Outgoing {
             group: None,
             delay: Duration::ZERO,
             attributes: Map::new(),
+            cause: None,
         }
     }
 
     /// The message group. FIFO queues and topics need one, and deliver each group in the order in which its publishers have
-    /// committed. Until then, nobody else can publish to the same group: publish late in the handler.
+    /// committed.
     pub fn group(mut self, group: impl ToString) -> Self {
         self.group = Some(group.to_string());
         self
@@ -118,7 +128,27 @@ impl Outgoing {
         self
     }
 
-    fn row(self, id: Uuid, trace: Option<String>) -> Result<OutboxRow, PublishError> {
+    /// Says which message this one follows from. Only handlers for many messages need it: if one of them runs again after a restore,
+    /// the next service then recognises what it already has.
+    ///
+    /// ```
+    /// use lambda_inbox::{BulkError, Message, outbox::{self, Outgoing}, sqlx::PgConnection};
+    ///
+    /// async fn ship(orders: &[Message<i64>], connection: &mut PgConnection) -> Result<(), BulkError> {
+    ///     for order in orders {
+    ///         let invoice = Outgoing::json("arn:aws:sqs:eu-central-1:111122223333:invoices", &order.body);
+    ///         outbox::publish(connection, invoice.caused_by(order)).await?;
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn caused_by<T>(mut self, message: &Message<T>) -> Self {
+        self.cause = Some(Cause::new(message.entry(), message.record()).named());
+        self
+    }
+
+    /// The row, as yet without an id.
+    fn row(self, trace: Option<String>) -> Result<OutboxRow, PublishError> {
         // Two ways to write a queue's address would be two destinations, each with an order of its own.
         let Some(address) = Address::parse(&self.destination) else {
             let destination = self.destination;
@@ -155,7 +185,7 @@ impl Outgoing {
             return Err(PublishError::Size { size, max });
         }
         Ok(OutboxRow {
-            id: id.to_string(),
+            id: String::new(),
             destination: address.arn(),
             group_id: group,
             is_ordered,
@@ -186,6 +216,9 @@ fn size(body: &str, attributes: &str) -> usize {
 /// Stores a message in the transaction that is open on `connection`. It is sent if and only if that commits. Outside of a
 /// transaction it is stored at once. Returns the message's identity, which the receiver sees as the attribute `inbox-id`.
 ///
+/// If a handler for one message runs again, because its database was restored or its key forgotten, the message gets the same
+/// identity as before, and the next inbox takes it for a copy. A handler for many messages says [`Outgoing::caused_by`].
+///
 /// It works in handlers and elsewhere. The tables must be in the schema of `LAMBDA_INBOX_SCHEMA`, or in a handler in that of
 /// its inbox.
 ///
@@ -196,9 +229,12 @@ pub async fn publish(
     message: Outgoing,
 ) -> Result<Uuid, PublishError> {
     let scope = Scope::current();
-    let id = Uuid::now_v7();
-    let row = message.row(id, scope.trace())?;
-    let stored = store(connection, scope.schema(), &row, scope.is_prepared()).await;
+    let cause = message.cause;
+    let mut row = message.row(scope.trace())?;
+    let id = scope.next_id(connection, cause, &row.destination);
+    let id = id.unwrap_or_else(Uuid::now_v7);
+    row.id = id.to_string();
+    let stored = store_once(connection, &scope, &mut row).await;
     stored.map_err(|error| match sqlstate(&error).as_deref() {
         Some("55P03") => PublishError::GroupInUse {
             advice: Box::new(Advice::AtOnce),
@@ -207,6 +243,27 @@ pub async fn publish(
     })?;
     scope.add(row.id);
     Ok(id)
+}
+
+/// If the handled message's key was forgotten, the row of its first run is still there. It is sent again if it says the same. If
+/// not, we store another row with the same identity, so that the next inbox reports the difference and books nothing twice.
+async fn store_once(
+    connection: &mut PgConnection,
+    scope: &Scope,
+    row: &mut OutboxRow,
+) -> Result<(), sqlx::Error> {
+    let (schema, is_prepared) = (scope.schema(), scope.is_prepared());
+    if store(connection, schema, row, is_prepared).await?
+        || publish_again(connection, schema, row).await?
+    {
+        return Ok(());
+    }
+    let identity = std::mem::replace(&mut row.id, Uuid::now_v7().to_string());
+    let mut attributes: Map<String, Value> =
+        serde_json::from_str(&row.attributes).unwrap_or_default();
+    attributes.insert(ID.to_owned(), identity.into());
+    row.attributes = Value::Object(attributes).to_string();
+    store(connection, schema, row, is_prepared).await.map(drop)
 }
 
 /// A message was not stored.
@@ -245,9 +302,11 @@ pub enum PublishError {
         max: usize,
     },
     /// Another transaction has published to the same group and has not ended in time. In a handler, the message runs again.
+    ///
+    /// It happens only in a serializable transaction, or on tables that were not migrated.
     #[error(
-        "another transaction that publishes to the same group has not ended within the lock_timeout: publish late in the \
-         handler"
+        "another transaction that publishes to the same group has not ended within the lock_timeout: run the migrate \
+         function, and in a serializable transaction publish late"
     )]
     GroupInUse {
         /// Has the inbox run the message again.

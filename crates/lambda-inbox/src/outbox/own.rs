@@ -26,6 +26,7 @@ pub(crate) async fn send_own(batch: &Batch<'_>) {
 async fn send(batch: &Batch<'_>, ids: &[String]) {
     use super::relay::{Relayed, send_all};
     use lambda_inbox_connect::chain;
+    use lambda_inbox_store::outbox::Search;
     use std::time::Duration;
     use tokio::time::{Instant, timeout_at};
 
@@ -45,7 +46,13 @@ async fn send(batch: &Batch<'_>, ids: &[String]) {
         let connection = slot.connection(send_until).await;
         let mut connection = connection.map_err(|error| chain(&error))?;
         let table = settings.store.table();
-        let sent = send_all(connection.session(), table, Some(ids), send_until).await;
+        let search = Search {
+            only: Some(ids),
+            #[cfg(feature = "poll")]
+            leaves_failed: super::sweep::leaves_failed(),
+            ..Search::default()
+        };
+        let sent = send_all(connection.session(), table, search, send_until).await;
         let Relayed { failed, parked, .. } = sent.map_err(|error| chain(&error))?;
         connection.keep();
         match failed + parked {

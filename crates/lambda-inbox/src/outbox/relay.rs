@@ -3,10 +3,11 @@
 //! A sender locks the rows, sends them, notes the result and commits. If it dies in between, its locks go with its
 //! connection, and the rows are sent again, under the same identities.
 
-use super::send::{Answer, send};
+use super::send::{Answer, ENTRIES_MAX, send};
 use lambda_inbox_store::outbox::{Fate, Noted, OutboxRow, Search, due, note};
 use lambda_inbox_store::{Schema, Table};
 use sqlx::PgConnection;
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,27 +42,31 @@ pub async fn relay(
     until: Instant,
 ) -> Result<Relayed, RelayError> {
     let table = Table::from(schema.clone());
-    send_all(connection, &table, None, until).await
+    send_all(connection, &table, Search::default(), until).await
 }
 
-/// Sends what is due, or only these messages. Two round trips to the database for each hundred.
+/// Sends all that a search finds. Two round trips to the database for each hundred.
 pub(super) async fn send_all(
     connection: &mut PgConnection,
     table: &Table,
-    only: Option<&[String]>,
+    search: Search<'_>,
     until: Instant,
 ) -> Result<Relayed, RelayError> {
     let mut relayed = Relayed::default();
     // Destinations that cannot be reached. Asking them again and again would leave no time for the others.
     let mut except: Vec<String> = Vec::new();
-    while Instant::now() < until {
+    let (mut after, mut has_more) = (None, false);
+    // A request that is cut off counts as failed, and its group pauses. So none begins in the last tenth of the time.
+    let begin_until = until - until.saturating_duration_since(Instant::now()) / 10;
+    while Instant::now() < begin_until {
         let left = until.saturating_duration_since(Instant::now());
         let search = Search {
-            only,
             except: &except,
+            after: after.as_ref(),
+            ..search
         };
         let due = due(connection, table, search, left + NOTE_MAX).await?;
-        let noted = send_in_order(&due.rows, until).await;
+        let noted = send_in_order(&due.rows, begin_until, until).await;
         note(connection, &table.schema, &noted).await?;
         for row in &noted {
             match row.fate {
@@ -70,28 +75,40 @@ pub(super) async fn send_all(
                 Fate::Parked => relayed.parked += 1,
             }
         }
-        if !due.has_more {
+        except.extend(unreachable(&due.rows, &noted));
+        has_more |= due.has_more;
+        after = due.last;
+        // After the last group, we begin again with the first.
+        if after.is_none() && !std::mem::take(&mut has_more) {
             break;
         }
-        // A message that was refused says nothing about its destination.
-        let is_unreachable = |row: &&OutboxRow| {
-            let mut noted = noted.iter().filter(|noted| noted.fate == Fate::Waits);
-            noted.any(|noted| noted.id == row.id && noted.refusals == row.refusals)
-        };
-        let unreachable = due.rows.iter().filter(is_unreachable);
-        except.extend(unreachable.map(|row| row.destination.clone()));
-        except.sort_unstable();
-        except.dedup();
     }
     Ok(relayed)
 }
 
+/// The destinations for which more than one request has failed, and which have taken nothing. A message that was refused says
+/// nothing about its destination.
+fn unreachable(rows: &[OutboxRow], noted: &[Noted]) -> Vec<String> {
+    let noted: HashMap<&str, &Noted> = noted.iter().map(|it| (it.id.as_str(), it)).collect();
+    let mut counts: HashMap<&str, (usize, usize)> = HashMap::new();
+    for row in rows {
+        let Some(noted) = noted.get(row.id.as_str()) else {
+            continue;
+        };
+        let (sent, failed) = counts.entry(&row.destination).or_default();
+        *sent += usize::from(noted.fate == Fate::Sent);
+        *failed += usize::from(noted.fate == Fate::Waits && noted.refusals == row.refusals);
+    }
+    counts.retain(|_, (sent, failed)| *sent == 0 && *failed > ENTRIES_MAX);
+    counts.into_keys().map(str::to_owned).collect()
+}
+
 /// Sends the first row of each group, then the second, and so on. SQS may take some entries of a request and refuse others, so
 /// two of a group are never in one request. After a failure the rest of the group waits.
-async fn send_in_order(rows: &[OutboxRow], until: Instant) -> Vec<Noted> {
+async fn send_in_order(rows: &[OutboxRow], begin_until: Instant, until: Instant) -> Vec<Noted> {
     let mut groups: Vec<&[OutboxRow]> = rows.chunk_by(OutboxRow::goes_before).collect();
     let mut noted = Vec::with_capacity(rows.len());
-    while !groups.is_empty() && Instant::now() < until {
+    while !groups.is_empty() && Instant::now() < begin_until {
         let firsts: Vec<&OutboxRow> = groups.iter().filter_map(|group| group.first()).collect();
         let answers = send(&firsts, until).await;
         let rest = groups.iter().zip(&answers);

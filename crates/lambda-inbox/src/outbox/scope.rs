@@ -1,11 +1,15 @@
 //! What [`publish`](super::publish) knows about the handler that calls it.
 
-use aws_lambda_events::sqs::SqsMessage;
+use super::cause::Cause;
+use crate::batch::prepare::Prepared;
 use lambda_inbox_store::{Profile, Schema, Table};
+use sqlx::PgConnection;
+use std::collections::HashMap;
 use std::env::var;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::task_local;
+use uuid::Uuid;
 
 task_local! {
     static SCOPE: Scope;
@@ -27,23 +31,45 @@ impl Published {
     }
 
     pub(super) fn take(&self) -> Vec<String> {
-        std::mem::take(&mut *self.ids.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *lock(&self.ids))
     }
 }
 
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// The surroundings of a handler, or of other code.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Scope {
     published: Arc<Published>,
-    /// The message that the handler works on, if it is a single one.
-    record: Option<Arc<SqsMessage>>,
+    run: Option<Arc<Run>>,
+}
+
+/// One run of a handler.
+struct Run {
+    /// The address of the connection with its transaction. What it publishes on others is not taken back if it fails.
+    connection: usize,
+    /// What the handler works on, if it is a single message.
+    message: Option<Prepared>,
+    counts: Mutex<HashMap<(Cause, String), u32>>,
 }
 
 impl Scope {
-    pub(crate) fn new(published: &Arc<Published>, record: Option<Arc<SqsMessage>>) -> Self {
+    /// The scope of a handler that is about to run on this connection.
+    pub(crate) fn new(
+        published: &Arc<Published>,
+        connection: &PgConnection,
+        message: Option<Prepared>,
+    ) -> Self {
+        let run = Run {
+            connection: address(connection),
+            message,
+            counts: Mutex::default(),
+        };
         Self {
             published: Arc::clone(published),
-            record,
+            run: Some(Arc::new(run)),
         }
     }
 
@@ -63,8 +89,29 @@ impl Scope {
                 profile: Profile::Pooled,
                 ..Table::default()
             };
-            Self::new(&Published::new(&table), None)
+            let published = Published::new(&table);
+            Self {
+                published,
+                run: None,
+            }
         })
+    }
+
+    /// The id of the handler's next message to this destination. `None` if it follows from no single message.
+    pub(super) fn next_id(
+        &self,
+        connection: &PgConnection,
+        cause: Option<Cause>,
+        destination: &str,
+    ) -> Option<Uuid> {
+        let run = self.run.as_deref();
+        let run = run.filter(|run| run.connection == address(connection))?;
+        let message = run.message.as_ref();
+        let cause = cause.or_else(|| message.map(|it| Cause::new(&it.entry, &it.record)))?;
+        let mut counts = lock(&run.counts);
+        let count = counts.entry((cause, destination.to_owned())).or_default();
+        *count += 1;
+        Some(cause.id(destination, *count))
     }
 
     pub(super) fn schema(&self) -> &Schema {
@@ -78,18 +125,17 @@ impl Scope {
 
     /// The trace of the message that is handled, or else of the invocation.
     pub(super) fn trace(&self) -> Option<String> {
-        let record = self.record.as_deref();
-        let header = record.and_then(|record| record.attributes.get("AWSTraceHeader"));
+        let message = self.run.as_ref().and_then(|run| run.message.as_ref());
+        let header = message.and_then(|it| it.record.attributes.get("AWSTraceHeader"));
         let header = header.cloned().or_else(|| var("_X_AMZN_TRACE_ID").ok());
         header.filter(|header| !header.is_empty())
     }
 
     pub(super) fn add(&self, id: String) {
-        let mut ids = self
-            .published
-            .ids
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        ids.push(id);
+        lock(&self.published.ids).push(id);
     }
+}
+
+fn address(connection: &PgConnection) -> usize {
+    std::ptr::from_ref(connection).addr()
 }

@@ -19,7 +19,7 @@ use std::error::Error;
 use tokio::time::{Instant, timeout_at};
 
 /// How many messages SQS and SNS take in one request.
-const ENTRIES_MAX: usize = 10;
+pub(super) const ENTRIES_MAX: usize = 10;
 
 /// How many requests run at once.
 const REQUESTS_MAX: usize = 8;
@@ -249,12 +249,15 @@ where
 
 /// Names, types and values: those of the publisher, and the message's identity.
 fn attributes(row: &OutboxRow) -> impl Iterator<Item = (String, &'static str, String)> {
-    let attributes: Map<String, Value> = serde_json::from_str(&row.attributes).unwrap_or_default();
-    let own = attributes
+    let mut attributes: Map<String, Value> =
+        serde_json::from_str(&row.attributes).unwrap_or_default();
+    attributes
+        .entry(ID)
+        .or_insert_with(|| row.id.clone().into());
+    attributes
         .into_iter()
         .map(|(name, value)| match value.as_str() {
             Some(text) => (name, "String", text.to_owned()),
             None => (name, "Number", value.to_string()),
-        });
-    own.chain([(ID.to_owned(), "String", row.id.clone())])
+        })
 }

@@ -1,15 +1,16 @@
 //! Outside of Lambda the program polls the queue itself: on a laptop, or in a container. It does what Lambda's poller does, one
 //! batch at a time, so one process works like one of Lambda's environments.
 
+mod hidden;
 mod source;
 mod stop;
 
+pub(crate) use self::hidden::let_go;
 use self::source::{Messages, Source};
 pub(crate) use self::stop::is_stopping;
-use crate::batch::Batch;
 use crate::handler::BoxError;
+use crate::outbox::sweep;
 use crate::record::event::InboxEvent;
-use crate::redelivery::keep_hidden;
 use crate::snapstart::inboxes;
 use aws_lambda_events::sqs::SqsBatchResponse;
 use futures_util::FutureExt;
@@ -19,6 +20,7 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tower::{Service, ServiceExt};
 
@@ -39,17 +41,6 @@ pub(crate) fn queue_url() -> Option<String> {
     url.filter(|url| !is_on_lambda && !url.is_empty())
 }
 
-/// Hides a batch's messages until its work is done.
-pub(crate) async fn while_hidden<T>(batch: &Batch<'_>, work: impl Future<Output = T>) -> T {
-    if queue_url().is_none() {
-        return work.await;
-    }
-    tokio::select! {
-        done = work => done,
-        () = keep_hidden(batch) => unreachable!("it never returns"),
-    }
-}
-
 /// Runs messages until the process is told to stop. Then running handlers end, and what was not started goes back to the queue.
 ///
 /// # Errors
@@ -63,6 +54,8 @@ where
     connect().await.map_err(PollError)?;
     stop::listen().map_err(|error| PollError(error.into()))?;
     tracing::info!(queue = url, "polling");
+    let senders = inboxes().into_iter().filter(|inbox| inbox.sends_outbox);
+    let _sweeps: JoinSet<()> = senders.map(|inbox| sweep(inbox.store.clone())).collect();
     let mut pause = PAUSE;
     let mut is_paused = false;
     while !is_stopping() {
@@ -120,7 +113,8 @@ where
 {
     let event = LambdaEvent::new(messages.event()?, Context::default());
     let answer = async { service.ready().await?.call(event).await };
-    let answer = AssertUnwindSafe(answer).catch_unwind().await;
+    let answer = AssertUnwindSafe(answer).catch_unwind();
+    let answer = hidden::during(&source.queue, messages.receipts(), answer).await;
     let response = answer.map_err(|panic| panicked(&*panic))?;
     let response = response.map_err(|error| format!("{error:?}"))?;
     let done = messages.done(&response)?;

@@ -25,7 +25,7 @@ const BATCH: i32 = 10;
 const WAIT: Duration = Duration::from_secs(10);
 
 pub(super) struct Source {
-    queue: Queue,
+    pub(super) queue: Queue,
     arn: String,
     region: String,
 }
@@ -50,11 +50,16 @@ impl Source {
             .into());
         }
         let queue = Queue::new(&address);
-        let answers = queue.visibility_timeout().await;
-        answers.map_err(|error| {
+        let rules = queue.rules().await.map_err(|error| {
             let Address { name, region, .. } = &address;
             format!("the queue {name} in {region} cannot be used: {error}")
         })?;
+        if rules.receives_max.is_none() {
+            tracing::warn!(
+                fix = "give the queue a RedrivePolicy; `inboxctl doctor` with the queue's ARN checks it",
+                "the queue has no dead-letter queue, so SQS deletes a message that keeps failing"
+            );
+        }
         Ok(Self {
             queue,
             arn: address.arn(),
@@ -107,7 +112,7 @@ impl Source {
 
     /// Lets another process have the messages at once.
     pub(super) async fn give_back(&self, messages: &Messages) -> Result<(), BoxError> {
-        let receipts = messages.0.iter().filter_map(|m| m.receipt_handle.clone());
+        let receipts = messages.receipts().into_iter();
         let at_once: Vec<_> = receipts.map(|receipt| (receipt, Duration::ZERO)).collect();
         self.queue.hide(&at_once).await
     }
@@ -153,6 +158,14 @@ fn seconds(time: Duration) -> i32 {
 impl Messages {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// What SQS knows these deliveries by.
+    pub(super) fn receipts(&self) -> Vec<String> {
+        self.0
+            .iter()
+            .filter_map(|it| it.receipt_handle.clone())
+            .collect()
     }
 
     pub(super) fn event(&self) -> Result<InboxEvent, serde_json::Error> {

@@ -2,7 +2,7 @@
 
 use crate::envelope::{EventBridgeEnvelope, SnsEnvelope, Unwrapped};
 use aws_lambda_events::sqs::{SqsMessage, SqsMessageAttribute};
-use lambda_inbox_store::{Consumer, Entry, Key};
+use lambda_inbox_store::{Consumer, Entry, Fingerprint, Key, Status};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -18,8 +18,7 @@ const IDEMPOTENCY_KEYS: Uuid = Uuid::from_u128(0x6c61_6d62_6461_5d69_8e62_6f78_0
 pub struct Message<T> {
     /// The decoded body.
     pub body: T,
-    consumer: Consumer,
-    key: Key,
+    entry: Arc<Entry>,
     record: Arc<SqsMessage>,
     content: Arc<Unwrapped>,
     handler_deadline: Option<Instant>,
@@ -28,15 +27,14 @@ pub struct Message<T> {
 impl<T> Message<T> {
     pub(crate) fn new(
         body: T,
-        entry: &Entry,
+        entry: Arc<Entry>,
         record: Arc<SqsMessage>,
         content: Arc<Unwrapped>,
         handler_deadline: Option<Instant>,
     ) -> Self {
         Self {
             body,
-            consumer: entry.consumer.clone(),
-            key: entry.key.clone(),
+            entry,
             record,
             content,
             handler_deadline,
@@ -68,8 +66,14 @@ impl<T> Message<T> {
         let key = Key::new("sqs", id).or_else(|_| Key::new("sqs", "test-message"));
         Self {
             body,
-            consumer: Consumer::new("test").expect("a name"),
-            key: key.expect("a key"),
+            entry: Arc::new(Entry {
+                consumer: Consumer::new("test").expect("a name"),
+                key: key.expect("a key"),
+                sent_at: sent_at(&record),
+                status: Status::Processed,
+                fingerprint: Fingerprint::of_body(record.body.as_deref().unwrap_or_default()),
+                transport_message_id: record.message_id.as_deref().unwrap_or_default().into(),
+            }),
             record: Arc::new(record),
             content: Arc::default(),
             handler_deadline: None,
@@ -83,7 +87,11 @@ impl<T> Message<T> {
 
     /// The key by which the inbox identifies the message.
     pub fn key(&self) -> &Key {
-        &self.key
+        &self.entry.key
+    }
+
+    pub(crate) fn entry(&self) -> &Entry {
+        &self.entry
     }
 
     /// A UUID for remote services that take an idempotency key. It is the same for every delivery of this message to
@@ -92,13 +100,7 @@ impl<T> Message<T> {
     /// With the default key, a redrive from the dead-letter queue changes it, because it changes the MessageId. Use a key
     /// from the producer if the remote service moves money. And look up how long that service remembers keys.
     pub fn idempotency_key(&self) -> String {
-        let mut name = Vec::new();
-        for part in [self.consumer.as_str(), self.key.source(), self.key.id()] {
-            // The length comes first, to tell ("ab", "c") from ("a", "bc").
-            name.extend_from_slice(&(part.len() as u64).to_be_bytes());
-            name.extend_from_slice(part.as_bytes());
-        }
-        Uuid::new_v5(&IDEMPOTENCY_KEYS, &name).to_string()
+        idempotency_key(&self.entry).to_string()
     }
 
     /// How often SQS has delivered the message, including this time; 1 if the record does not say. Receives that never
@@ -167,6 +169,16 @@ impl<T> Message<T> {
     }
 }
 
+pub(crate) fn idempotency_key(entry: &Entry) -> Uuid {
+    let mut name = Vec::new();
+    for part in [entry.consumer.as_str(), entry.key.source(), entry.key.id()] {
+        // The length comes first, to tell ("ab", "c") from ("a", "bc").
+        name.extend_from_slice(&(part.len() as u64).to_be_bytes());
+        name.extend_from_slice(part.as_bytes());
+    }
+    Uuid::new_v5(&IDEMPOTENCY_KEYS, &name)
+}
+
 pub(crate) fn receive_count(record: &SqsMessage) -> NonZeroU32 {
     record
         .attributes
@@ -183,7 +195,6 @@ pub(crate) fn sent_at(record: &SqsMessage) -> Option<SystemTime> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lambda_inbox_store::{Fingerprint, Status};
 
     fn message(consumer: &str, source: &str, id: &str) -> Message<()> {
         let entry = Entry {
@@ -194,7 +205,7 @@ mod tests {
             fingerprint: Fingerprint::of_body(""),
             transport_message_id: id.into(),
         };
-        Message::new((), &entry, Arc::default(), Arc::default(), None)
+        Message::new((), Arc::new(entry), Arc::default(), Arc::default(), None)
     }
 
     #[test]

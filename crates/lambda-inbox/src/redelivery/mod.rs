@@ -14,11 +14,10 @@ use self::queue::Queues;
 use crate::batch::Batch;
 use crate::batch::prepare::Identity;
 use crate::outcome::{Outcome, Verdict};
+use crate::record::message::sent_at;
 use crate::sqs::NO_WAY;
 use std::sync::{Arc, Once};
 use std::time::Duration;
-#[cfg(feature = "poll")]
-use tokio::time::sleep;
 use tokio::time::{Instant, timeout_at};
 
 /// How long it may delay the response.
@@ -51,6 +50,8 @@ pub(crate) struct Reported {
     receipt: String,
     /// How often it has been delivered before.
     earlier: u32,
+    /// How long it has been in the queue.
+    age: Duration,
     /// The message group, on FIFO queues only.
     group: Option<Arc<str>>,
     wish: Wish,
@@ -70,10 +71,14 @@ enum Wish {
 impl Reported {
     /// `None` if SQS will not deliver the message again, or cannot be told about it.
     pub(crate) fn new(identity: &Identity, verdict: &Verdict) -> Option<Self> {
-        let receipt = identity.record.as_ref()?.receipt_handle.clone()?;
+        let record = identity.record.as_ref()?;
+        let receipt = record.receipt_handle.clone()?;
         verdict.is_reported().then(|| Self {
             receipt,
             earlier: identity.receive_count().saturating_sub(1),
+            age: sent_at(record)
+                .and_then(|at| at.elapsed().ok())
+                .unwrap_or_default(),
             group: identity.group.clone(),
             wish: Wish::of(verdict),
         })
@@ -97,40 +102,6 @@ impl Wish {
         }
     }
 }
-
-/// Hides the messages of a batch for as long as it runs, also those that are done: they can be deleted only while they are
-/// hidden. Never returns. Lambda needs no such thing, because there the queue's timeout is longer than the function's.
-#[cfg(feature = "poll")]
-pub(crate) async fn keep_hidden(batch: &Batch<'_>) {
-    let (Some(redelivery), Some(arn)) = (&batch.settings.redelivery, &batch.queue_arn) else {
-        return std::future::pending().await;
-    };
-    let receipts = batch.receipts();
-    let mut pause = HIDE_AGAIN;
-    loop {
-        sleep(pause).await;
-        let hide = async {
-            let queue = redelivery.queues.queue(arn)?;
-            let time = queue.hidden_at_work().await?;
-            let all: Vec<_> = receipts.iter().map(|it| (it.clone(), time)).collect();
-            queue.hide(&all).await
-        };
-        pause = HIDE_AGAIN;
-        if let Err(error) = hide.await {
-            let reason = error.to_string();
-            tracing::warn!(reason, "messages that still run may be delivered again");
-            pause = TRY_AGAIN;
-        }
-    }
-}
-
-/// A third of the shortest time for which messages are hidden.
-#[cfg(feature = "poll")]
-const HIDE_AGAIN: Duration = Duration::from_secs(10);
-
-/// The pause after SQS did not answer.
-#[cfg(feature = "poll")]
-const TRY_AGAIN: Duration = Duration::from_secs(3);
 
 /// Hides failed messages for as long as each should wait.
 pub(crate) async fn postpone(batch: &Batch<'_>) {
@@ -157,8 +128,9 @@ pub(crate) async fn postpone(batch: &Batch<'_>) {
     let until = batch.deadline.answer_until().min(latest);
     let work = async {
         let queue = redelivery.queues.queue(arn)?;
-        let timeout = queue.visibility_timeout().await?;
-        let pauses = pauses(reported, timeout, redelivery.pause_max);
+        let pauses = pauses(reported, queue.rules().await?, redelivery.pause_max);
+        #[cfg(feature = "poll")]
+        crate::poll::let_go(|receipt| pauses.iter().any(|(it, _)| it == receipt)).await;
         queue.hide(&pauses).await
     };
     let reason = match timeout_at(until, work).await {

@@ -1,5 +1,6 @@
 //! How long each failed message should wait.
 
+use super::queue::Rules;
 use super::{PAUSE_MAX, Reported, Wish};
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,18 +13,18 @@ const FACTOR: u32 = 4;
 /// once.
 const SPREAD: u32 = 25;
 
-/// Receipts, and how long to hide each message. Leaves out those for which the queue's own `timeout` is right.
+/// Receipts, and how long to hide each message. Leaves out those for which the queue's own timeout is right.
 ///
 /// SQS delivers nothing of a FIFO group while one of its messages is hidden. So all messages of a group wait as long as the
 /// first one that failed.
 pub(super) fn pauses(
     reported: Vec<Reported>,
-    timeout: Duration,
+    queue: Rules,
     max: Duration,
 ) -> Vec<(String, Duration)> {
     let mut of_groups = HashMap::new();
     let pauses = reported.into_iter().filter_map(|message| {
-        let own = || pause(&message, timeout, max);
+        let own = || Some(pause(&message, queue.timeout, max)?.min(longest(&message, queue)));
         let pause = match &message.group {
             Some(group) => *of_groups.entry(group.clone()).or_insert_with(own),
             None => own(),
@@ -31,6 +32,18 @@ pub(super) fn pauses(
         Some((message.receipt, pause?))
     });
     pauses.collect()
+}
+
+/// SQS deletes a message at the end of the queue's retention, without a word. So a pause must leave time for the receives that make
+/// it a dead letter. We keep the last quarter of the retention for people, because a dead letter of a standard queue keeps its age.
+fn longest(message: &Reported, queue: Rules) -> Duration {
+    let Some(receives_max) = queue.receives_max else {
+        return PAUSE_MAX;
+    };
+    let receives = receives_max.saturating_sub(message.earlier);
+    let needed = queue.timeout.saturating_mul(receives);
+    let left = (queue.retention / 4 * 3).saturating_sub(message.age);
+    left.saturating_sub(needed).max(queue.timeout)
 }
 
 fn pause(message: &Reported, timeout: Duration, max: Duration) -> Option<Duration> {
@@ -62,13 +75,19 @@ mod tests {
         Reported {
             receipt: receipt.to_owned(),
             earlier,
+            age: Duration::ZERO,
             group: None,
             wish,
         }
     }
 
     fn seconds(reported: Vec<Reported>, timeout: Duration) -> Vec<(String, u64)> {
-        let pauses = pauses(reported, timeout, HOUR).into_iter();
+        let queue = Rules {
+            timeout,
+            retention: 336 * HOUR,
+            receives_max: Some(5),
+        };
+        let pauses = pauses(reported, queue, HOUR).into_iter();
         pauses
             .map(|(receipt, pause)| (receipt, pause.as_secs()))
             .collect()
@@ -86,6 +105,34 @@ mod tests {
             let pauses = seconds(vec![reported("a", earlier, Wish::Later)], TIMEOUT);
             let possible = shortest..=longest;
             assert!(possible.contains(&pauses[0].1), "{earlier}: {pauses:?}");
+        }
+    }
+
+    #[test]
+    fn a_message_is_a_dead_letter_a_day_before_sqs_would_delete_it() {
+        for (receives, wish) in [
+            (100, Wish::Later),
+            (1000, Wish::Later),
+            (20, Wish::After(10 * HOUR)),
+        ] {
+            let queue = Rules {
+                timeout: TIMEOUT,
+                retention: 96 * HOUR,
+                receives_max: Some(receives),
+            };
+            let age = (0..receives).fold(Duration::ZERO, |age, earlier| {
+                let message = Reported {
+                    age,
+                    ..reported("a", earlier, wish)
+                };
+                age + pauses(vec![message], queue, HOUR)
+                    .pop()
+                    .map_or(TIMEOUT, |it| it.1)
+            });
+            assert!(
+                (70 * HOUR..=72 * HOUR).contains(&age),
+                "{receives}: {age:?}"
+            );
         }
     }
 

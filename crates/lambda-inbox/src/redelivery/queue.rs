@@ -8,6 +8,7 @@ use aws_sdk_sqs::types::{
     ChangeMessageVisibilityBatchRequestEntry as Entry, QueueAttributeName as Name,
 };
 use futures_util::{FutureExt, StreamExt, stream};
+use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -30,7 +31,18 @@ pub(super) struct Queues(Mutex<HashMap<Arc<str>, Arc<Queue>>>);
 pub(crate) struct Queue {
     pub(crate) client: Client,
     pub(crate) url: String,
-    visibility_timeout: OnceCell<Duration>,
+    rules: OnceCell<Rules>,
+}
+
+/// What a queue does with a message that is not deleted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    /// How long it hides a message that was received.
+    pub(super) timeout: Duration,
+    /// When it deletes a message.
+    pub(super) retention: Duration,
+    /// After how many receives a message is a dead letter. `None` if there is no dead-letter queue.
+    pub(crate) receives_max: Option<u32>,
 }
 
 impl Queues {
@@ -52,28 +64,34 @@ impl Queue {
         Self {
             client: client(&address.region),
             url: url(address),
-            visibility_timeout: OnceCell::new(),
+            rules: OnceCell::new(),
         }
     }
 
-    /// How long the queue itself hides a message that was received.
-    pub(crate) async fn visibility_timeout(&self) -> Result<Duration, BoxError> {
+    /// Asks SQS the first time.
+    pub(crate) async fn rules(&self) -> Result<Rules, BoxError> {
         let ask = async || {
             let request = self.client.get_queue_attributes().queue_url(&self.url);
-            let request = request.attribute_names(Name::VisibilityTimeout);
+            let request = request.attribute_names(Name::All);
             let answer = request.send().await.map_err(|error| text(&error))?;
             let attributes = answer.attributes.unwrap_or_default();
-            let seconds = attributes.get(&Name::VisibilityTimeout);
-            let seconds = seconds.ok_or("SQS did not say the queue's visibility timeout")?;
-            Ok(Duration::from_secs(seconds.parse()?))
+            let time = |name| attributes.get(&name)?.parse().ok().map(Duration::from_secs);
+            Ok(Rules {
+                timeout: time(Name::VisibilityTimeout)
+                    .ok_or("SQS did not say the queue's visibility timeout")?,
+                retention: time(Name::MessageRetentionPeriod).unwrap_or(Duration::MAX),
+                receives_max: attributes
+                    .get(&Name::RedrivePolicy)
+                    .and_then(|policy| receives_max(policy)),
+            })
         };
-        self.visibility_timeout.get_or_try_init(ask).await.copied()
+        self.rules.get_or_try_init(ask).await.copied()
     }
 
     /// How long a message is hidden from when this process receives it, and again from each time when it is still running.
     #[cfg(feature = "poll")]
     pub(crate) async fn hidden_at_work(&self) -> Result<Duration, BoxError> {
-        Ok(self.visibility_timeout().await?.max(HIDDEN_MIN))
+        Ok(self.rules().await?.timeout.max(HIDDEN_MIN))
     }
 
     /// Hides each message for its time. One that cannot be hidden keeps no other from it.
@@ -104,4 +122,14 @@ impl Queue {
             None => Ok(()),
         }
     }
+}
+
+/// The count is a number or a text, as whoever made the queue has written it.
+fn receives_max(policy: &str) -> Option<u32> {
+    let policy: Value = serde_json::from_str(policy).ok()?;
+    policy["maxReceiveCount"]
+        .to_string()
+        .trim_matches('"')
+        .parse()
+        .ok()
 }

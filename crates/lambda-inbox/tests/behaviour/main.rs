@@ -27,6 +27,8 @@ mod observation;
 mod order;
 mod outage;
 mod outbox;
+mod outbox_ids;
+mod outbox_order;
 mod overlap;
 mod own_errors;
 mod pooled;

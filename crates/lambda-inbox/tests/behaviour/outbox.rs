@@ -1,13 +1,11 @@
 //! Messages for other services are stored with the effect, or not at all.
 
-use crate::support::{Answer, MINUTE, World, many, one, store_effect};
+use crate::support::{MINUTE, World, many, one, store_effect};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection, Row};
-use lambda_inbox::{Handler, HandlerError, Message, Outcome};
+use lambda_inbox::{HandlerError, Message, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{Barrier, Notify};
 
 const QUEUE: &str = "https://sqs.eu-central-1.amazonaws.com/111122223333/invoices";
 const FIFO: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
@@ -145,88 +143,6 @@ async fn what_can_never_be_sent_is_refused_with_what_to_write_instead() {
         format!("{error:?}").contains("run the migrate function"),
         "{error:?}"
     );
-}
-
-/// Publishes to two groups, in the order that the body says. Both messages have published to their first group before either
-/// goes on.
-struct Crosswise(Barrier);
-
-impl Handler<String> for Crosswise {
-    type Error = HandlerError;
-
-    async fn handle(
-        &self,
-        message: &Message<String>,
-        connection: &mut PgConnection,
-    ) -> Result<(), HandlerError> {
-        store_effect(message, connection).await?;
-        let (first, second) = message.body.split_at(1);
-        let to = |group: &str| Outgoing::text(FIFO, &message.body).group(group);
-        outbox::publish(connection, to(first)).await?;
-        // After the deadlock, one of them is alone.
-        let _ = tokio::time::timeout(Duration::from_millis(500), self.0.wait()).await;
-        outbox::publish(connection, to(second)).await?;
-        Ok(())
-    }
-}
-
-#[tokio::test]
-async fn two_handlers_that_lock_two_groups_in_opposite_order_both_commit_in_the_end() {
-    let world = World::new().await;
-    let inbox = world.inbox().connections(2).build().unwrap();
-    let service = inbox.text_handler(Crosswise(Barrier::new(2)));
-    let answer: Answer = world.deliver(&service, MINUTE, many(["xy", "yx"])).await;
-    assert_eq!(answer, Ok(vec![]));
-    assert_eq!(world.outcomes(), [Outcome::Processed, Outcome::Processed]);
-    assert_eq!(published(&world).await, ["xy", "xy", "yx", "yx"]);
-    assert_eq!(world.effects().await, 2);
-}
-
-/// One message publishes and takes its time. The other one cannot wait for so long, and tells it to end when it runs again.
-#[derive(Default)]
-struct Queueing {
-    has_published: Notify,
-    may_end: Notify,
-    has_tried: AtomicBool,
-}
-
-impl Handler<String> for Queueing {
-    type Error = HandlerError;
-
-    async fn handle(
-        &self,
-        message: &Message<String>,
-        connection: &mut PgConnection,
-    ) -> Result<(), HandlerError> {
-        let is_first = message.body == "first";
-        if !is_first {
-            match self.has_tried.swap(true, Ordering::SeqCst) {
-                false => self.has_published.notified().await,
-                true => self.may_end.notify_one(),
-            }
-        }
-        let next = Outgoing::text(FIFO, &message.body).group("g");
-        outbox::publish(connection, next).await?;
-        if is_first {
-            self.has_published.notify_one();
-            self.may_end.notified().await;
-        }
-        Ok(())
-    }
-}
-
-#[tokio::test]
-async fn a_message_whose_group_is_in_use_runs_again_at_once() {
-    let world = World::new().await;
-    let options = world
-        .database
-        .options()
-        .options([("lock_timeout", "300ms")]);
-    let inbox = world.inbox_on(options).connections(2).build().unwrap();
-    let service = inbox.text_handler(Queueing::default());
-    let answer = world.deliver(&service, MINUTE, many(["first", "second"]));
-    assert_eq!(answer.await, Ok(vec![]));
-    assert_eq!(published(&world).await, ["first", "second"]);
 }
 
 /// The outbox may send a message twice, and SQS then gives the second copy another MessageId.

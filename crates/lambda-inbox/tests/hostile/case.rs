@@ -27,6 +27,10 @@ pub(crate) struct Case {
     pub(crate) batch_size: usize,
     /// Whether SQS delivers some messages again that it had deleted.
     pub(crate) duplicates: bool,
+    /// Whether each effect is also told to the next service.
+    pub(crate) publishes: bool,
+    /// Whether a person takes an effect back in the end, has its key forgotten, and has the message run again.
+    pub(crate) forgets: bool,
     /// In the order of sending.
     pub(crate) messages: Vec<Sent>,
     pub(crate) queue_seed: u64,

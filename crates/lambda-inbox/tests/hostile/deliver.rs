@@ -4,8 +4,9 @@ use crate::case::{Case, Kind};
 use crate::finding::{Finding, Rule};
 use crate::handler::{BulkPerformer, Performer};
 use crate::judge::{Ended, judge};
+use crate::published::judge_outbox;
 use crate::world::World;
-use lambda_inbox::{Inbox, InboxService};
+use lambda_inbox::{Inbox, InboxBuilder, InboxService};
 use lambda_inbox_testkit::consumer::InProcess;
 use lambda_inbox_testkit::queue::{Outgoing, QueueConfig, Simulator};
 use serde_json::json;
@@ -45,19 +46,33 @@ pub(crate) async fn run(case: &Case, patience: u32) -> Result<(), Finding> {
 
 async fn deliver(case: &Case, patience: u32, world: &mut World) -> Result<(), Finding> {
     let verdicts = Verdicts::default();
-    let mut consumer = InProcess::new(service(case, patience, world, Arc::clone(&verdicts)));
+    let inbox = Inbox::builder("hostile", world.database.options());
+    let mut consumer = InProcess::new(service(case, patience, inbox, Arc::clone(&verdicts)));
     let (mut queue, ids) = queue(case, patience);
-    let mut deleted = HashSet::new();
+    let (mut deleted, mut first_effects) = (HashSet::new(), None);
     for _ in 0..POLLS_MAX {
         if queue.in_queue().len() == 0 {
             let ended = Ended {
                 effects: world.effects().await,
                 keys: world.keys().await.iter().map(|id| ids[id]).collect(),
                 dead: queue.dead_letters().iter().map(|m| ids[m.id()]).collect(),
-                deleted,
+                deleted: deleted.clone(),
                 verdicts: of_numbers(&verdicts, &ids),
             };
-            return judge(case, &ended);
+            judge(case, &ended)?;
+            // A copy of a deleted message may have no receives left.
+            let forgets = case.forgets && !case.duplicates && first_effects.is_none();
+            // The last one, so that the order of the effects stays.
+            let last = ids
+                .iter()
+                .find(|(_, number)| ended.effects.last() == Some(number));
+            judge_outbox(case, world, first_effects.get_or_insert(ended.effects)).await?;
+            let Some((id, number)) = last.filter(|(id, _)| forgets && queue.deliver_again(id))
+            else {
+                return Ok(());
+            };
+            world.forget(*number, id).await;
+            deleted.remove(number);
         }
         world.add_column().await;
         match queue.poll_once(&mut consumer).await {
@@ -90,7 +105,7 @@ fn queue(case: &Case, patience: u32) -> (Simulator, HashMap<String, usize>) {
     (queue, ids)
 }
 
-fn body(case: &Case, number: usize) -> String {
+pub(crate) fn body(case: &Case, number: usize) -> String {
     if case.kind != Kind::Statement {
         return number.to_string();
     }
@@ -104,9 +119,14 @@ fn body(case: &Case, number: usize) -> String {
     json!({ "message": number, "receives": program.receives, "steps": steps }).to_string()
 }
 
-fn service(case: &Case, patience: u32, world: &World, verdicts: Verdicts) -> InboxService {
+pub(crate) fn service(
+    case: &Case,
+    patience: u32,
+    inbox: InboxBuilder,
+    verdicts: Verdicts,
+) -> InboxService {
     let began = Instant::now();
-    let inbox = Inbox::builder("hostile", world.database.options())
+    let inbox = inbox
         .connections(case.connections)
         .claim_wait(CLAIM_WAIT * patience)
         .settle_margin(SETTLE_MARGIN * patience)

@@ -15,6 +15,10 @@ pub(crate) enum Rule {
     HalfDone,
     Keys,
     Order,
+    /// What was published is not what has committed.
+    Outbox,
+    /// A program that polls has broken one of the other rules.
+    Polled,
     /// A transaction or a lock outlived the response.
     LeftBehind,
     /// The queue was never empty.
@@ -26,7 +30,13 @@ impl Rule {
     pub(crate) fn takes_time(self) -> bool {
         match self {
             Self::DeadLetter | Self::HalfDone | Self::LeftBehind | Self::Endless => true,
-            Self::Doubled | Self::DoubledByAnother | Self::Lost | Self::Keys | Self::Order => false,
+            Self::Doubled
+            | Self::DoubledByAnother
+            | Self::Lost
+            | Self::Keys
+            | Self::Order
+            | Self::Outbox
+            | Self::Polled => false,
         }
     }
 }

@@ -36,17 +36,25 @@ fn cases(menu: &Menu) -> impl Strategy<Value = Case> {
 }
 
 fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
+    let may_publish = menu.has("publish") && kind != Kind::Statement;
+    let may_forget = menu.has("forget");
     let message = (0..3_u8, programs(kind, menu));
     let message = message.prop_map(|(group, program)| Sent { group, program });
     (
         vec(message, 2..12),
         1..=3_usize,
         1..=10_usize,
-        any::<bool>(),
+        any::<[bool; 3]>(),
         any::<u64>(),
     )
         .prop_map(
-            move |(mut messages, connections, batch_size, duplicates, queue_seed)| {
+            move |(
+                mut messages,
+                connections,
+                batch_size,
+                [duplicates, publishes, forgets],
+                queue_seed,
+            )| {
                 limit_hanging(kind, &mut messages);
                 let handlers = match kind {
                     Kind::Bulk { .. } => messages.len(),
@@ -58,6 +66,8 @@ fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
                     connections,
                     batch_size,
                     duplicates,
+                    publishes: publishes && may_publish,
+                    forgets: forgets && may_forget,
                     messages,
                     queue_seed,
                 }

@@ -27,14 +27,21 @@ impl Performer {
         names: &AtomicUsize,
         conn: &mut PgConnection,
     ) -> Done {
-        let Program { steps, receives } = &self.case.messages[message.body].program;
+        let sent = &self.case.messages[message.body];
+        let Program { steps, receives } = &sent.program;
         let run = Run {
-            message: message.body,
+            message,
+            tells: self.case.publishes.then_some(sent.group),
             receives: message.receive_count().get(),
             conflicts: &self.conflicts,
             names,
         };
-        if run.receives > *receives {
+        // People mend their handler before they redrive.
+        let is_redriven = message
+            .record()
+            .message_attributes
+            .contains_key("inbox-redrive");
+        if is_redriven || run.receives > *receives {
             return run.store_effect(conn).await;
         }
         run.steps(steps, conn).await

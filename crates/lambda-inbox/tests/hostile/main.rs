@@ -1,11 +1,13 @@
 //! Random handlers that do everything a handler should not do, next to well-behaved ones in one queue.
-//! Each message must have exactly one effect, and no handler may harm another message.
+//! Each message must have exactly one effect, and no handler may harm another message. What is published goes out if and
+//! only if it has committed.
 //!
 //! `make hostile` runs the same for as long as one likes.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod act;
+mod apart;
 mod case;
 mod deliver;
 mod finding;
@@ -14,14 +16,16 @@ mod handler;
 mod judge;
 mod menu;
 mod perform;
+mod polled;
 mod program;
+mod published;
 mod shrink;
 mod steps;
 mod words;
 mod world;
 
 use crate::case::Case;
-use crate::finding::Finding;
+use crate::finding::{Finding, Rule};
 use crate::menu::{Arguments, Menu};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -33,6 +37,9 @@ const AT_ONCE: usize = 12;
 
 /// How much more time a case gets that may have failed because the machine is busy.
 const PATIENCE: u32 = 3;
+
+/// One of so many cases runs in a program that polls, and has its dead letters redriven.
+const POLLED_EVERY: u64 = 16;
 
 #[tokio::test]
 async fn whatever_a_handler_does_each_message_has_one_effect_and_no_other_is_harmed() {
@@ -46,6 +53,9 @@ async fn whatever_a_handler_does_each_message_has_one_effect_and_no_other_is_har
         end,
     } = Arguments::from_env();
     let (cases, failed) = match seed {
+        Some(seed) if std::env::var_os(apart::NAME).is_some() => {
+            return polled::run(&generate::case(seed, &menu)).await;
+        }
         Some(seed) => (1, run(seed, &menu).await.err()),
         None => hunt(&menu, began + time).await,
     };
@@ -60,7 +70,10 @@ async fn whatever_a_handler_does_each_message_has_one_effect_and_no_other_is_har
         return;
     };
     println!("seed {seed} failed: {finding}\n{case}\nshrinking ...");
-    let (short, finding) = shrink::shrink(case, finding, began + end, patience).await;
+    let (short, finding) = match finding.rule == Rule::Polled {
+        true => (case, finding),
+        false => shrink::shrink(case, finding, began + end, patience).await,
+    };
     let arguments = menu.arguments();
     panic!("{finding}\n{short}\nagain: make hostile ARGS=\"--seed {seed}{arguments}\"");
 }
@@ -74,7 +87,11 @@ struct Failed {
 
 async fn run(seed: u64, menu: &Menu) -> Result<(), Failed> {
     let case = generate::case(seed, menu);
-    let Err(mut finding) = deliver::run(&case, 1).await else {
+    let result = match menu.has("poll") && seed.is_multiple_of(POLLED_EVERY) {
+        true => apart::run(seed, &case).await,
+        false => deliver::run(&case, 1).await,
+    };
+    let Err(mut finding) = result else {
         return Ok(());
     };
     let mut patience = 1;

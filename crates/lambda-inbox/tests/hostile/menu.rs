@@ -5,7 +5,7 @@ use std::env;
 use std::time::Duration;
 
 /// Steps that are no SQL text. The names of the others are in [`ACTS`].
-const STEPS: [&str; 18] = [
+const STEPS: [&str; 21] = [
     "anyhow",
     "cancelled",
     "changing-table",
@@ -15,12 +15,15 @@ const STEPS: [&str; 18] = [
     "dropped",
     "error",
     "first-row",
+    "forget",
     "forgotten",
     "guard-dropped",
     "guard-released",
     "nested",
     "nested-swallowed",
     "panic",
+    "poll",
+    "publish",
     "sleep",
     "swallowed",
     "transparent",

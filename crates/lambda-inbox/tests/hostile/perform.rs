@@ -1,11 +1,13 @@
 //! Runs a program on the connection that the inbox hands to a handler.
 
 use crate::program::{End, Errors, Step};
+use crate::published::destination;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt};
-use lambda_inbox::BoxError;
+use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::postgres::PgAdvisoryLock;
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
+use lambda_inbox::{BoxError, Message};
 use std::collections::HashSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +25,9 @@ pub(crate) type Done = Result<(), BoxError>;
 
 /// One program in one call of the handler.
 pub(crate) struct Run<'a> {
-    pub(crate) message: usize,
+    pub(crate) message: &'a Message<usize>,
+    /// The group to which the effect is published.
+    pub(crate) tells: Option<u8>,
     pub(crate) receives: u32,
     pub(crate) conflicts: &'a Conflicts,
     /// The next number for a name that must be new.
@@ -32,9 +36,20 @@ pub(crate) struct Run<'a> {
 
 impl Run<'_> {
     pub(crate) async fn store_effect(&self, conn: &mut PgConnection) -> Done {
-        let number = i32::try_from(self.message)?;
+        let number = i32::try_from(self.message.body)?;
         let sql = "INSERT INTO public.effect (message) VALUES ($1)";
-        sqlx::query(sql).bind(number).execute(conn).await?;
+        sqlx::query(sql).bind(number).execute(&mut *conn).await?;
+        match self.tells {
+            Some(group) => self.publish("effects", group, conn).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn publish(&self, queue: &str, group: u8, conn: &mut PgConnection) -> Done {
+        let next = Outgoing::json(destination(queue), &self.message.body);
+        let id = outbox::publish(conn, next.group(group).caused_by(self.message)).await?;
+        let sql = "INSERT INTO public.published VALUES ($1)";
+        sqlx::query(sql).bind(id.to_string()).execute(conn).await?;
         Ok(())
     }
 
@@ -55,6 +70,7 @@ impl Run<'_> {
     async fn step(&self, step: &Step, conn: &mut PgConnection) -> Done {
         match step {
             Step::Effect => self.store_effect(conn).await,
+            Step::Publish { group } => self.publish("others", *group, conn).await,
             Step::Sql(act, errors) => {
                 let name = self.names.fetch_add(1, Ordering::Relaxed).to_string();
                 let sql = AssertSqlSafe(act.sql.replace("{n}", &name));
@@ -65,7 +81,7 @@ impl Run<'_> {
                 errors.pass_on(sqlx::query(sql).fetch_all(conn).await)
             }
             Step::Conflict(errors) => {
-                let delivery = (self.message, self.receives);
+                let delivery = (self.message.body, self.receives);
                 if !self.conflicts.lock().unwrap().insert(delivery) {
                     return Ok(());
                 }

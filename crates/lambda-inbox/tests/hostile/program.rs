@@ -40,6 +40,10 @@ pub(crate) enum End {
 pub(crate) enum Step {
     /// Stores the message's effect. Each program has this step once.
     Effect,
+    /// Publishes to a group of a FIFO queue, and notes the id in the same transaction.
+    Publish {
+        group: u8,
+    },
     Sql(&'static Act, Errors),
     /// `SELECT *` from a table that gets another column between two invocations.
     ReadAllColumns(Errors),
@@ -115,6 +119,7 @@ impl Step {
             }
             Self::Nested { end, swallowed, .. } => *swallowed || matches!(end, End::Cancel { .. }),
             Self::Effect
+            | Self::Publish { .. }
             | Self::Guard { .. }
             | Self::FirstRow
             | Self::CutOff { .. }
@@ -156,6 +161,7 @@ impl Step {
     fn expected(&self) -> Expected {
         match self {
             Self::Effect
+            | Self::Publish { .. }
             | Self::Guard { released: true }
             | Self::FirstRow
             | Self::CutOff { .. } => Expected::Once,

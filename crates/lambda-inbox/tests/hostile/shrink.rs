@@ -70,6 +70,12 @@ fn shorter(case: &Case) -> Vec<Case> {
     if case.duplicates {
         add(&|case| case.duplicates = false);
     }
+    if case.publishes {
+        add(&|case| case.publishes = false);
+    }
+    if case.forgets {
+        add(&|case| case.forgets = false);
+    }
     if case.connections > 1 {
         add(&|case| case.connections = 1);
     }
@@ -111,6 +117,7 @@ fn shorter_steps(steps: &[Step]) -> Vec<Vec<Step>> {
                 }
             }
             Step::ReadAllColumns(_)
+            | Step::Publish { .. }
             | Step::Conflict(_)
             | Step::Guard { .. }
             | Step::FirstRow

@@ -34,6 +34,8 @@ pub(crate) fn steps(menu: &Menu) -> BoxedStrategy<Step> {
     add("copy", Just(Step::Copy).boxed());
     add("panic", Just(Step::Panic).boxed());
     add("sleep", Just(Step::Sleep).boxed());
+    let publish = (0..3_u8).prop_map(|group| Step::Publish { group });
+    flat.extend(menu.has("publish").then(|| (12, publish.boxed())));
     let flat = Union::new_weighted(flat);
     if !menu.has("nested") {
         return flat.boxed();

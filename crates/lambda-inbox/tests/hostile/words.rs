@@ -18,6 +18,12 @@ impl Display for Case {
         if self.duplicates {
             write!(f, ", some messages are delivered again")?;
         }
+        if self.publishes {
+            write!(f, ", effects are published")?;
+        }
+        if self.forgets {
+            write!(f, ", a key is forgotten")?;
+        }
         for (number, sent) in self.messages.iter().enumerate() {
             write!(f, "\n  message {number}{sent}")?;
         }
@@ -48,6 +54,7 @@ impl Display for Step {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Effect => write!(f, "store the effect"),
+            Self::Publish { group } => write!(f, "publish to group {group}"),
             Self::Sql(act, errors) => write!(f, "`{}`{errors}", act.sql),
             Self::ReadAllColumns(errors) => write!(f, "`SELECT *` of a changing table{errors}"),
             Self::Conflict(errors) => write!(f, "meet a serialisation failure once{errors}"),

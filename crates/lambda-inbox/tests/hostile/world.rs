@@ -3,6 +3,7 @@
 use crate::finding::{Finding, Rule};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, PgConnection};
 use lambda_inbox::tables::{Schema, migrate};
+use lambda_inbox_store::inspect::forget;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -13,6 +14,7 @@ const QUIET_WITHIN: Duration = Duration::from_millis(500);
 /// The trigger runs the steps of messages whose handler is one SQL statement.
 const TABLES: &str = "
     CREATE TABLE effect (position bigserial, message int, steps text[] NOT NULL DEFAULT '{}');
+    CREATE TABLE published (id text);
     CREATE TABLE changing (id int);
     CREATE TABLE locked AS SELECT 1 AS id;
     CREATE TABLE deferred (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);
@@ -35,7 +37,7 @@ const LEFT: &str = "
 
 pub(crate) struct World {
     pub(crate) database: TestDatabase,
-    admin: PgConnection,
+    pub(crate) admin: PgConnection,
     /// Holds the lock on the row of `locked`.
     _holder: PgConnection,
     own: Vec<i32>,
@@ -99,6 +101,18 @@ impl World {
             .unwrap();
         let numbers = numbers.into_iter().map(usize::try_from);
         numbers.collect::<Result<_, _>>().unwrap()
+    }
+
+    /// Takes a message's effect back and forgets its key, as a person would.
+    pub(crate) async fn forget(&mut self, number: usize, key: &str) {
+        run(
+            &mut self.admin,
+            &format!("DELETE FROM effect WHERE message = {number}"),
+        )
+        .await;
+        let (schema, limit) = (Schema::default(), Duration::from_secs(30));
+        let forgotten = forget(&mut self.admin, &schema, "hostile", key, None, false, limit);
+        assert_eq!(forgotten.await.unwrap().deleted, 1);
     }
 
     /// The MessageIds in the inbox.

@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod plans;
+
 use lambda_inbox_store::outbox::{
     Decision, Fate, Noted, OutboxRow, Search, backlog, decide, due, note, publish, unsent,
 };
 use lambda_inbox_store::{Schema, Table, migrate};
 use lambda_inbox_testkit::postgres::TestDatabase;
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{Connection, PgConnection};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -187,6 +189,9 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
     let mut world = World::new().await;
     world.run("BEGIN").await;
     world.publish(&["x/1"]).await;
+    publish_on(&mut world.connect().await, "x/0").await;
+    // As in the middle of its COMMIT.
+    world.run("SET CONSTRAINTS ALL IMMEDIATE").await;
     let mut other = world.connect().await;
     let second = tokio::spawn(async move { publish_on(&mut other, "x/2").await });
     let mut sender = world.connect().await;
@@ -199,8 +204,8 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
     {}
     // Neither holds up another group.
     publish_on(&mut sender, "y/1").await;
-    assert_eq!(take(&mut sender).await, ["y/1"]);
-    finish(&mut sender, &[("y/1", Fate::Sent)]).await;
+    assert_eq!(take(&mut sender).await, ["x/0", "y/1"]);
+    finish(&mut sender, &[("x/0", Fate::Sent), ("y/1", Fate::Sent)]).await;
 
     world.run("COMMIT").await;
     second.await.unwrap();
@@ -315,8 +320,8 @@ async fn a_destination_can_be_left_out() {
     world.publish(&["a", "x/1"]).await;
     let except = [message("a").destination];
     let others = Search {
-        only: None,
         except: &except,
+        ..Search::default()
     };
     assert_eq!(search(&mut world.connection, others).await, ["x/1"]);
 }
@@ -330,7 +335,7 @@ async fn a_consumer_gets_its_own_messages_and_those_before_them() {
     let ids = [uuid("b"), uuid("x/2"), uuid("rolled back")];
     let mine = Search {
         only: Some(&ids),
-        except: &[],
+        ..Search::default()
     };
     assert_eq!(search(&mut sender, mine).await, ["b", "x/1", "x/2"]);
 }
@@ -371,25 +376,18 @@ async fn large_messages_come_in_portions_that_fit_a_small_functions_memory() {
     }
 }
 
-/// A day's backlog must not make each look slower.
+/// Else a sender that may not send would postpone the message for all others, again and again.
 #[tokio::test]
-async fn what_was_sent_costs_no_time() {
+async fn a_message_that_has_failed_can_be_left_to_other_senders() {
     let mut world = World::new().await;
-    let fill = "INSERT INTO lambda_inbox.outbox \
-           (id, destination, group_id, body, attributes, delay_seconds, position, status, done_at) \
-         SELECT gen_random_uuid(), 'arn:aws:sqs:eu-central-1:111122223333:orders.fifo', 'x', 'x', '{}', 0, n, 'sent', now() \
-         FROM generate_series(1, 20000) AS n";
-    world.run(fill).await;
-    world.publish(&["a", "x/1"]).await;
-    world.run("ANALYZE lambda_inbox.outbox").await;
-    let explained = "SELECT count(*) FROM lambda_inbox.outbox WHERE done_at IS NULL AND status = 'waiting' AND due_at <= now()";
-    let plan: Vec<String> = sqlx::query_scalar(AssertSqlSafe(format!("EXPLAIN {explained}")))
-        .fetch_all(&mut world.connection)
-        .await
-        .unwrap();
-    assert!(
-        plan.iter().any(|line| line.contains("outbox_due")),
-        "{plan:?}"
-    );
-    assert_eq!(take(&mut world.connection).await, ["a", "x/1"]);
+    world.publish(&["a", "b", "x/1", "y/1"]).await;
+    world
+        .run("UPDATE lambda_inbox.outbox SET error = 'AccessDenied' WHERE body IN ('a', 'x/1')")
+        .await;
+    let modest = Search {
+        leaves_failed: 60 * LIMIT,
+        ..Search::default()
+    };
+    assert_eq!(search(&mut world.connection, modest).await, ["b", "y/1"]);
+    assert_eq!(take(&mut world.connect().await).await, ["a", "x/1"]);
 }

@@ -1,0 +1,66 @@
+//! Outside of Lambda there may be no schedule. So a program that polls also sends what is left in the outbox: after a crash, after a
+//! failure, or from other publishers.
+
+use super::relay::send_all;
+use crate::poll::queue_url;
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::Store;
+use lambda_inbox_store::outbox::Search;
+use sqlx::Connection;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The pause between two runs.
+const PAUSE: Duration = Duration::from_secs(15);
+
+/// How long a run sends.
+const RUN_MAX: Duration = Duration::from_secs(50);
+
+/// A program that polls may lack the right to send, which a scheduled function has. Each failure postpones a message. So the program
+/// leaves a failed message alone until the schedule has had its turn.
+pub(super) fn leaves_failed() -> Duration {
+    queue_url().map_or(Duration::ZERO, |_| Duration::from_secs(75))
+}
+
+/// Never returns. If it is dropped while it sends, those messages are sent again.
+pub(crate) async fn sweep(store: Store) {
+    let mut said = None;
+    loop {
+        let ended = timeout(2 * RUN_MAX, run(&store)).await;
+        let reason = ended.map_or_else(
+            |_| Some("the database does not answer".to_owned()),
+            Result::err,
+        );
+        if reason.is_some() && reason != said {
+            tracing::warn!(
+                reason,
+                "the outbox is not sent; if nothing is published here, set LAMBDA_INBOX_SEND_OUTBOX=off"
+            );
+        }
+        said = reason;
+        sleep(PAUSE).await;
+    }
+}
+
+async fn run(store: &Store) -> Result<(), String> {
+    let mut connection = store
+        .extra_connection()
+        .await
+        .map_err(|error| chain(&error))?;
+    let search = Search {
+        leaves_failed: leaves_failed(),
+        ..Search::default()
+    };
+    let relayed = send_all(
+        &mut connection,
+        store.table(),
+        search,
+        Instant::now() + RUN_MAX,
+    )
+    .await;
+    let sent = relayed.map_err(|error| chain(&error))?.sent;
+    if sent > 0 {
+        tracing::info!(sent, "sent what was left in the outbox");
+    }
+    connection.close().await.map_err(|error| chain(&error))
+}

@@ -1,0 +1,121 @@
+//! What runs again publishes under the same ids, so the next service recognises it.
+
+use crate::support::{MINUTE, World, many};
+use lambda_inbox::outbox::{self, Outgoing};
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::{BulkError, HandlerError, Message};
+use lambda_inbox_testkit::event::{Record, event};
+use std::collections::BTreeMap;
+
+const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices";
+const PARCELS: &str = "arn:aws:sqs:eu-central-1:111122223333:parcels.fifo";
+
+/// Two messages to one destination and one to another.
+async fn ship(order: &Message<String>, connection: &mut PgConnection) -> Result<(), HandlerError> {
+    for (to, what) in [
+        (INVOICES, "invoice"),
+        (PARCELS, "parcel"),
+        (INVOICES, "copy"),
+    ] {
+        let next = Outgoing::text(to, format!("{what} of {}", order.body));
+        outbox::publish(connection, next.group("g")).await?;
+    }
+    Ok(())
+}
+
+/// Ids by body, and how many rows still have to be sent.
+async fn outbox(world: &World) -> (BTreeMap<String, String>, i64) {
+    let rows = sqlx::query_as("SELECT body, id::text FROM lambda_inbox.outbox")
+        .fetch_all(&mut world.admin().await)
+        .await
+        .unwrap();
+    let count = rows.len();
+    let ids = BTreeMap::from_iter(rows);
+    assert_eq!(ids.len(), count, "each body once");
+    let waiting =
+        "SELECT count(*) FROM lambda_inbox.outbox WHERE status = 'waiting' AND done_at IS NULL";
+    (ids, world.count(waiting).await)
+}
+
+async fn run(world: &World, sql: &'static str) {
+    sqlx::raw_sql(sql)
+        .execute(&mut world.admin().await)
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn after_a_restore_or_a_forgotten_key_the_ids_are_the_same() {
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().text_handler(ship);
+    let event = many(["7", "8"]);
+    let orders = || event.clone();
+    assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
+    let first = outbox(&world).await;
+    assert_eq!((first.0.len(), first.1), (6, 6));
+
+    run(&world, "TRUNCATE lambda_inbox.inbox, lambda_inbox.outbox").await;
+    assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
+    assert_eq!(outbox(&world).await, first);
+
+    // What was sent is sent again, and is not there twice.
+    run(
+        &world,
+        "UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now(); \
+         DELETE FROM lambda_inbox.inbox WHERE message_id = '7'",
+    )
+    .await;
+    assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
+    assert_eq!(outbox(&world).await, (first.0, 3));
+}
+
+#[tokio::test]
+async fn a_handler_for_many_messages_says_which_one_is_the_cause() {
+    async fn ship_all(
+        orders: &[Message<u32>],
+        connection: &mut PgConnection,
+    ) -> Result<(), BulkError> {
+        for order in orders {
+            let next = Outgoing::text(PARCELS, order.key().id()).group("g");
+            outbox::publish(connection, next.caused_by(order)).await?;
+        }
+        Ok(())
+    }
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().bulk_handler(ship_all);
+    let sent_at = std::time::SystemTime::now();
+    let deliver = async |ids: &[&str]| {
+        let records = ids.iter().map(|id| {
+            let record = Record::new("1").message_id(*id).sent_at(sent_at);
+            record.to_value()
+        });
+        let event = event(records);
+        assert_eq!(world.deliver(&service, MINUTE, event).await, Ok(vec![]));
+        outbox(&world).await.0
+    };
+    let first = deliver(&["a", "b", "c"]).await;
+    run(&world, "TRUNCATE lambda_inbox.inbox, lambda_inbox.outbox").await;
+    // They come in other batches this time.
+    deliver(&["c", "a"]).await;
+    assert_eq!(deliver(&["b"]).await, first);
+}
+
+#[tokio::test]
+async fn if_the_second_run_says_something_else_both_are_kept_under_one_identity() {
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().text_handler(ship);
+    let sent_at = std::time::SystemTime::now();
+    for body in ["wrong", "right"] {
+        let record = Record::new(body).message_id("7").sent_at(sent_at);
+        assert_eq!(
+            world
+                .deliver(&service, MINUTE, event([record.to_value()]))
+                .await,
+            Ok(vec![])
+        );
+        run(&world, "DELETE FROM lambda_inbox.inbox").await;
+    }
+    assert_eq!(outbox(&world).await.1, 6);
+    let identities = "SELECT count(DISTINCT coalesce(attributes ->> 'inbox-id', id::text)) FROM lambda_inbox.outbox";
+    assert_eq!(world.count(identities).await, 3);
+}
