@@ -77,7 +77,7 @@ async fn an_old_message_comes_back_in_time_to_become_a_dead_letter() {
         .unwrap()
         .parse()
         .unwrap();
-    record["attributes"]["SentTimestamp"] = (sent_at - 3 * 86_400_000).to_string().into();
+    record["attributes"]["SentTimestamp"] = (sent_at - 95 * 3_600_000).to_string().into();
     record["attributes"]["ApproximateReceiveCount"] = "80".into();
     fail(&mut consumer, record).await;
     assert_eq!(queue.next_body().await, "later");

@@ -77,3 +77,12 @@ async fn a_row_of_a_second_run_goes_out_under_the_identity_of_the_first() {
         "first"
     );
 }
+
+#[tokio::test]
+async fn a_queue_does_not_wait_for_the_many_groups_of_another() {
+    let rows = "SELECT 'a.fifo', 'x', 'g' || n, n, '{}' FROM generate_series(1, 450) AS n \
+         UNION ALL SELECT 'z.fifo', 'other', 'g', 1, '{}'";
+    let (answer, entries) = relay(rows).await;
+    assert_eq!(answer["sent"], 451);
+    assert_eq!(entries[100]["MessageBody"], "other");
+}

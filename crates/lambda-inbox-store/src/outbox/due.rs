@@ -67,8 +67,10 @@ pub async fn due(
              SET LOCAL idle_in_transaction_session_timeout = {limit}; {BY_INDEX}",
             limit = milliseconds(limit)
         ),
-        // RDS Proxy shares no session in which somebody has said SET.
-        Profile::Pooled => BEGIN.to_owned(),
+        // RDS Proxy shares no session in which somebody has said SET. That matters for a consumer's kept connection only. Until the
+        // next ANALYZE, its search may read what waits. It gives up after two seconds, and the relay goes on.
+        Profile::Pooled if search.only.is_some() => BEGIN.to_owned(),
+        Profile::Pooled => format!("{BEGIN}; {BY_INDEX}"),
     };
     let sql = format!("{begin}; {}", due_rows(&table.schema, search));
     let rows = sqlx::raw_sql(AssertSqlSafe(sql))

@@ -53,7 +53,8 @@ fn position(schema: &str) -> String {
     )
 }
 
-/// Has the stored message with this id sent once more. Returns `false` and changes nothing if it is not the same message.
+/// Has the stored message with this id sent once more, unless a person has skipped it. Returns `false` and changes nothing if it is
+/// not the same message.
 ///
 /// # Errors
 /// Those of the statement.
@@ -65,9 +66,9 @@ pub async fn publish_again(
     // A row that still waits is not locked, because a sender may have it in its hands.
     let sql = format!(
         "WITH same AS (\
-           SELECT id, done_at FROM {outbox} WHERE id = $1::text::uuid \
+           SELECT id, status FROM {outbox} WHERE id = $1::text::uuid \
            AND (group_id, body, attributes) IS NOT DISTINCT FROM ($2::text, $3::text, $4::text::jsonb)), \
-         again AS (UPDATE {outbox} SET {AGAIN} WHERE id = (SELECT id FROM same WHERE done_at IS NOT NULL)) \
+         again AS (UPDATE {outbox} SET {AGAIN} WHERE id = (SELECT id FROM same WHERE status = 'sent')) \
          SELECT EXISTS (SELECT FROM same)",
         outbox = format_args!("{}.outbox", schema.quoted())
     );

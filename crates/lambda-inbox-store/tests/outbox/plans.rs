@@ -2,7 +2,7 @@
 
 use crate::{LIMIT, World, message, uuid};
 use lambda_inbox_store::outbox::{Decision, Search, backlog, decide, due, note, unsent};
-use lambda_inbox_store::{Schema, Table};
+use lambda_inbox_store::{Profile, Schema, Table};
 use sqlx::AssertSqlSafe;
 
 /// Entries that this session has read from the table and its indexes. Within a transaction the sum only grows.
@@ -67,6 +67,10 @@ async fn each_statement_reads_little(shape: &str) {
     world.publish(&["a", "x/1", "x/2"]).await;
     let ids = [uuid("a"), uuid("x/2").to_uppercase()];
     let except = [message("a").destination.replace("orders", "backlog")];
+    let pooled = Table {
+        profile: Profile::Pooled,
+        ..Table::default()
+    };
     let all = Search::default();
     let others = Search {
         except: &except,
@@ -76,13 +80,19 @@ async fn each_statement_reads_little(shape: &str) {
         only: Some(&ids),
         ..all
     };
-    for _statistics in ["old", "new"] {
-        for (what, search, expected) in [
-            ("all", all, 10..=1100),
-            ("others", others, 3..=3),
-            ("own", own, 3..=3),
+    for statistics in ["old", "new"] {
+        for (what, table, search, expected) in [
+            ("pooled", &pooled, all, 10..=1100),
+            ("own, pooled", &pooled, own, 3..=3),
+            ("all", &table, all, 10..=1100),
+            ("others", &table, others, 3..=3),
+            ("own", &table, own, 3..=3),
         ] {
-            let look = async |it: &mut World| due(&mut it.connection, &table, search, LIMIT).await;
+            // A kept connection behind a pooler takes no settings, so its plan needs true statistics.
+            if (what, statistics) == ("own, pooled", "old") {
+                continue;
+            }
+            let look = async |it: &mut World| due(&mut it.connection, table, search, LIMIT).await;
             let found = reads(world, what, READ_MAX, look).await.unwrap();
             assert!(expected.contains(&found.rows.len()), "{what}");
         }

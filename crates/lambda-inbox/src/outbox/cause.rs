@@ -4,7 +4,7 @@
 //! service must then recognise what it already has. So the id comes from the message that is handled and from the number of the
 //! publication, and is the same in each run.
 
-use crate::record::message::{idempotency_key, sent_at};
+use crate::record::message::idempotency_key;
 use aws_lambda_events::sqs::SqsMessage;
 use lambda_inbox_store::Entry;
 use std::time::SystemTime;
@@ -15,6 +15,10 @@ const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
 const FIRST_MONDAY: u64 = 4 * DAY;
 
+/// How old the time in a new id may be. A time-ordered inbox takes it for the time of sending, and has partitions for 15 days. So a
+/// message has five days to arrive, and a queue keeps it for four by default.
+const AGE_MAX: u64 = 10 * DAY;
+
 /// The message that a handler works on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Cause {
@@ -24,11 +28,15 @@ pub(super) struct Cause {
 
 impl Cause {
     pub(super) fn new(entry: &Entry, record: &SqsMessage) -> Self {
-        // Two deployments may have the same consumer and get the same events, and both publish.
         let queue = record.event_source_arn.as_deref().unwrap_or_default();
+        Self::at(milliseconds(SystemTime::now()), entry, queue)
+    }
+
+    /// The queue counts, because two deployments may have the same consumer and the same keys, and both publish.
+    fn at(now: u64, entry: &Entry, queue: &str) -> Self {
         Self {
             name: Uuid::new_v5(&idempotency_key(entry), queue.as_bytes()),
-            time: time(entry, record, queue.ends_with(".fifo")),
+            time: time(now, entry, queue.ends_with(".fifo")),
         }
     }
 
@@ -47,10 +55,9 @@ impl Cause {
     }
 }
 
-/// The time in the ids. It must be the same in each run. It must also be within the last 15 days, because a time-ordered inbox
-/// takes it for the time of sending.
-fn time(entry: &Entry, record: &SqsMessage, is_fifo: bool) -> u64 {
-    let (first, last) = (milliseconds(entry.sent_at), milliseconds(sent_at(record)));
+/// The time in the ids, which must be the same in each run.
+fn time(now: u64, entry: &Entry, is_fifo: bool) -> u64 {
+    let first = entry.sent_at.map_or(now, milliseconds);
     let time = match entry.key.source() {
         "outbox" => first,
         // Records that a test makes one after the other have the same hour.
@@ -58,14 +65,11 @@ fn time(entry: &Entry, record: &SqsMessage, is_fifo: bool) -> u64 {
         // The message gets a new time if its producer sends it again, or in a FIFO dead-letter queue. Most often the week stays.
         _ => first - first.saturating_sub(FIRST_MONDAY) % (7 * DAY),
     };
-    // Messages that cause each other would pass one time on for ever.
-    time + last.saturating_sub(time) / (14 * DAY) * (14 * DAY)
+    time + now.saturating_sub(time) / AGE_MAX * AGE_MAX
 }
 
-fn milliseconds(time: Option<SystemTime>) -> u64 {
-    let since = time
-        .unwrap_or_else(SystemTime::now)
-        .duration_since(SystemTime::UNIX_EPOCH);
+fn milliseconds(time: SystemTime) -> u64 {
+    let since = time.duration_since(SystemTime::UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -78,7 +82,7 @@ mod tests {
     /// 2026-01-05.
     const MONDAY: u64 = 20_458 * DAY;
 
-    /// `first` is the time that the key has, and `last` the record's SentTimestamp.
+    /// `first` is the time that the key has, and `last` that of the run.
     fn cause(source: &str, id: &str, queue: &str, first: u64, last: u64) -> Cause {
         let entry = Entry {
             consumer: Consumer::new("payments").unwrap(),
@@ -88,12 +92,7 @@ mod tests {
             fingerprint: Fingerprint::of_body(""),
             transport_message_id: id.into(),
         };
-        let mut record = SqsMessage::default();
-        record.event_source_arn = Some(queue.to_owned());
-        record
-            .attributes
-            .insert("SentTimestamp".to_owned(), last.to_string());
-        Cause::new(&entry, &record)
+        Cause::at(last, &entry, queue)
     }
 
     #[test]
@@ -114,15 +113,15 @@ mod tests {
     }
 
     #[test]
-    fn the_time_is_the_same_in_each_run_and_never_two_weeks_old() {
+    fn the_time_is_the_same_in_each_run_and_never_ten_days_old() {
         for (source, queue, first, last, expected) in [
             ("sqs", "q", DAY + 5, DAY + 5, DAY),
-            ("sqs", "q", DAY + 5, 13 * DAY, DAY),
+            ("sqs", "q", DAY + 5, 10 * DAY, DAY),
             ("sqs", "q.fifo", DAY, DAY, 0),
             ("shop", "q", 7 * DAY - 1, 7 * DAY - 1, 0),
             ("shop", "q", 7 * DAY, 7 * DAY, 7 * DAY),
-            ("outbox", "q", 5, 14 * DAY, 5),
-            ("outbox", "q", 5, 30 * DAY, 28 * DAY + 5),
+            ("outbox", "q", 5, 10 * DAY, 5),
+            ("outbox", "q", 5, 25 * DAY, 20 * DAY + 5),
         ] {
             let cause = cause(source, "7", queue, MONDAY + first, MONDAY + last);
             assert_eq!(

@@ -30,6 +30,8 @@
 mod cause;
 mod own;
 #[cfg(feature = "sqs")]
+mod pages;
+#[cfg(feature = "sqs")]
 mod relay;
 mod scope;
 #[cfg(feature = "sqs")]

@@ -3,6 +3,7 @@
 //! A sender locks the rows, sends them, notes the result and commits. If it dies in between, its locks go with its
 //! connection, and the rows are sent again, under the same identities.
 
+use super::pages::Pages;
 use super::send::{Answer, ENTRIES_MAX, send};
 use lambda_inbox_store::outbox::{Fate, Noted, OutboxRow, Search, due, note};
 use lambda_inbox_store::{Schema, Table};
@@ -55,14 +56,16 @@ pub(super) async fn send_all(
     let mut relayed = Relayed::default();
     // Destinations that cannot be reached. Asking them again and again would leave no time for the others.
     let mut except: Vec<String> = Vec::new();
-    let (mut after, mut has_more) = (None, false);
+    let mut pages = Pages::new();
     // A request that is cut off counts as failed, and its group pauses. So none begins in the last tenth of the time.
     let begin_until = until - until.saturating_duration_since(Instant::now()) / 10;
-    while Instant::now() < begin_until {
+    while Instant::now() < begin_until
+        && let Some(page) = pages.next()
+    {
         let left = until.saturating_duration_since(Instant::now());
         let search = Search {
             except: &except,
-            after: after.as_ref(),
+            after: Some(&page.after),
             ..search
         };
         let due = due(connection, table, search, left + NOTE_MAX).await?;
@@ -76,12 +79,7 @@ pub(super) async fn send_all(
             }
         }
         except.extend(unreachable(&due.rows, &noted));
-        has_more |= due.has_more;
-        after = due.last;
-        // After the last group, we begin again with the first.
-        if after.is_none() && !std::mem::take(&mut has_more) {
-            break;
-        }
+        pages.follow(page, due);
     }
     Ok(relayed)
 }

@@ -7,11 +7,13 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_store::Store;
 use lambda_inbox_store::outbox::Search;
 use sqlx::Connection;
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The pause between two runs.
-const PAUSE: Duration = Duration::from_secs(15);
+/// The pause between two runs is up to twice as long, at random. Else the same program would always come first, and it may be one
+/// that cannot send.
+const PAUSE_MS: u64 = 10_000;
 
 /// How long a run sends.
 const RUN_MAX: Duration = Duration::from_secs(50);
@@ -38,7 +40,8 @@ pub(crate) async fn sweep(store: Store) {
             );
         }
         said = reason;
-        sleep(PAUSE).await;
+        let more = RandomState::new().hash_one(()) % PAUSE_MS;
+        sleep(Duration::from_millis(PAUSE_MS + more)).await;
     }
 }
 

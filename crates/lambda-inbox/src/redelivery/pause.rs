@@ -43,7 +43,9 @@ fn longest(message: &Reported, queue: Rules) -> Duration {
     let receives = receives_max.saturating_sub(message.earlier);
     let needed = queue.timeout.saturating_mul(receives);
     let left = (queue.retention / 4 * 3).saturating_sub(message.age);
-    left.saturating_sub(needed).max(queue.timeout)
+    // A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
+    let share = queue.retention.saturating_sub(message.age) / 4 / receives_max.max(1);
+    left.saturating_sub(needed).max(share).max(queue.timeout)
 }
 
 fn pause(message: &Reported, timeout: Duration, max: Duration) -> Option<Duration> {
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_a_dead_letter_a_day_before_sqs_would_delete_it() {
+    fn a_message_is_a_dead_letter_well_before_sqs_would_delete_it() {
         for (receives, wish) in [
             (100, Wish::Later),
             (1000, Wish::Later),
@@ -130,10 +132,19 @@ mod tests {
                     .map_or(TIMEOUT, |it| it.1)
             });
             assert!(
-                (70 * HOUR..=72 * HOUR).contains(&age),
+                (70 * HOUR..=78 * HOUR).contains(&age),
                 "{receives}: {age:?}"
             );
         }
+    }
+
+    #[test]
+    fn an_old_message_with_few_receives_keeps_its_pauses() {
+        let old = Reported {
+            age: 300 * HOUR,
+            ..reported("a", 3, Wish::After(HOUR))
+        };
+        assert_eq!(seconds(vec![old], TIMEOUT), [("a".to_owned(), 3600)]);
     }
 
     #[test]

@@ -11,8 +11,7 @@ use futures_util::{FutureExt, StreamExt, stream};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-use tokio::sync::OnceCell;
+use std::time::{Duration, SystemTime};
 
 /// How many messages SQS takes in one request.
 const ENTRIES_MAX: usize = 10;
@@ -24,6 +23,9 @@ const REQUESTS_MAX: usize = 8;
 #[cfg(feature = "poll")]
 const HIDDEN_MIN: Duration = Duration::from_secs(30);
 
+/// How long a queue's rules are kept. People raise the retention during an outage.
+const RULES_KEPT: Duration = Duration::from_secs(300);
+
 /// The queues of this process, by ARN. Most functions have one.
 #[derive(Default)]
 pub(super) struct Queues(Mutex<HashMap<Arc<str>, Arc<Queue>>>);
@@ -31,7 +33,8 @@ pub(super) struct Queues(Mutex<HashMap<Arc<str>, Arc<Queue>>>);
 pub(crate) struct Queue {
     pub(crate) client: Client,
     pub(crate) url: String,
-    rules: OnceCell<Rules>,
+    /// With the time at which SQS was asked.
+    rules: tokio::sync::Mutex<Option<(SystemTime, Rules)>>,
 }
 
 /// What a queue does with a message that is not deleted.
@@ -64,28 +67,33 @@ impl Queue {
         Self {
             client: client(&address.region),
             url: url(address),
-            rules: OnceCell::new(),
+            rules: None.into(),
         }
     }
 
-    /// Asks SQS the first time.
+    /// Asks SQS the first time, and then every few minutes.
     pub(crate) async fn rules(&self) -> Result<Rules, BoxError> {
-        let ask = async || {
-            let request = self.client.get_queue_attributes().queue_url(&self.url);
-            let request = request.attribute_names(Name::All);
-            let answer = request.send().await.map_err(|error| text(&error))?;
-            let attributes = answer.attributes.unwrap_or_default();
-            let time = |name| attributes.get(&name)?.parse().ok().map(Duration::from_secs);
-            Ok(Rules {
-                timeout: time(Name::VisibilityTimeout)
-                    .ok_or("SQS did not say the queue's visibility timeout")?,
-                retention: time(Name::MessageRetentionPeriod).unwrap_or(Duration::MAX),
-                receives_max: attributes
-                    .get(&Name::RedrivePolicy)
-                    .and_then(|policy| receives_max(policy)),
-            })
+        let mut known = self.rules.lock().await;
+        if let Some((asked, rules)) = *known
+            && asked.elapsed().is_ok_and(|age| age < RULES_KEPT)
+        {
+            return Ok(rules);
+        }
+        let request = self.client.get_queue_attributes().queue_url(&self.url);
+        let request = request.attribute_names(Name::All);
+        let answer = request.send().await.map_err(|error| text(&error))?;
+        let attributes = answer.attributes.unwrap_or_default();
+        let time = |name| attributes.get(&name)?.parse().ok().map(Duration::from_secs);
+        let rules = Rules {
+            timeout: time(Name::VisibilityTimeout)
+                .ok_or("SQS did not say the queue's visibility timeout")?,
+            retention: time(Name::MessageRetentionPeriod).unwrap_or(Duration::MAX),
+            receives_max: attributes
+                .get(&Name::RedrivePolicy)
+                .and_then(|policy| receives_max(policy)),
         };
-        self.rules.get_or_try_init(ask).await.copied()
+        *known = Some((SystemTime::now(), rules));
+        Ok(rules)
     }
 
     /// How long a message is hidden from when this process receives it, and again from each time when it is still running.

@@ -58,15 +58,16 @@ async fn after_a_restore_or_a_forgotten_key_the_ids_are_the_same() {
     assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
     assert_eq!(outbox(&world).await, first);
 
-    // What was sent is sent again, and is not there twice.
+    // What was sent is sent again, and is not there twice. What was skipped stays so.
     run(
         &world,
         "UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now(); \
+         UPDATE lambda_inbox.outbox SET status = 'skipped' WHERE body = 'copy of 7'; \
          DELETE FROM lambda_inbox.inbox WHERE message_id = '7'",
     )
     .await;
     assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
-    assert_eq!(outbox(&world).await, (first.0, 3));
+    assert_eq!(outbox(&world).await, (first.0, 2));
 }
 
 #[tokio::test]
