@@ -44,7 +44,7 @@ package: ## Release builds as zips for `sam deploy`, checked against the templat
 bench: ## Against what one writes by hand, and pgbench, in one run (about four minutes; the first time, release builds take several more)
 	@scripts/with-postgres cargo run --quiet --profile release-bench -p lambda-inbox-benches -- $(ARGS)
 
-lint: ## Format, clippy, docs, dependencies, spelling
+lint: ## Format, linters and type checkers, docs, dependencies, spelling, unchanged migrations (needs npm)
 	@scripts/lint
 
 docs: ## The documentation as a book, with its links checked

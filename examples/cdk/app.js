@@ -45,7 +45,7 @@ class Database extends cdk.Stack {
       deletionProtection: true,
       removalPolicy: cdk.RemovalPolicy.SNAPSHOT,
     });
-    this.instance.secret.applyRemovalPolicy(cdk.RemovalPolicy.RETAIN);
+    this.instance.secret?.applyRemovalPolicy(cdk.RemovalPolicy.RETAIN);
     // One group for all functions. If each had its own, this stack would have to know them.
     this.functions = new ec2.SecurityGroup(this, 'Functions', { vpc: this.vpc });
     this.instance.connections.allowDefaultPortFrom(this.functions);

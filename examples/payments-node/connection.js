@@ -7,13 +7,13 @@ const { join } = require('node:path');
 module.exports = () => {
   if (process.env.DATABASE_URL) return { connectionString: process.env.DATABASE_URL };
   const [host, port, database, user, pooled] = ['HOST', 'PORT', 'NAME', 'USER', 'POOLED'].map(
-    (name) => process.env[`LAMBDA_INBOX_DB_${name}`],
+    (name) => process.env[`LAMBDA_INBOX_DB_${name}`] ?? '',
   );
   const { Signer } = require('@aws-sdk/rds-signer');
   const signer = new Signer({ hostname: host, port: Number(port), username: user });
   return {
     host,
-    port,
+    port: Number(port),
     database,
     user,
     // A token is valid for 15 minutes, so each connection gets its own.

@@ -45,7 +45,7 @@ class Deploy(unittest.TestCase):
                 (folder / stack).write_text("\t".join(values.split()) + "\n")
             environment = {"PATH": f"{folder}:/usr/bin:/bin", "HOME": os.environ.get("HOME", "/"), "STACKS": name}
             result = subprocess.run(
-                [ROOT / "scripts/deploy", *arguments], env=environment | variables, capture_output=True, text=True
+                [ROOT / "scripts/deploy", *arguments], env=environment | variables, capture_output=True, text=True, check=False
             )
             self.check = (folder / "check").read_text() if (folder / "check").exists() else None
             return result, calls.read_text().splitlines()

@@ -67,6 +67,7 @@ class Package(unittest.TestCase):
         return subprocess.run(
             [ROOT / "scripts" / "package", *arguments],
             env=environment | variables,
+            check=False,
             capture_output=True,
             text=True,
         )

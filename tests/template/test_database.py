@@ -8,8 +8,8 @@ import unittest.mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
-from expanded import CONSUMER, DATABASE, PSEUDO, ROOT, outputs, refusals, source  # noqa: E402
-from support import DATABASE_OUTPUTS, DATABASES, NETWORK, Refusing, logical_ids, of_type, on_every_database  # noqa: E402
+from expanded import CONSUMER, DATABASE, PSEUDO, ROOT, outputs, refusals, source
+from support import DATABASE_OUTPUTS, DATABASES, NETWORK, Refusing, logical_ids, of_type, on_every_database
 
 
 class Database(unittest.TestCase, Refusing):

@@ -12,8 +12,8 @@ import tomlkit
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
-from expanded import CONSUMER, ROOT, resources, source  # noqa: E402
-from support import DATABASE_OUTPUTS, OUTGOING, QUEUE, STACKS, Refusing, logical_ids, of_type, on_every_stack  # noqa: E402
+from expanded import CONSUMER, ROOT, resources, source
+from support import DATABASE_OUTPUTS, OUTGOING, QUEUE, STACKS, Refusing, logical_ids, of_type, on_every_stack
 
 DAY = 86_400
 FUNCTIONS = ("ConsumerFunction", "PruneFunction", "MigrateFunction")

@@ -46,7 +46,9 @@ class Environment:
         except OSError:
             self._api.close()
             raise
-        os.set_blocking(self._process.stdout.fileno(), False)
+        assert self._process.stdout is not None
+        self._output = self._process.stdout
+        os.set_blocking(self._output.fileno(), False)
         self._mark = _mark(function, self._process.pid)
         threading.Thread(target=self._watch, daemon=True).start()
 
@@ -79,7 +81,7 @@ class Environment:
 
     def _watch(self):
         readable = select.poll()
-        readable.register(self._process.stdout, select.POLLIN)
+        readable.register(self._output, select.POLLIN)
         while self._read():
             readable.poll()
         code = self._process.wait()
@@ -93,7 +95,7 @@ class Environment:
         """Reads what is in the pipe. False if there will be no more."""
         with self._reading:
             while True:
-                chunk = self._process.stdout.read(65536)
+                chunk = self._output.read(65536)
                 if chunk is None:
                     return True
                 *lines, self._unfinished = (self._unfinished + chunk).split(b"\n")

@@ -74,6 +74,7 @@ class Exchange:
             if self._gone:
                 return None
             invocation, self._waiting = self._waiting, None
+            assert invocation is not None
             self._running = invocation.request_id
             return invocation
 

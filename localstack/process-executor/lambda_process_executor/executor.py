@@ -37,6 +37,7 @@ class ProcessExecutor(RuntimeExecutor):
         # As Lambda does after a crash or a timeout.
         if not self._environment or not self._environment.is_alive():
             self._begin()
+        assert self._environment is not None
         began = time.time()
         timeout = self.function_version.config.timeout
         invocation = Invocation(

@@ -22,7 +22,7 @@ class RuntimeApi:
 
     def __init__(self, exchange: Exchange):
         self._server = _Server(("127.0.0.1", 0), _handler(exchange))
-        self.address = "127.0.0.1:%d" % self._server.server_address[1]
+        self.address = f"127.0.0.1:{self._server.server_address[1]}"
         threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self):

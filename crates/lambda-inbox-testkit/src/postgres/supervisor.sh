@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Runs one private PostgreSQL server that cannot outlive the process which wants it: that process holds the other end
 # of our stdin, and the kernel closes it however the process dies.
 #
