@@ -12,6 +12,7 @@ use sqlx::PgConnection;
 use std::time::Duration;
 use tokio::time::Instant;
 
+pub use lambda_inbox_store::Difference;
 pub use lambda_inbox_store::inspect::{
     CollationChange, Connections, DatabaseFacts, KeyAge, Lacking, OpenTransaction, TableFacts,
 };

@@ -42,7 +42,7 @@ pub use prune::{
     PrunerBuilder, Retention, Stopped, TablePruned, TimeOrderedPruned,
 };
 pub use tables::{
-    DAYS_AHEAD, DAYS_BACK, Duty, GrantError, Layout, LayoutError, MigrateError, Migrated,
-    PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table, TimeOrdered,
-    create_time_ordered, grant, migrate,
+    DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION, Layout, LayoutError,
+    MigrateError, Migrated, PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table,
+    TimeOrdered, create_time_ordered, grant, migrate,
 };

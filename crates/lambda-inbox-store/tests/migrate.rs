@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use lambda_inbox_connect::is_behind_pooler;
-use lambda_inbox_store::{Migrated, Schema, create_time_ordered, migrate};
+use lambda_inbox_store::{LATEST_VERSION, Migrated, Schema, create_time_ordered, migrate};
 use lambda_inbox_testkit::postgres::{PgBouncer, TestDatabase, is_left_out};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::process::Command;
@@ -21,7 +21,9 @@ async fn twenty_at_once_migrate_an_empty_database_once() {
     }
     let results = tasks.join_all().await;
     assert!(
-        results.iter().all(|migrated| migrated.after == 5),
+        results
+            .iter()
+            .all(|migrated| migrated.after == LATEST_VERSION),
         "{results:?}"
     );
     let again = migrate(&mut database.connect().await.unwrap(), &Schema::default())
@@ -30,8 +32,8 @@ async fn twenty_at_once_migrate_an_empty_database_once() {
     assert_eq!(
         again,
         Migrated {
-            before: 5,
-            after: 5
+            before: LATEST_VERSION,
+            after: LATEST_VERSION
         }
     );
 }
@@ -46,7 +48,7 @@ async fn the_bookkeeping_stays_out_of_the_users_own() {
         migrated,
         Migrated {
             before: 0,
-            after: 5
+            after: LATEST_VERSION
         }
     );
     let tables: Vec<String> = sqlx::query_scalar(
@@ -111,30 +113,53 @@ async fn the_table_has_its_own_autovacuum_settings() {
 
 /// The files are SQL that psql runs as it stands, for those who migrate with tools of their own.
 #[tokio::test]
-async fn the_files_are_plain_sql_for_the_default_schema() {
+async fn tables_from_any_number_of_the_files_can_be_migrated() {
     let database = TestDatabase::create().await.unwrap();
     let mut connection = database.connect().await.unwrap();
-    sqlx::raw_sql("CREATE SCHEMA lambda_inbox")
-        .execute(&mut connection)
-        .await
-        .unwrap();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/migrations");
     let mut files: Vec<_> = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
     files.sort();
-    for file in files {
-        let sql = std::fs::read_to_string(file).unwrap();
-        sqlx::raw_sql(AssertSqlSafe(sql))
-            .execute(&mut connection)
-            .await
-            .unwrap();
+    let mut script =
+        "DROP SCHEMA IF EXISTS lambda_inbox CASCADE; CREATE SCHEMA lambda_inbox;".to_owned();
+    for (number, file) in (1..).zip(files) {
+        script += &std::fs::read_to_string(file).unwrap();
+        let sql = AssertSqlSafe(script.clone());
+        sqlx::raw_sql(sql).execute(&mut connection).await.unwrap();
+        let migrated = migrate(&mut connection, &Schema::default()).await.unwrap();
+        // File 3 makes no table, and each run repeats it.
+        let before = if number == 3 { 2 } else { number };
+        assert_eq!((migrated.before, migrated.after), (before, LATEST_VERSION));
+        let noted = sqlx::query_scalar("SELECT count(*) FROM lambda_inbox.migration");
+        let noted: i64 = noted.fetch_one(&mut connection).await.unwrap();
+        assert_eq!(noted, LATEST_VERSION, "each new file must note its version");
     }
-    sqlx::query("SELECT FROM lambda_inbox.inbox")
-        .execute(&mut connection)
-        .await
-        .unwrap();
+}
+
+#[tokio::test]
+async fn a_table_of_the_users_is_not_taken_for_the_inbox() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = database.connect().await.unwrap();
+    let sql = "CREATE TABLE inbox (message_id text PRIMARY KEY)";
+    sqlx::raw_sql(sql).execute(&mut connection).await.unwrap();
+    let public = Schema::new("public").unwrap();
+    let error = migrate(&mut connection, &public).await.unwrap_err();
+    assert!(format!("{error:?}").contains("already exists"), "{error:?}");
+}
+
+#[tokio::test]
+async fn with_nothing_to_do_a_migration_locks_no_table_that_consumers_use() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut other = database.connect().await.unwrap();
+    let schema = Schema::default();
+    migrate(&mut other, &schema).await.unwrap();
+    create_time_ordered(&mut other, &schema).await.unwrap();
+    let sql = "BEGIN; LOCK lambda_inbox.inbox, lambda_inbox.inbox_by_time, lambda_inbox.inbox_failure, lambda_inbox.outbox";
+    sqlx::raw_sql(sql).execute(&mut other).await.unwrap();
+    let mut connection = database.connect().await.unwrap();
+    migrate(&mut connection, &schema).await.unwrap();
 }
 
 /// A deployment that is rolled back runs the release before on the tables of the one after.
@@ -208,7 +233,7 @@ async fn a_schema_of_an_earlier_version_is_upgraded_and_keeps_its_rows() {
         .await
         .unwrap();
     let migrated = migrate(&mut connection, &Schema::default()).await.unwrap();
-    assert_eq!((migrated.before, migrated.after), (1, 5));
+    assert_eq!((migrated.before, migrated.after), (1, LATEST_VERSION));
     let keys: i64 = sqlx::query_scalar(
         "SELECT count(*) FROM lambda_inbox.inbox WHERE NOT EXISTS (SELECT FROM lambda_inbox.inbox_failure)",
     )
@@ -244,7 +269,7 @@ async fn a_role_needs_create_on_the_database_only_if_there_is_no_schema() {
         .await
         .unwrap();
     let migrated = migrate(&mut connection, &schema).await.unwrap();
-    assert_eq!((migrated.before, migrated.after), (0, 5));
+    assert_eq!((migrated.before, migrated.after), (0, LATEST_VERSION));
 }
 
 /// Only a missing privilege is one.
@@ -297,14 +322,14 @@ async fn a_migration_through_an_undeclared_pooler_leaves_no_lock_behind() {
     let pooler = PgBouncer::start_unnoticed(&database, 2).await.unwrap();
     let schema = Schema::default();
     let mut direct = database.connect().await.unwrap();
-    for before in [0, 5] {
+    for before in [0, LATEST_VERSION] {
         let mut pooled = PgConnection::connect_with(&pooler.options()).await.unwrap();
         let migrated = migrate(&mut pooled, &schema).await.unwrap();
-        assert_eq!((migrated.before, migrated.after), (before, 5));
+        assert_eq!((migrated.before, migrated.after), (before, LATEST_VERSION));
         create_time_ordered(&mut pooled, &schema).await.unwrap();
         assert_eq!(advisory_locks(&mut direct).await, 0);
         let at_once = timeout(Duration::from_secs(5), migrate(&mut direct, &schema));
-        assert_eq!(at_once.await.unwrap().unwrap().after, 5);
+        assert_eq!(at_once.await.unwrap().unwrap().after, LATEST_VERSION);
     }
 }
 

@@ -36,6 +36,7 @@ pub(super) fn check(facts: &Facts, is_here: bool) -> Report {
     report.findings.extend(tls(way, database));
     report.findings.extend(pooler(way, database));
     report.findings.extend(migrations(database));
+    report.findings.extend(super::shape::check(database));
     let lacking = database.lacking.iter();
     let lacking = lacking.filter(|it| !is_here || it.duty == CONSUMER || it.role != database.role);
     report.findings.extend(lacking.map(rights));
@@ -115,7 +116,10 @@ fn migrations(database: &DatabaseFacts) -> Option<Finding> {
         },
         subject: place(database),
         seen,
-        why: "Consumers cannot book anything. Their messages come back, and become dead letters."
+        why: match has_none {
+true => "Consumers cannot book anything. Their messages come back, and become dead letters.",
+false => "This release relies on them. Without them messages can fail, and become dead letters.",
+}
             .to_owned(),
         fix: MIGRATE.to_owned(),
     })

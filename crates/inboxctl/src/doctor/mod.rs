@@ -13,6 +13,7 @@ mod fix;
 mod print;
 pub(crate) mod report;
 pub(crate) mod rules;
+mod shape;
 mod source;
 mod terraform;
 

@@ -28,6 +28,16 @@ async fn each_fault_of_a_database_is_found_and_nothing_else() {
             "DELETE FROM lambda_inbox.migration WHERE version > 3",
             "migrations-missing",
         ),
+        ("DROP TABLE lambda_inbox.migration", "migrations-missing"),
+        ("DROP TABLE lambda_inbox.inbox_failure", "table-differs"),
+        (
+            "ALTER TABLE lambda_inbox.inbox ADD CHECK (source <> 'x')",
+            "table-differs",
+        ),
+        (
+            "ALTER TABLE lambda_inbox.inbox DROP CONSTRAINT inbox_pkey",
+            "table-not-guarded",
+        ),
         (
             "ALTER TABLE lambda_inbox.inbox DISABLE TRIGGER ALL",
             "table-not-guarded",
@@ -58,6 +68,22 @@ async fn each_fault_of_a_database_is_found_and_nothing_else() {
         let found = world.run_with(DOCTOR, &configured).findings();
         assert_eq!(found, [expected], "{fault}");
     }
+}
+
+#[tokio::test]
+async fn a_slower_key_and_a_missing_index_are_found_with_the_statements_to_paste() {
+    let mut world = World::migrated().await;
+    let fault = "ALTER TABLE lambda_inbox.inbox DROP CONSTRAINT inbox_pkey, ADD PRIMARY KEY (consumer, source, message_id); \
+                 DROP INDEX lambda_inbox.inbox_processed_at";
+    world.sql(fault).await;
+    assert_eq!(world.run(DOCTOR).findings().len(), 2);
+    let told = world.run(&["doctor"]).failed_text(1);
+    for line in told.lines().map(str::trim) {
+        if line.starts_with("CREATE ") || line.starts_with("ALTER ") {
+            world.sql(line).await;
+        }
+    }
+    assert!(world.run(DOCTOR).findings().is_empty(), "{told}");
 }
 
 /// The deployed functions know how long keys are kept.

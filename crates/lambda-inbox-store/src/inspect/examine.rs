@@ -5,9 +5,9 @@ use super::{one, rows};
 use crate::prune::retention::{CutOffs, Retention};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
-use crate::tables::migrate::{missing, table_name as migration_table};
+use crate::tables::migrate::{missing, table_name as migration_table, version_sql};
 use crate::tables::partitions::days_covered_sql;
-use crate::tables::{Duty, Schema, time_ordered};
+use crate::tables::{Difference, Duty, LATEST_VERSION, Schema, shape, time_ordered};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
@@ -32,6 +32,9 @@ pub struct DatabaseFacts {
     pub connections: Connections,
     /// The inbox's tables that exist. Partitions count as one table.
     pub tables: Vec<TableFacts>,
+    /// Tables that differ from what the migrations make. Empty unless the schema is known to have this build's version.
+    #[serde(default)]
+    pub differences: Vec<Difference>,
     /// Columns of keys that are not compared byte for byte, with their collations.
     pub collated_columns: Vec<String>,
     /// Set if the system's library now sorts text in another way than when the database was made.
@@ -138,6 +141,11 @@ pub async fn examine(
     facts.missing_migrations = missing
         .map(|(number, name)| format!("{number} {name}"))
         .collect();
+    if version == Some(LATEST_VERSION) {
+        let (sql, none) = (shape::parts_sql(schema), Arguments::default());
+        let parts: Vec<shape::Part> = rows(look.connection, limit, sql, &none).await?;
+        facts.differences = shape::differences(&parts);
+    }
     if major(&facts.server_version) >= 15 {
         facts.collation_change = look.first(COLLATION_CHANGE.to_owned()).await?;
     }
@@ -196,21 +204,21 @@ impl Look<'_> {
     async fn version(&mut self) -> Result<Option<i64>, sqlx::Error> {
         #[derive(Deserialize)]
         struct Readable {
-            is_readable: bool,
+            /// `None` if there is no such table.
+            is_readable: Option<bool>,
         }
         #[derive(Deserialize)]
         struct Version {
             version: Option<i64>,
         }
         let table = migration_table(self.schema);
-        let sql = format!(
-            "SELECT coalesce(has_table_privilege(to_regclass('{table}'), 'SELECT'), false) AS is_readable"
-        );
+        let sql =
+            format!("SELECT has_table_privilege(to_regclass('{table}'), 'SELECT') AS is_readable");
         let Readable { is_readable } = self.one(sql).await?;
-        if !is_readable {
+        if is_readable == Some(false) {
             return Ok(None);
         }
-        let sql = format!("SELECT max(version) AS version FROM {table}");
+        let sql = version_sql(self.schema, is_readable.is_some());
         let Version { version } = self.one(sql).await?;
         Ok(version)
     }

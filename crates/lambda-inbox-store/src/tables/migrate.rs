@@ -12,6 +12,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Forward only. A number that has been released never changes.
+///
+/// A new file ends with the INSERT of its own row into the table `migration`. If it changes a table, change `shape.txt` too.
 const MIGRATIONS: &[(i64, &str, &str)] = &[
     (1, "inbox", include_str!("../../migrations/0001_inbox.sql")),
     (
@@ -30,7 +32,15 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         include_str!("../../migrations/0004_outbox.sql"),
     ),
     (5, "claim", include_str!("../../migrations/0005_claim.sql")),
+    (
+        6,
+        "one shape",
+        include_str!("../../migrations/0006_one_shape.sql"),
+    ),
 ];
+
+/// The version of the tables that this build makes.
+pub const LATEST_VERSION: i64 = MIGRATIONS[MIGRATIONS.len() - 1].0;
 
 /// The migrations that a schema of this version lacks: their numbers and names.
 pub(crate) fn missing(version: i64) -> impl Iterator<Item = (i64, &'static str)> {
@@ -38,11 +48,9 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = (i64, &'static str)>
     missing.filter(move |(number, _)| *number > version)
 }
 
-/// Functions and triggers. Running them again changes nothing if all is there.
-const REPEATED: &str = concat!(
-    include_str!("../../migrations/0003_only_the_inbox_commits.sql"),
-    include_str!("../../migrations/0005_claim.sql")
-);
+/// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
+/// the latest definition of a function wins. A new migration that replaces a function belongs here.
+const REPEATED: &[i64] = &[3, 5, 6];
 
 /// How often a migration is tried if it does not get a lock on a table.
 const ATTEMPTS_MAX: u32 = 5;
@@ -107,38 +115,36 @@ fn is_in_the_way(error: &sqlx::Error) -> bool {
     matches!(sqlstate(error).as_deref(), Some("55P03" | "40P01"))
 }
 
-/// Runs the migrations that are newer than the schema.
+/// Runs the migrations that are newer than the schema, and those that are repeated, as one simple query.
 async fn upgrade(connection: &mut PgConnection, schema: &Schema) -> Result<Migrated, sqlx::Error> {
-    let found = look(connection, schema).await?;
-    let before = found.version.unwrap_or(0);
+    let found = version(connection, schema).await?;
+    let before = found.unwrap_or(0);
+    let after = before.max(LATEST_VERSION);
     // A version from a later release stays: every migration leaves a schema that the release before can still use.
-    let after = MIGRATIONS
-        .iter()
-        .fold(before, |after, (version, ..)| after.max(*version));
-    let mut sql = String::new();
-    if after > before {
-        sql = script(schema, &found);
+    if before > LATEST_VERSION {
+        return Ok(Migrated { before, after });
     }
-    // A restore may have left functions and triggers out. A later release has its own.
-    if MIGRATIONS.iter().any(|(version, ..)| *version == after) {
-        sql += &schema.in_script(REPEATED);
+    let mut script = match found {
+        // Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
+        None => format!("CREATE SCHEMA {};\n", schema.quoted()),
+        Some(_) => String::new(),
+    };
+    for (version, _, sql) in MIGRATIONS {
+        if *version > before || REPEATED.contains(version) {
+            script += &schema.in_script(sql);
+        }
     }
-    if !sql.is_empty() {
-        sqlx::raw_sql(AssertSqlSafe(sql))
-            .execute(connection)
-            .await?;
-    }
+    sqlx::raw_sql(AssertSqlSafe(script))
+        .execute(connection)
+        .await?;
     Ok(Migrated { before, after })
 }
 
-/// What is there before a migration.
-struct Found {
-    schema: bool,
-    /// `None` if the table of migrations does not exist yet.
-    version: Option<i64>,
-}
-
-async fn look(connection: &mut PgConnection, schema: &Schema) -> Result<Found, sqlx::Error> {
+/// `None` if there is no schema.
+async fn version(
+    connection: &mut PgConnection,
+    schema: &Schema,
+) -> Result<Option<i64>, sqlx::Error> {
     let table = table_name(schema);
     let sql = format!(
         "SELECT to_regnamespace('{}') IS NOT NULL, to_regclass('{table}') IS NOT NULL",
@@ -147,46 +153,39 @@ async fn look(connection: &mut PgConnection, schema: &Schema) -> Result<Found, s
     let row = sqlx::raw_sql(AssertSqlSafe(sql))
         .fetch_one(&mut *connection)
         .await?;
-    let schema = row.try_get(0)?;
-    if !row.try_get(1)? {
-        let version = None;
-        return Ok(Found { schema, version });
+    if !row.try_get(0)? {
+        return Ok(None);
     }
-    let sql = format!("SELECT coalesce(max(version), 0) FROM {table}");
+    let sql = version_sql(schema, row.try_get(1)?);
     let row = sqlx::raw_sql(AssertSqlSafe(sql))
         .fetch_one(connection)
         .await?;
-    let version = Some(row.try_get(0)?);
-    Ok(Found { schema, version })
+    let version: Option<i64> = row.try_get(0)?;
+    Ok(Some(version.unwrap_or(0)))
 }
 
-/// Everything that is missing, as one simple query.
-fn script(schema: &Schema, found: &Found) -> String {
-    let table = table_name(schema);
-    let mut script = String::new();
-    if !found.schema {
-        // Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
-        script += &format!("CREATE SCHEMA {};\n", schema.quoted());
-    }
-    script += &match found.version {
-        None => format!(
-            "CREATE TABLE {table} (version bigint PRIMARY KEY, description text NOT NULL, \
-             installed_on timestamptz NOT NULL DEFAULT now());\n"
-        ),
-        // Schemas from before the first release have these columns, and require values in them.
-        Some(_) => format!(
-            "ALTER TABLE {table} DROP COLUMN IF EXISTS success, DROP COLUMN IF EXISTS checksum, \
-             DROP COLUMN IF EXISTS execution_time;\n"
-        ),
+/// SQL for `version`, which is null if there are no tables. `is_noted` says whether the table `migration` exists.
+///
+/// Files 1 to 5 note no version if another tool runs them, so we also look at what they make. A table must have a column of
+/// ours: one of the user's may have the same name.
+pub(crate) fn version_sql(schema: &Schema, is_noted: bool) -> String {
+    let noted = match is_noted {
+        true => format!("(SELECT max(version) FROM {})", table_name(schema)),
+        false => "NULL".to_owned(),
     };
-    let before = found.version.unwrap_or(0);
-    for (version, description, sql) in MIGRATIONS.iter().filter(|(version, ..)| *version > before) {
-        script += &schema.in_script(sql);
-        script += &format!(
-            "\nINSERT INTO {table} (version, description) VALUES ({version}, '{description}');\n"
-        );
-    }
-    script
+    let schema = schema.quoted();
+    let lacks = |table: &str, column: &str| {
+        format!(
+            "NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('{schema}.{table}') AND attname = '{column}')"
+        )
+    };
+    format!(
+        "SELECT greatest({noted}, CASE WHEN {} THEN NULL WHEN {} THEN 1 WHEN {} THEN 2 \
+           WHEN to_regproc('{schema}.has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version",
+        lacks("inbox", "transport_message_id"),
+        lacks("inbox_failure", "transport_message_id"),
+        lacks("outbox", "refusals"),
+    )
 }
 
 pub(crate) fn table_name(schema: &Schema) -> String {

@@ -5,12 +5,14 @@ pub(crate) mod migrate;
 pub(crate) mod partitions;
 mod roles;
 mod schema;
+pub(crate) mod shape;
 pub(crate) mod time_ordered;
 
-pub use migrate::{MigrateError, Migrated, migrate};
+pub use migrate::{LATEST_VERSION, MigrateError, Migrated, migrate};
 pub use partitions::{DAYS_AHEAD, DAYS_BACK, PartitionsError};
 pub use roles::{Duty, GrantError, Role, RoleError, grant};
 pub use schema::{Schema, SchemaError};
+pub use shape::Difference;
 pub use time_ordered::{LayoutError, TimeOrdered, create_time_ordered};
 
 /// How the rows of the inbox are ordered.

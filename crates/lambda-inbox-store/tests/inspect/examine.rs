@@ -62,7 +62,7 @@ async fn an_old_schema_lacks_the_later_migrations() {
         .await;
     let facts = ask(&mut world).await;
     assert_eq!(facts.schema_version, Some(3));
-    assert_eq!(facts.missing_migrations, ["4 outbox", "5 claim"]);
+    assert_eq!(facts.missing_migrations[..2], ["4 outbox", "5 claim"]);
 }
 
 #[tokio::test]
@@ -76,6 +76,33 @@ async fn a_table_without_its_trigger_or_its_primary_key_is_not_guarded() {
         let facts = ask(&mut world).await;
         assert_eq!(facts.tables[0].is_guarded, Some(false), "{damage}");
     }
+}
+
+#[tokio::test]
+async fn each_kind_of_change_to_a_table_is_seen_but_not_a_further_index() {
+    let mut world = World::new().await;
+    let harmless = "CREATE INDEX ON lambda_inbox.inbox (sent_at); ALTER INDEX lambda_inbox.inbox_processed_at RENAME TO mine";
+    world.run(harmless).await;
+    assert_eq!(ask(&mut world).await.differences, []);
+    let changes = "DROP INDEX lambda_inbox.mine; CREATE UNIQUE INDEX ON lambda_inbox.inbox (message_id); \
+                   ALTER TABLE lambda_inbox.inbox SET UNLOGGED, ALTER source TYPE varchar(9), ADD CHECK (sent_at IS NULL)";
+    world.run(changes).await;
+    let found = ask(&mut world).await.differences;
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert_eq!(
+        found[0].missing,
+        [
+            "COLUMN source text NOT NULL",
+            "INDEX (consumer, processed_at)"
+        ]
+    );
+    let unexpected = [
+        "CHECK ((sent_at IS NULL))",
+        "COLUMN source character varying(9) NOT NULL",
+        "UNIQUE INDEX (message_id)",
+        "UNLOGGED",
+    ];
+    assert_eq!(found[0].unexpected, unexpected);
 }
 
 /// E-06.

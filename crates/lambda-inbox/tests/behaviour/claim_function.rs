@@ -3,6 +3,7 @@
 use crate::support::{MINUTE, World, one, store_effect};
 use lambda_inbox::Outcome;
 use lambda_inbox::sqlx::{self, PgConnection, Row};
+use lambda_inbox::tables::{Schema, migrate};
 
 const ID: &str = "059f36b4-87a3-44ab-83d2-661975830a7d";
 
@@ -129,6 +130,81 @@ async fn only_a_transaction_that_claimed_a_new_message_can_commit() {
     assert_eq!(run(&mut connection, keys).await.as_deref(), Ok("m-1,m-5"));
 }
 
+const ROUTINES: &str = "\
+    CREATE FUNCTION reserve(consumer text) RETURNS boolean LANGUAGE sql SET search_path = public \
+      AS 'SELECT lambda_inbox.claim($1, gen_random_uuid()::text)'; \
+    CREATE PROCEDURE work() LANGUAGE sql AS $$ INSERT INTO effect VALUES ('m') $$; \
+    CREATE FUNCTION reserve_and_log(consumer text) RETURNS boolean LANGUAGE plpgsql \
+      AS 'BEGIN CALL work(); RETURN reserve(consumer); END'; \
+    CREATE PROCEDURE book(works boolean, commits boolean) LANGUAGE plpgsql AS $$ BEGIN \
+      IF commits THEN COMMIT; END IF; \
+      IF reserve('payments') AND works THEN CALL work(); END IF; \
+      IF commits THEN COMMIT; END IF; END $$; \
+    PREPARE prepared AS SELECT reserve($1)";
+
+async fn with_routines(world: &World) -> PgConnection {
+    let mut connection = world.admin().await;
+    // A second run repeats the earlier definitions of the functions too.
+    migrate(&mut connection, &Schema::default()).await.unwrap();
+    run(&mut connection, ROUTINES).await.unwrap();
+    connection
+}
+
+#[tokio::test]
+async fn a_claim_without_a_transaction_is_refused_whatever_it_is_wrapped_in() {
+    let world = World::new().await;
+    let mut connection = with_routines(&world).await;
+    for sql in [
+        "SELECT reserve('month-end')",
+        "SELECT reserve('payments') -- ; commit",
+        "SELECT CASE WHEN reserve('payments') THEN 1 END",
+        "SELECT reserve_and_log('on-call')",
+        "EXECUTE prepared('data-set')",
+        "CALL book(false, false)",
+        "CALL book(false, true)",
+        "DO $$ BEGIN PERFORM reserve('payments'); PERFORM FROM effect FOR UPDATE; END $$",
+        "DO $$ BEGIN PERFORM reserve('payments'); BEGIN CALL work(); RAISE 'undone'; EXCEPTION WHEN OTHERS THEN END; END $$",
+    ] {
+        let simple = run(&mut connection, sql).await;
+        assert_eq!(simple, Err("25P01".to_owned()), "{sql}");
+        let prepared = sqlx::query(sql).execute(&mut connection).await;
+        let error = prepared.expect_err(sql).to_string();
+        assert!(error.contains("after BEGIN"), "{sql}: {error}");
+    }
+    assert_eq!(world.keys().await, 0);
+}
+
+#[tokio::test]
+async fn a_wrapped_claim_commits_with_its_work() {
+    let world = World::new().await;
+    let mut connection = with_routines(&world).await;
+    let ways: [&[&str]; 7] = [
+        &["CALL book(true, false)"],
+        &["/* a */ -- b\n call book(true, true)"],
+        &["DO $$ BEGIN CALL work(); PERFORM reserve('payments'); END $$"],
+        &["BEGIN; SELECT reserve('payments'); CALL work(); COMMIT"],
+        &["BEGIN", "CALL book(false, false)", "CALL work(); END"],
+        &[
+            "BEGIN",
+            "EXECUTE prepared('payments')",
+            "CALL work()",
+            "COMMIT /* claim() */",
+        ],
+        &[
+            "BEGIN",
+            "CALL book(true, false)",
+            "SET CONSTRAINTS ALL IMMEDIATE",
+            "COMMIT",
+        ],
+    ];
+    for sql in ways.concat() {
+        run(&mut connection, sql).await.expect(sql);
+    }
+    let with_values = sqlx::query("CALL book($1, true)").bind(true);
+    with_values.execute(&mut connection).await.unwrap();
+    assert_eq!((world.keys().await, world.effects().await), (8, 8));
+}
+
 /// Then the statement commits only after its text is gone.
 #[tokio::test]
 async fn a_claim_without_a_transaction_is_refused_if_its_values_are_sent_apart() {
@@ -164,6 +240,20 @@ async fn a_key_counts_as_committed_only_outside_of_its_transaction() {
     .unwrap();
     run(&mut connection, "COMMIT").await.unwrap();
     assert_eq!(run(&mut connection, asked).await.as_deref(), Ok("true"));
+}
+
+#[tokio::test]
+async fn an_all_zero_uuid_is_neither_claimed_nor_taken_for_done() {
+    let world = World::new().await;
+    let mut connection = world.admin().await;
+    let asked = "SELECT lambda_inbox.has_committed('payments', repeat('0', 32), 'orders')::text";
+    let stored = "INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint) \
+                  VALUES ('payments', 'orders', repeat('0', 32), '')";
+    run(&mut connection, stored).await.unwrap();
+    assert_eq!(run(&mut connection, asked).await.as_deref(), Ok("false"));
+    let claim =
+        "BEGIN; SELECT lambda_inbox.claim('payments', repeat('0', 32)::uuid::text, 'orders')";
+    assert_eq!(run(&mut connection, claim).await, Err("22023".to_owned()));
 }
 
 /// A frozen function keeps its connection, and with it every lock.

@@ -17,6 +17,7 @@ mod edi;
 mod envelopes;
 mod failure_log;
 mod fifo;
+mod formats;
 mod handlers;
 mod isolation;
 mod keys;

@@ -1,0 +1,91 @@
+//! Tables that differ from what the migrations make.
+
+use super::finding::{Finding, Severity};
+use lambda_inbox_functions::examine::{DatabaseFacts, Difference};
+
+/// The primary key of an inbox that version 2 made. A migration would hold up all claims while it builds another.
+const SLOWER_KEY: &str = "PRIMARY KEY (consumer, source, message_id)";
+
+pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for mut difference in database.differences.iter().cloned() {
+        let Difference {
+            table,
+            missing,
+            unexpected,
+        } = &mut difference;
+        let is_slower = table == "inbox" && unexpected.iter().any(|part| part == SLOWER_KEY);
+        if is_slower {
+            unexpected.retain(|part| part != SLOWER_KEY);
+            findings.push(slower_key(&database.schema));
+        }
+        // That has a finding of its own.
+        let mut unguarded = database
+            .tables
+            .iter()
+            .filter(|it| it.is_guarded == Some(false));
+        let has_no_key = unguarded.any(|it| it.table == *table && !it.has_primary_key);
+        if is_slower || has_no_key {
+            missing.retain(|part| !part.starts_with("PRIMARY KEY"));
+        }
+        if !missing.is_empty() || !unexpected.is_empty() {
+            findings.push(differs(&difference, database));
+        }
+    }
+    findings
+}
+
+fn differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
+    let Difference {
+        table,
+        missing,
+        unexpected,
+    } = difference;
+    let name = format!("\"{}\".{table}", database.schema);
+    let (mut seen, mut fixes) = (Vec::new(), Vec::new());
+    if database.tables.iter().any(|it| it.table == *table) {
+        seen.extend(missing.iter().map(|part| format!("It lacks {part}.")));
+        seen.extend(
+            unexpected
+                .iter()
+                .map(|part| format!("It has {part}, which no migration makes.")),
+        );
+        let indexes = missing
+            .iter()
+            .filter_map(|part| part.strip_prefix("INDEX "));
+        fixes.extend(indexes.map(|index| format!("CREATE INDEX CONCURRENTLY ON {name} {index};")));
+        if fixes.len() < seen.len() {
+            fixes.push(format!("-- Undo each change with ALTER TABLE or DROP INDEX. For the names, in psql: \\d {name}"));
+        }
+    } else {
+        seen.push("There is no such table.".to_owned());
+        fixes.push(
+            "-- Restore it from a backup, or create it as the files of the migrations do."
+                .to_owned(),
+        );
+    }
+    Finding {
+        severity: Severity::Warning,
+        code: "table-differs",
+        subject: format!("{}.{table}", database.schema),
+        seen: seen.join(" "),
+        why: "The inbox relies on the tables that its migrations make. On others, messages can fail or be booked twice, and \
+              queries can get slow."
+            .to_owned(),
+        fix: fixes.join("\n"),
+    }
+}
+
+fn slower_key(schema: &str) -> Finding {
+    Finding {
+        severity: Severity::Note,
+        code: "primary-key-is-slower",
+        subject: format!("{schema}.inbox"),
+        seen: format!("It has {SLOWER_KEY}."),
+        why: "That is correct. Claims are a little faster if message_id comes first.".to_owned(),
+        fix: format!(
+            "CREATE UNIQUE INDEX CONCURRENTLY inbox_key ON \"{schema}\".inbox (message_id, source, consumer);   -- with the mapping off\n\
+             ALTER TABLE \"{schema}\".inbox DROP CONSTRAINT inbox_pkey, ADD CONSTRAINT inbox_pkey PRIMARY KEY USING INDEX inbox_key;"
+        ),
+    }
+}

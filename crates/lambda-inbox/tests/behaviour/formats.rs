@@ -1,0 +1,134 @@
+//! A database of each release opens whole. The dumps are in `tests/formats`.
+
+use crate::support::{MINUTE, World, store_id};
+use lambda_inbox::Outcome::{Duplicate, Processed};
+use lambda_inbox::key::KeyStrategy;
+use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
+use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
+use lambda_inbox_store::inspect::examine;
+use lambda_inbox_store::{LATEST_VERSION, Pruner, Retention};
+use lambda_inbox_testkit::postgres::TestDatabase;
+use tokio::time::Instant;
+
+const WITHOUT_PARTITIONS: &str = include_str!("../formats/2-without-partitions.sql");
+const TABLES: [&str; 4] = ["inbox", "inbox_by_time", "inbox_failure", "outbox"];
+
+#[tokio::test]
+async fn a_database_of_version_2_opens_whole() {
+    opens_whole(include_str!("../formats/2.sql"), &TABLES[..3]).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_2_without_partitions_opens_whole() {
+    opens_whole(WITHOUT_PARTITIONS, &TABLES[..3]).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_5_opens_whole() {
+    opens_whole(include_str!("../formats/5.sql"), &TABLES).await;
+}
+
+#[tokio::test]
+async fn a_session_keeps_its_rights_and_statements_if_its_table_gets_partitions() {
+    let database = restore(WITHOUT_PARTITIONS).await;
+    let role = database.create_role(&[]).await.unwrap();
+    let mut admin = database.connect().await.unwrap();
+    let grants = format!(
+        "GRANT USAGE ON SCHEMA lambda_inbox TO PUBLIC; GRANT SELECT ON lambda_inbox.inbox_by_time TO PUBLIC; \
+         GRANT UPDATE (processed_at) ON lambda_inbox.inbox_by_time TO \"{}\"",
+        role.get_username()
+    );
+    run(&mut admin, &grants).await;
+    let mut session = PgConnection::connect_with(&role).await.unwrap();
+    for _ in 0..2 {
+        let keys = sqlx::query("SELECT FROM lambda_inbox.inbox_by_time FOR UPDATE");
+        assert_eq!(keys.fetch_all(&mut session).await.unwrap().len(), 3);
+        migrate(&mut admin, &Schema::default()).await.unwrap();
+    }
+}
+
+async fn opens_whole(dump: &str, tables: &[&str]) {
+    let database = restore(dump).await;
+    let mut admin = database.connect().await.unwrap();
+    for table in tables {
+        let copy = format!("CREATE TEMP TABLE old_{table} AS TABLE lambda_inbox.{table}");
+        assert_ne!(run(&mut admin, &copy).await, 0, "{table}");
+    }
+    // This migrates.
+    let world = World::on(database).await;
+    let schema = Schema::default();
+    create_time_ordered(&mut admin, &schema).await.unwrap();
+    for table in tables {
+        let lost = format!(
+            "SELECT FROM old_{table} AS o WHERE NOT EXISTS (SELECT FROM lambda_inbox.{table} AS n WHERE to_jsonb(n) @> to_jsonb(o))"
+        );
+        assert_eq!(run(&mut admin, &lost).await, 0, "{table}");
+    }
+    has_the_latest_shape(&world).await;
+    knows_its_duplicates(&world).await;
+
+    let pruner = Pruner::builder(schema, Retention::default())
+        .build()
+        .unwrap();
+    pruner
+        .run(&mut admin, Instant::now() + MINUTE)
+        .await
+        .unwrap();
+    assert_eq!(world.keys().await, 2, "the keys of the dump are years old");
+}
+
+async fn has_the_latest_shape(world: &World) {
+    let (schema, retention) = (Schema::default(), Retention::default());
+    let mut admin = world.admin().await;
+    let facts = examine(&mut admin, &schema, &[], &retention, MINUTE)
+        .await
+        .unwrap();
+    assert_eq!(facts.schema_version, Some(LATEST_VERSION));
+    // No migration builds the primary key again.
+    for it in facts.differences {
+        assert_eq!(it.missing, ["PRIMARY KEY (message_id, source, consumer)"]);
+        assert_eq!(
+            it.unexpected,
+            ["PRIMARY KEY (consumer, source, message_id)"]
+        );
+    }
+    // In partitions too.
+    let checks = "SELECT count(*) FROM pg_constraint WHERE connamespace = 'lambda_inbox'::regnamespace AND contype = 'c'";
+    assert_eq!(world.count(checks).await, 0);
+    let unguarded = "SELECT count(*) FROM pg_partition_tree('lambda_inbox.inbox_by_time') \
+                     WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relid AND tgenabled = 'A')";
+    assert_eq!(world.count(unguarded).await, 0);
+}
+
+/// The release has booked the first three messages of the event. The last one failed.
+async fn knows_its_duplicates(world: &World) {
+    for inbox in [
+        world.inbox(),
+        world.inbox().key(KeyStrategy::attribute("payment-id")),
+        world.inbox().layout(Layout::TimeOrdered),
+    ] {
+        let service = inbox.build().unwrap().text_handler(store_id::<String>);
+        let event = serde_json::from_str(include_str!("../formats/event.json")).unwrap();
+        assert_eq!(world.deliver(&service, MINUTE, event).await, Ok(vec![]));
+        assert_eq!(
+            world.outcomes(),
+            [Duplicate, Duplicate, Duplicate, Processed]
+        );
+    }
+    assert_eq!(world.effects().await, 3);
+    let new = "BEGIN; SELECT WHERE lambda_inbox.claim('payments', 'p-1', 'payment-id'); ROLLBACK";
+    assert_eq!(run(&mut world.admin().await, new).await, 0);
+}
+
+async fn restore(dump: &str) -> TestDatabase {
+    let database = TestDatabase::create().await.unwrap();
+    // On a connection of its own, because a dump changes the settings of its session.
+    run(&mut database.connect().await.unwrap(), dump).await;
+    database
+}
+
+/// Returns the number of rows.
+async fn run(connection: &mut PgConnection, sql: &str) -> u64 {
+    let done = sqlx::raw_sql(AssertSqlSafe(sql)).execute(connection).await;
+    done.unwrap().rows_affected()
+}
