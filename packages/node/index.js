@@ -1,5 +1,22 @@
 'use strict';
 
+const { isPlain, keyOf } = require('./key');
+
+/** @import { Claim, Run, SqsRecord } from './index.js' */
+/** @import { Key } from './key.js' */
+
+/**
+ * @template {SqsRecord} [R=SqsRecord]
+ * @typedef {object} Message
+ * @property {R} record
+ * @property {string} outcome
+ * @property {Key} [key]
+ * @property {'no' | 'asked' | 'yes'} [claimed]
+ * @property {boolean} [isDuplicate]
+ * @property {any} [error] Whatever was thrown.
+ * @property {boolean} [done]
+ */
+
 /** What is left of the function's time for the last question to the database, and for the answer to SQS. */
 const RESERVE_MS = 1000;
 
@@ -9,7 +26,10 @@ const OUTSIDE_OF_LAMBDA_MS = 30_000;
 /** Thrown by `claim`, so that your transaction is rolled back. */
 class Duplicate extends Error {}
 
-/** See index.d.ts. Done is what has committed, as the inbox's table tells, whatever the handler says. */
+/**
+ * See index.d.ts. Done is what has committed, as the inbox's table tells, whatever the handler says.
+ * @type {typeof import('./index.js').exactlyOnce}
+ */
 function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...unknown } = {}) {
   if (!/^[\w.:/-]{1,128}$/.test(consumer ?? '')) {
     throw new TypeError("the consumer's name must be 1 to 128 letters, digits and - _ . : /");
@@ -21,6 +41,12 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
 
   return async (event, context) => {
     const messages = read(event, attribute);
+    if (messages.some(({ key }) => key?.nil)) {
+      console.warn(
+        `lambda-inbox: ${consumer}: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the ` +
+          "id that AWS gave them, so a producer's retry is booked again: let the producer set a new id for each event",
+      );
+    }
     const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
     const ends = Date.now() + time;
     const isFifo = String(event.Records[0]?.eventSourceARN).endsWith('.fifo');
@@ -40,7 +66,7 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
           // While others wait, a message may take half of the time that is left, or more if enough remains for them.
           waiting -= 1;
           const limit = waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
-          if (message.key) await attempt(consumer, message, handler, limit);
+          if (message.key) await attempt(consumer, message, message.key, handler, limit);
           // Some handlers do it only if all goes well, and the next one gets their connection.
           if (message.key && message.error) await rollBack(query);
           if (isFifo) await settle(consumer, [message], query);
@@ -53,7 +79,7 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
       }
     };
     const workers = await Promise.allSettled(Array.from({ length: concurrency }, work));
-    for (const { reason } of workers) if (reason) throw reason;
+    for (const worker of workers) if (worker.status === 'rejected') throw worker.reason;
     if (!isFifo) await settle(consumer, messages, query);
 
     for (const message of messages) explain(consumer, message);
@@ -63,6 +89,7 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
   };
 }
 
+/** @type {<R extends SqsRecord>(event: { Records: R[] }, attribute?: string) => Message<R>[]} */
 function read(event, attribute) {
   if (!Array.isArray(event?.Records) || !event.Records.every((record) => record?.messageId)) {
     throw new TypeError('this event is not from SQS: it has no Records, or one without a messageId');
@@ -76,52 +103,43 @@ function read(event, attribute) {
   });
 }
 
-/** What is the same for each delivery of a message. The Rust library finds the same key. */
-function keyOf(record, attribute) {
-  const text = (name) => record.messageAttributes?.[name] && (record.messageAttributes[name].stringValue ?? '');
-  const malformed = (name, expected) => new Error(`its attribute "${name}" is not ${expected}`);
-  if (attribute) {
-    if (!text(attribute)) throw malformed(attribute, 'there, or no text; the producer must set it');
-    return { source: attribute, id: text(attribute) };
-  }
-  const published = text('inbox-id');
-  if (published !== undefined) {
-    if (!/^\s*[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}\s*$/i.test(published)) {
-      throw malformed('inbox-id', 'a UUID of version 7, as an outbox sends it');
-    }
-    return { source: 'outbox', id: published };
-  }
-  const stamp = text('inbox-redrive');
-  if (stamp === undefined) return { source: 'sqs', id: record.messageId, sentAt: record.attributes?.SentTimestamp };
-  const [, id, sentAt] = /^v1;([^;]+);(\d+)$/.exec(stamp) ?? [];
-  if (!id) throw malformed('inbox-redrive', 'v1;<message id>;<milliseconds>');
-  return { source: 'sqs', id, sentAt };
-}
-
-/** Splits the messages into lanes, in which they run one after the other: a lane is a group on a FIFO queue, else one message. */
+/**
+ * Splits the messages into lanes, in which they run one after the other: a lane is a group on a FIFO queue, else one message.
+ * @template {SqsRecord} R
+ * @param {Message<R>[]} messages
+ * @param {boolean} isFifo
+ */
 function split(messages, isFifo) {
+  /** @type {Map<unknown, Message<R>[]>} */
   const lanes = new Map();
   for (const message of messages) {
     const name = isFifo ? message.record.attributes?.MessageGroupId : message;
     lanes.set(name, [...(lanes.get(name) ?? []), message]);
   }
   // From its third delivery on a message runs after the others, in random order: perhaps it never ends.
-  const place = ([{ record }]) => (record.attributes?.ApproximateReceiveCount >= 3 ? 1 + Math.random() : 0);
+  /** @param {Message[]} lane */
+  const place = ([{ record }]) => (Number(record.attributes?.ApproximateReceiveCount) >= 3 ? 1 + Math.random() : 0);
   const placed = [...lanes.values()].map((lane) => ({ lane, place: place(lane) }));
   return placed.sort((a, b) => a.place - b.place).map(({ lane }) => lane);
 }
 
-async function attempt(consumer, message, handler, limit) {
-  const { record, key } = message;
+/**
+ * @type {<R extends SqsRecord>(
+ *   consumer: string, message: Message<R>, key: Key, handler: (record: R, claim: Claim) => unknown, limit: number
+ * ) => Promise<void>}
+ */
+async function attempt(consumer, message, key, handler, limit) {
+  const { record } = message;
   // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
   const ends = Date.now() + limit + RESERVE_MS;
+  /** @param {Run} run */
   const ask = async (run) => {
     if (typeof run !== 'function') {
       throw new TypeError('claim takes a function that runs SQL in your transaction, such as (sql) => client.query(sql)');
     }
     message.claimed = 'asked';
     const values = [consumer, key.id, key.source].map(literal).join(', ');
-    const sentAt = /^\d+$/.test(key.sentAt) ? `to_timestamp(${key.sentAt} / 1000.0)` : 'NULL';
+    const sentAt = /^\d{1,14}$/.test(key.sentAt ?? '') ? `to_timestamp(${key.sentAt} / 1000.0)` : 'NULL';
     const delivery = `${literal(record.messageId)}, '${Math.round(ends - Date.now())} ms'`;
     const isNew = first(await run(`SELECT CAST(${schema()}.claim(${values}, ${sentAt}, ${delivery}) AS text)`));
     message.claimed = 'yes';
@@ -129,6 +147,7 @@ async function attempt(consumer, message, handler, limit) {
     if (message.isDuplicate) throw new Duplicate('this message was processed before, so its transaction is rolled back');
     if (isNew !== 'true') throw new TypeError("what you give to claim must return the query's result");
   };
+  /** @param {Run} run */
   const claim = (run) => {
     const asked = ask(run);
     // If nobody awaits it, a failure must not end the process. The transaction cannot commit then.
@@ -151,19 +170,21 @@ async function attempt(consumer, message, handler, limit) {
   clearTimeout(timer);
 }
 
-/** Asks, outside of any transaction, which messages have committed. */
+/**
+ * Asks, outside of any transaction, which messages have committed.
+ * @type {(consumer: string, messages: Message[], query: Run) => Promise<void>}
+ */
 async function settle(consumer, messages, query) {
   for (const message of messages) {
     message.done ||= message.outcome === 'ignored' && message.claimed === 'no' && !message.error;
   }
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-  const isPlain = ({ id }) => /^[ -~]*$/.test(id);
-  const asked = messages.filter(({ key, done, claimed }) => key && !done && (claimed === 'yes' || isPlain(key)));
+  const asked = messages.filter(({ key, done, claimed }) => key && !done && (claimed === 'yes' || isPlain(key.id)));
   if (!asked.length) return;
-  const rows = asked.map(({ key }, position) => `(${position}, ${literal(key.id)}, ${literal(key.source)})`);
+  const rows = asked.map(({ key }, position) => `(${position}, ${hasCommitted(consumer, /** @type {Key} */ (key))})`);
   const sql =
-    `SELECT string_agg(CAST(CAST(${schema()}.has_committed(${literal(consumer)}, id, source) AS int) AS text), '' ` +
-    `ORDER BY position) FROM (VALUES ${rows.join(', ')}) AS message (position, id, source)`;
+    "SELECT string_agg(CAST(CAST(done AS int) AS text), '' ORDER BY position) " +
+    `FROM (VALUES ${rows.join(', ')}) AS message (position, done)`;
   let answer;
   try {
     answer = await query(sql);
@@ -175,14 +196,31 @@ async function settle(consumer, messages, query) {
       giveUp(consumer, error);
     }
   }
-  answer = String(first(answer));
-  if (answer.length !== asked.length) throw new TypeError("the function `query` must return the query's result");
+  const digits = String(first(answer));
+  if (digits.length !== asked.length) throw new TypeError("the function `query` must return the query's result");
   asked.forEach((message, position) => {
-    message.done = answer[position] === '1';
+    message.done = digits[position] === '1';
   });
 }
 
-/** On Lambda the process ends, and the next one has new connections. The messages come back, and what has committed is skipped. */
+/**
+ * SQL for whether a message has committed. An earlier release may have stored it under its all-zero id.
+ * @type {(consumer: string, key: Key) => string}
+ */
+function hasCommitted(consumer, { source, id, nil }) {
+  const sql = `${schema()}.has_committed(${[consumer, id, source].map(literal).join(', ')})`;
+  if (!nil?.deliveries.length) return sql;
+  // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
+  return (
+    `${sql} OR EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(nil.source)} ` +
+    `AND message_id = ${schema()}.stored_id(${literal(nil.id)}) AND transport_message_id IN (${nil.deliveries.map(literal).join(', ')}))`
+  );
+}
+
+/**
+ * On Lambda the process ends, and the next one has new connections. The messages come back, and what has committed is skipped.
+ * @type {(consumer: string, error: unknown) => never}
+ */
 function giveUp(consumer, error) {
   count(consumer, ['outages']);
   if (!process.env.AWS_LAMBDA_FUNCTION_NAME) throw error;
@@ -190,7 +228,10 @@ function giveUp(consumer, error) {
   process.exit(1);
 }
 
-/** Ends what a handler may have left open on this connection. */
+/**
+ * Ends what a handler may have left open on this connection.
+ * @type {(query: Run) => Promise<void>}
+ */
 async function rollBack(query) {
   try {
     await query('ROLLBACK');
@@ -199,9 +240,13 @@ async function rollBack(query) {
   }
 }
 
-/** Names the outcome of a message, and logs what a person should know. */
+/**
+ * Names the outcome of a message, and logs what a person should know.
+ * @type {(consumer: string, message: Message) => void}
+ */
 function explain(consumer, message) {
   const { record, done, claimed, error, outcome } = message;
+  /** @param {string} text */
   const log = (text) => console.error(`lambda-inbox: ${consumer}, message ${record.messageId} ${text}`);
   if (done && (outcome !== 'ignored' || claimed !== 'no')) {
     const isDuplicate = outcome === 'not_started' || message.isDuplicate;
@@ -231,7 +276,10 @@ function explain(consumer, message) {
   }
 }
 
-/** The first cause, because some libraries put the values of a query around it; and where it was thrown. */
+/**
+ * The first cause, because some libraries put the values of a query around it; and where it was thrown.
+ * @type {(error: any) => string}
+ */
 function reason(error) {
   let cause = error;
   while (cause.cause instanceof Error) cause = cause.cause;
@@ -241,10 +289,14 @@ function reason(error) {
   return [`${cause.name ?? 'Error'}: ${text}`, ...frames.slice(0, 5)].join('\n');
 }
 
-/** Writes a line from which CloudWatch counts outcomes, for the alarms of lambda-inbox's template. */
+/**
+ * Writes a line from which CloudWatch counts outcomes, for the alarms of lambda-inbox's template.
+ * @type {(consumer: string, outcomes: string[]) => void}
+ */
 function count(consumer, outcomes) {
   const function_name = process.env.AWS_LAMBDA_FUNCTION_NAME;
   if (!function_name) return;
+  /** @type {Record<string, number>} */
   const counts = {};
   for (const outcome of outcomes) {
     const name = `lambda_inbox.inbox.${outcome}`;
@@ -256,15 +308,22 @@ function count(consumer, outcomes) {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-/** The first value of a result, whatever the driver wraps around it: rows, `{ rows }` or `[rows, metadata]`. */
+/**
+ * The first value of a result, whatever the driver wraps around it: rows, `{ rows }` or `[rows, metadata]`.
+ * @type {(result: any) => unknown}
+ */
 function first(result) {
   const isWrapped = typeof result === 'object' && result !== null;
   return isWrapped ? first(Object.values(result.rows ?? result)[0]) : result;
 }
 
-/** A text for SQL. All that a database or a driver could take for something else is an escape. */
+/**
+ * A text for SQL. All that a database or a driver could take for something else is an escape.
+ * @type {(text: string) => string}
+ */
 function literal(text) {
-  const escape = (character) => `\\U${character.codePointAt(0).toString(16).padStart(8, '0')}`;
+  /** @param {string} character */
+  const escape = (character) => `\\U${character.codePointAt(0)?.toString(16).padStart(8, '0')}`;
   return `E'${String(text).replace(/[^\w ./-]/gu, escape)}'`;
 }
 

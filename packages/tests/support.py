@@ -22,16 +22,17 @@ MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 
 
 class Database:
-    """A database of its own, with the inbox and one account."""
+    """A database of its own, with the inbox and one account. The inbox is new, or migrated from a dump."""
 
-    def __init__(self):
+    def __init__(self, dump=None):
         self.name = f"packages_{uuid.uuid4().hex}"
         with psycopg.connect(SERVER, autocommit=True) as server:
             server.execute(f"CREATE DATABASE {self.name}")
         self.url = urlsplit(SERVER)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
         self.connection = psycopg.connect(self.url, autocommit=True)
-        self.connection.execute("CREATE SCHEMA lambda_inbox")
-        for migration in sorted((ROOT / "migrations").glob("*.sql")):
+        self.connection.execute(dump.read_text() + "RESET ALL" if dump else "CREATE SCHEMA lambda_inbox")
+        version = self.one("SELECT max(version) FROM lambda_inbox.migration") if dump else 0
+        for migration in sorted((ROOT / "migrations").glob("*.sql"))[version:]:
             self.connection.execute(migration.read_text())
         self.connection.execute("CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL)")
         self.connection.execute("INSERT INTO account VALUES (1, 0)")
@@ -50,7 +51,7 @@ class Consumer:
 
     def __init__(self, language, client, url, options=None):
         program = ["node", "consumer.js"] if language == "node" else [sys.executable, "consumer.py"]
-        self.log = tempfile.TemporaryFile("w+")
+        self.log = tempfile.TemporaryFile("w+")  # noqa: SIM115 - stop() closes it
         self.process = subprocess.Popen(
             [*program, client, json.dumps(options or {})],
             cwd=HERE / language,
@@ -132,7 +133,8 @@ class PgBouncer:
         self.url = server._replace(netloc=f"{server.username}@127.0.0.1:{port}").geturl()
         for _ in range(100):
             try:
-                return psycopg.connect(self.url).close()
+                psycopg.connect(self.url).close()
+                return
             except psycopg.OperationalError:
                 time.sleep(0.1)
         raise TimeoutError("PgBouncer does not answer")

@@ -18,7 +18,11 @@ class Types(unittest.TestCase):
             (pathlib.Path(folder) / "sample.ts").write_text((HERE / "types/sample.ts").read_text())
             options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
             result = subprocess.run(
-                [f"{MODULES}/.bin/tsc", *options, "--preserveSymlinks", "sample.ts"], cwd=folder, capture_output=True, text=True
+                [f"{MODULES}/.bin/tsc", *options, "--preserveSymlinks", "sample.ts"],
+                cwd=folder,
+                capture_output=True,
+                text=True,
+                check=False,
             )
         self.assertEqual(result.returncode, 0, result.stdout)
 
@@ -29,6 +33,7 @@ class Types(unittest.TestCase):
             env=os.environ | {"MYPYPATH": str(ROOT / "packages/python")},
             capture_output=True,
             text=True,
+            check=False,
         )
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 

@@ -12,10 +12,14 @@ import signal
 import threading
 import time
 import traceback
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import wraps
-from typing import Any, Callable, Dict
+from typing import Any
+
+from ._key import Key, Record, is_plain, key_of, system_attribute
+from ._sql import claim_sql, committed_sql
 
 __all__ = ["Claim", "Duplicate", "exactly_once"]
 
@@ -28,8 +32,8 @@ OUTSIDE_OF_LAMBDA = 30.0
 log = logging.getLogger("lambda_inbox")
 
 
-Handler = Callable[[Dict[str, Any], "Claim"], Any]
-Function = Callable[[Dict[str, Any], Any], Dict[str, Any]]
+Handler = Callable[[dict[str, Any], "Claim"], Any]
+Function = Callable[[dict[str, Any], Any], dict[str, Any]]
 
 
 def exactly_once(consumer: str, query: Any, *, attribute: str | None = None) -> Callable[[Handler], Function]:
@@ -55,11 +59,12 @@ def exactly_once(consumer: str, query: Any, *, attribute: str | None = None) -> 
         loop = None
 
         @wraps(handler)
-        def function(event: Dict[str, Any], context: Any) -> Dict[str, Any]:
+        def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
             nonlocal loop
             answer = _run(consumer, query, handler, attribute, event, context)
             if not inspect.iscoroutinefunction(handler):
-                return _finish(answer)
+                response: dict[str, Any] = _finish(answer)
+                return response
             import asyncio
 
             # The same one each time, because connections belong to a loop.
@@ -81,10 +86,9 @@ class Stopped(KeyboardInterrupt):
 
 @dataclass
 class Message:
-    record: dict
+    record: Record
     group: str | None = None
-    key: tuple[str, str] | None = None  # source and id
-    sent_at: str | None = None
+    key: Key | None = None
     outcome: str = "not_started"
     claimed: str = "no"
     is_duplicate: bool = False
@@ -95,7 +99,7 @@ class Message:
 class Claim:
     """Claims the message in your transaction: call it first there."""
 
-    def __init__(self, consumer: str, message: Message, until: float, finish: Callable):
+    def __init__(self, consumer: str, message: Message, until: float, finish: Callable[[Any], Any]):
         self._consumer, self._message, self._until, self._finish = consumer, message, until, finish
 
     def __call__(self, run: Any) -> Any:
@@ -109,12 +113,8 @@ class Claim:
         message = self._message
         _check(run, "claim")
         message.claimed = "asked"
-        source, id = message.key
-        values = ", ".join(map(_literal, [self._consumer, id, source]))
-        sent_at = f"to_timestamp({message.sent_at} / 1000.0)" if re.fullmatch(r"\d+", message.sent_at or "") else "NULL"
-        left = f"'{round(1000 * (self._until - time.monotonic()))} ms'"
-        delivery = _literal(message.record["messageId"])
-        sql = f"SELECT CAST({_schema()}.claim({values}, {sent_at}, {delivery}, {left}) AS text)"
+        assert message.key, "no handler runs for a message without a key"
+        sql = claim_sql(self._consumer, message.key, str(message.record["messageId"]), self._until - time.monotonic())
         is_new = await _first(await _execute(run, sql))
         message.claimed = "yes"
         message.is_duplicate = is_new == "false"
@@ -124,17 +124,23 @@ class Claim:
             raise TypeError("what you give to claim must return the query's result")
 
 
-async def _run(consumer, query, handler, attribute, event, context) -> dict:
+async def _run(
+    consumer: str, query: Any, handler: Handler, attribute: str | None, event: object, context: Any
+) -> dict[str, Any]:
     messages = _read(event, attribute)
+    if any(message.key and message.key.nil for message in messages):
+        log.warning(
+            "%s: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the id that AWS "
+            "gave them, so a producer's retry is booked again: let the producer set a new id for each event",
+            consumer,
+        )
     total = context.get_remaining_time_in_millis() / 1000 if context else OUTSIDE_OF_LAMBDA
     ends = time.monotonic() + total
     is_fifo = any(message.group is not None for message in messages)
     # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
     await _settle(consumer, messages, query)
     stopped = set()
-    # From its third delivery on a message runs after the others, in random order: perhaps it never ends.
-    late = lambda m: int(m.record.get("attributes", {}).get("ApproximateReceiveCount", 1)) >= 3
-    ordered = messages if is_fifo else sorted(messages, key=lambda m: late(m) and 1 + random.random())
+    ordered = messages if is_fifo else sorted(messages, key=_place)
     for position, message in enumerate(ordered):
         left = ends - RESERVE - time.monotonic()
         if left <= 0:
@@ -165,7 +171,7 @@ async def _run(consumer, query, handler, attribute, event, context) -> dict:
     return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}
 
 
-def _read(event: dict, attribute: str | None) -> list[Message]:
+def _read(event: object, attribute: str | None) -> list[Message]:
     records = event.get("Records") if isinstance(event, dict) else None
     if not isinstance(records, list) or not all(record.get("messageId") for record in records):
         raise TypeError("this event is not from SQS: it has no Records, or one without a messageId")
@@ -173,39 +179,22 @@ def _read(event: dict, attribute: str | None) -> list[Message]:
     for record in records:
         message = Message(record)
         if str(record.get("eventSourceARN")).endswith(".fifo"):
-            message.group = record.get("attributes", {}).get("MessageGroupId", "")
+            message.group = system_attribute(record, "MessageGroupId")
         try:
-            message.key, message.sent_at = _key(record, attribute)
+            message.key = key_of(record, attribute)
         except ValueError as error:
             message.outcome, message.error = "poison", error
         messages.append(message)
     return messages
 
 
-def _key(record: dict, attribute: str | None) -> tuple[tuple[str, str], str | None]:
-    """What is the same for each delivery of a message. The Rust library finds the same key."""
-    attributes = record.get("messageAttributes") or {}
-    text = lambda name: attributes[name].get("stringValue") or "" if name in attributes else None
-    sent_at = record.get("attributes", {}).get("SentTimestamp")
-    if attribute:
-        if not text(attribute):
-            raise ValueError(f'its attribute "{attribute}" is not there, or no text; the producer must set it')
-        return (attribute, text(attribute)), sent_at
-    published = text("inbox-id")
-    if published is not None:
-        if not re.fullmatch(r"(?i)\s*[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}\s*", published):
-            raise ValueError('its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it')
-        return ("outbox", published), None
-    stamp = text("inbox-redrive")
-    if stamp is None:
-        return ("sqs", record["messageId"]), sent_at
-    parts = re.fullmatch(r"v1;([^;]+);([0-9]+)", stamp)
-    if not parts:
-        raise ValueError('its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>')
-    return ("sqs", parts[1]), parts[2]
+def _place(message: Message) -> float:
+    """From its third delivery on a message runs after the others, in random order: perhaps it never ends."""
+    receives = system_attribute(message.record, "ApproximateReceiveCount")
+    return 1 + random.random() if receives.isdecimal() and float(receives) >= 3 else 0
 
 
-async def _attempt(consumer: str, message: Message, handler: Callable, limit: float) -> None:
+async def _attempt(consumer: str, message: Message, handler: Handler, limit: float) -> None:
     is_async = inspect.iscoroutinefunction(handler)
     # The server ends the transaction a little later than we do.
     until = time.monotonic() + limit + RESERVE
@@ -227,13 +216,13 @@ async def _attempt(consumer: str, message: Message, handler: Callable, limit: fl
 
 
 @contextmanager
-def _stopped_after(seconds: float):
+def _stopped_after(seconds: float) -> Iterator[None]:
     # Only the main thread can be stopped. There Lambda calls the function.
     if threading.current_thread() is not threading.main_thread() or not hasattr(signal, "SIGALRM"):
         yield
         return
 
-    def stop(*_):
+    def stop(*_: object) -> None:
         raise Stopped(f"it was stopped after {seconds:.1f} s")
 
     before = signal.signal(signal.SIGALRM, stop)
@@ -250,17 +239,13 @@ async def _settle(consumer: str, messages: list[Message], query: Any) -> None:
     for message in messages:
         message.done |= message.outcome == "ignored" and message.claimed == "no" and message.error is None
     # If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-    asked = [m for m in messages if m.key and not m.done and (m.claimed == "yes" or m.key[1].isascii())]
+    asked = [m for m in messages if m.key and not m.done and (m.claimed == "yes" or is_plain(m.key.id))]
     if not asked:
         return
-    rows = ", ".join(f"({n}, {_literal(m.key[1])}, {_literal(m.key[0])})" for n, m in enumerate(asked))
-    sql = (
-        f"SELECT string_agg(CAST(CAST({_schema()}.has_committed({_literal(consumer)}, id, source) AS int) AS text), '' "
-        f"ORDER BY position) FROM (VALUES {rows}) AS message (position, id, source)"
-    )
+    sql = committed_sql(consumer, [message.key for message in asked if message.key])
     try:
         answer = await _first(await _execute(query, sql))
-    except Exception:
+    except Exception:  # noqa: BLE001 - each driver has its own errors
         await _roll_back(query)
         try:
             answer = await _first(await _execute(query, sql))
@@ -287,14 +272,17 @@ async def _roll_back(query: Any) -> None:
     """Ends what a handler may have left open on this connection."""
     try:
         await _execute(query, "ROLLBACK")
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - each driver has its own errors
         log.debug("the connection cannot be used: %s", type(error).__name__)
 
 
 def _explain(consumer: str, message: Message) -> None:
     """Names the outcome of a message, and logs what a person should know."""
     error, outcome = message.error, message.outcome
-    say = lambda text: log.error("%s, message %s %s", consumer, message.record["messageId"], text)
+
+    def say(text: str) -> None:
+        log.error("%s, message %s %s", consumer, message.record["messageId"], text)
+
     if message.done and (outcome != "ignored" or message.claimed != "no"):
         is_duplicate = outcome == "not_started" or message.is_duplicate
         message.outcome = "duplicates" if is_duplicate else "processed"
@@ -388,13 +376,3 @@ def _started(steps: Any) -> Any:
     import asyncio
 
     return asyncio.ensure_future(steps)
-
-
-def _literal(text: str) -> str:
-    """A text for SQL. All that a database or a driver could take for something else is an escape."""
-    return "E'" + re.sub(r"[^A-Za-z0-9_ ./-]", lambda found: f"\\U{ord(found[0]):08x}", text) + "'"
-
-
-def _schema() -> str:
-    name = os.environ.get("LAMBDA_INBOX_SCHEMA") or "lambda_inbox"
-    return '"' + name.replace('"', '""') + '"'

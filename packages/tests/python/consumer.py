@@ -7,6 +7,7 @@ import logging
 import os
 import sys
 import time
+from contextlib import suppress
 
 from clients import CLIENTS
 from lambda_inbox import Duplicate, exactly_once
@@ -40,10 +41,8 @@ def book(record, claim):
         if what == "fails":
             raise ValueError("the card was declined")
         if what == "ignores an error":
-            try:
+            with suppress(Exception):
                 run(tx, "SELECT 1 / 0")
-            except Exception:
-                pass
 
 
 async def book_async(record, claim):
@@ -68,14 +67,16 @@ async def book_async(record, claim):
         if what == "fails":
             raise ValueError("the card was declined")
         if what == "ignores an error":
-            try:
+            with suppress(Exception):
                 await tx("SELECT 1 / 0")
-            except Exception:
-                pass
 
 
 def within_powertools(record, claim):
-    from aws_lambda_powertools.utilities.batch import BatchProcessor, EventType, process_partial_response
+    from aws_lambda_powertools.utilities.batch import (
+        BatchProcessor,
+        EventType,
+        process_partial_response,
+    )
 
     processor = BatchProcessor(event_type=EventType.SQS)
     return process_partial_response({"Records": [record]}, lambda record: book(record.raw_event, claim), processor)
