@@ -61,3 +61,5 @@ BEGIN
         CREATE INDEX outbox_unsent ON lambda_inbox.outbox (status, (error IS NOT NULL), published_at) WHERE done_at IS NULL;
     END IF;
 END $$;
+
+INSERT INTO lambda_inbox.migration (version, description) VALUES (7, 'outbox places') ON CONFLICT DO NOTHING;
