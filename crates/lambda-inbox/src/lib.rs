@@ -65,6 +65,7 @@ mod snapstart;
 mod span;
 #[cfg(feature = "sqs")]
 mod sqs;
+mod tools;
 
 pub use deadline::Clock;
 pub use error::{InboxError, Outage};

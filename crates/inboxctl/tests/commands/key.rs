@@ -1,6 +1,6 @@
 //! `inboxctl key` gives the key that a consumer gives.
 
-use crate::support::inboxctl;
+use crate::support::{inboxctl, with_bytes};
 
 const RECEIVED: &str = r#"{"Messages": [{"MessageId": "m-1", "Body": "{\"order\": \"o-7\"}", "Attributes": {"SentTimestamp": "1"},
     "MessageAttributes": {"order-id": {"StringValue": "o-8", "DataType": "String"}}}]}"#;
@@ -64,4 +64,107 @@ fn a_message_without_the_key_is_refused_with_the_reason_and_without_its_body() {
     );
     let said = inboxctl(&["key", "--by", "jsn:/id"], None).failed(2);
     assert!(said.contains("json:/order/id"), "{said}");
+}
+
+#[test]
+fn a_body_is_not_taken_for_an_event_by_the_name_of_a_field() {
+    for (pointer, body) in [
+        ("/ticket", r#"{"ticket": "t-3", "Messages": []}"#),
+        (
+            "/ticket",
+            r#"{"ticket": "t-3", "Messages": [{"Body": "Hello"}]}"#,
+        ),
+        ("/ticket", r#"{"ticket": "t-3", "Records": [1, 2]}"#),
+        ("/messageId", r#"{"messageId": "t-3", "body": "Hello"}"#),
+        (
+            "/Records/0/eventID",
+            r#"{"Records": [{"eventSource": "aws:dynamodb", "eventID": "t-3"}]}"#,
+        ),
+    ] {
+        let said = inboxctl(&["key", "--by", &format!("json:{pointer}")], Some(body));
+        assert_eq!(said.good(), format!("{pointer}\tt-3\n"), "{body}");
+    }
+}
+
+#[test]
+fn a_message_that_was_copied_out_of_its_list_is_a_message() {
+    for input in [
+        r#"{"MessageId": "m-4", "Body": "Hello"}"#,
+        r#"[{"MessageId": "m-4", "Body": "Hello", "ReceiptHandle": "r"}]"#,
+        r#"{"messageId": "m-4", "body": "Hello", "eventSource": "aws:sqs"}"#,
+    ] {
+        assert_eq!(inboxctl(&["key"], Some(input)).good(), "sqs\tm-4\n");
+    }
+}
+
+#[test]
+fn input_that_has_a_key_either_way_needs_a_flag() {
+    let input = Some(r#"{"id": "outer", "messageId": "m-1", "body": "{\"id\": \"inner\"}"}"#);
+    let said = inboxctl(&["key", "--by", "json:/id"], input).failed(3);
+    assert!(said.contains("--body or --event"), "{said}");
+    for (flag, expected) in [("--body", "/id\touter\n"), ("--event", "/id\tinner\n")] {
+        assert_eq!(
+            inboxctl(&["key", "--by", "json:/id", flag], input).good(),
+            expected
+        );
+    }
+}
+
+#[test]
+fn each_record_has_one_line_and_is_read_as_a_consumer_reads_it() {
+    let event = r#"{"Records": [
+        {"messageId": "m-1", "body": "card 4111"},
+        {"messageId": "m-2", "body": "{\"id\": 2}", "attributes": {"SentTimestamp": 17, "SenderId": null}},
+        {"messageId": "m-3", "body": 4111},
+        {"messageId": "m-4", "body": "\ud800"},
+        {"messageId": "m-5", "body": "{\"id\": \"two\\nlines\"}"},
+        {"messageId": "m-6", "body": "{\"Service\": \"Amazon S3\", \"Event\": \"s3:TestEvent\", \"Bucket\": \"b\"}"}]}"#;
+    let ended = inboxctl(&["key", "--by", "json:/id"], Some(event));
+    assert_eq!(ended.output, "/id\t2\n/id\ttwo\\nlines\nsqs\tm-6\n");
+    let said = ended.failed(3);
+    let records: Vec<_> = said
+        .lines()
+        .filter_map(|line| line.split(": ").nth(1))
+        .collect();
+    assert_eq!(records, ["record 1", "record 3", "record 4"], "{said}");
+    assert!(!said.contains("4111"), "{said}");
+}
+
+#[test]
+fn a_file_has_the_same_key_in_each_encoding() {
+    for (by, text) in [
+        ("edi", INVOICE.replace("4012345000009", "MÜLLER")),
+        ("json:/order", RECEIVED.replace("o-7", "MÜLLER")),
+    ] {
+        let arguments = ["key", "--json", "--by", by];
+        let expected = inboxctl(&arguments, Some(&text)).json();
+        assert!(expected.to_string().contains("MÜLLER"), "{expected}");
+        let marked = format!("\u{feff}{text}");
+        for file in [
+            marked.clone().into_bytes(),
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            text.chars()
+                .map(|char| u8::try_from(char).unwrap())
+                .collect(),
+        ] {
+            assert_eq!(with_bytes(&arguments, &file).json(), expected);
+        }
+    }
+}
+
+#[test]
+fn input_without_messages_is_refused_with_its_real_cause() {
+    for (input, cause) in [
+        (&b"\r\n"[..], "is empty"),
+        (&EVENT.as_bytes()[..40], "not JSON (EOF"),
+        (br#"{"records": []}"#, "capital R"),
+        (SNS.as_bytes(), "a body alone has no MessageId"),
+        (b"\xff\xfe{\0}", "UTF-16"),
+        (b"\x1f\x8b\x08\0", "compressed"),
+    ] {
+        let said = with_bytes(&["key"], input).failed(3);
+        assert!(said.contains(cause), "{cause}: {said}");
+    }
 }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 /// What the program said, and how it ended.
 pub(crate) struct Ended {
-    output: String,
+    pub(crate) output: String,
     pub(crate) log: String,
     code: Option<i32>,
 }
@@ -48,7 +48,7 @@ impl Ended {
     }
 }
 
-fn run(arguments: &[&str], url: Option<&str>, input: &str, more: &[(&str, &str)]) -> Ended {
+fn run(arguments: &[&str], url: Option<&str>, input: &[u8], more: &[(&str, &str)]) -> Ended {
     let mut command = Command::new(env!("CARGO_BIN_EXE_inboxctl"));
     // The tests' own environment has a DATABASE_URL too.
     command.env_remove("DATABASE_URL").args(arguments);
@@ -60,7 +60,7 @@ fn run(arguments: &[&str], url: Option<&str>, input: &str, more: &[(&str, &str)]
         .stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     // A program that reads nothing may have ended.
-    _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+    _ = child.stdin.take().unwrap().write_all(input);
     let output = child.wait_with_output().unwrap();
     Ended {
         output: String::from_utf8(output.stdout).unwrap(),
@@ -71,7 +71,12 @@ fn run(arguments: &[&str], url: Option<&str>, input: &str, more: &[(&str, &str)]
 
 /// Runs it without a database. `input` is what it reads from standard input.
 pub(crate) fn inboxctl(arguments: &[&str], input: Option<&str>) -> Ended {
-    run(arguments, None, input.unwrap_or_default(), &[])
+    with_bytes(arguments, input.unwrap_or_default().as_bytes())
+}
+
+/// The same with a file in any encoding.
+pub(crate) fn with_bytes(arguments: &[&str], input: &[u8]) -> Ended {
+    run(arguments, None, input, &[])
 }
 
 pub(crate) struct World {
@@ -101,7 +106,7 @@ impl World {
 
     /// With more variables in the environment.
     pub(crate) fn run_with(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Ended {
-        run(arguments, Some(&self.database.url()), "", variables)
+        run(arguments, Some(&self.database.url()), b"", variables)
     }
 
     pub(crate) async fn sql(&mut self, sql: &str) {

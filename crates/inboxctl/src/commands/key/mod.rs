@@ -1,0 +1,192 @@
+//! `inboxctl key`
+
+mod records;
+mod text;
+
+use crate::call::Error;
+use crate::cli::{Common, FAILED};
+use crate::print::{self, harmless};
+use clap::{Args, ValueEnum};
+use lambda_inbox::aws_lambda_events::sqs::SqsMessage;
+use lambda_inbox::envelope::Envelope;
+use lambda_inbox::key::{self, Key, KeyStrategy};
+use lambda_inbox_connect::chain;
+use records::{FromSqs, Records, fields};
+use serde_json::json;
+use std::io::{IsTerminal, Read, stdin};
+use std::process::ExitCode;
+
+/// Print the key that a consumer would give a message
+#[derive(Args, Debug)]
+#[command(
+    after_help = "It reads standard input: a Lambda event, the output of `aws sqs receive-message`, one message of either, or a body alone, such as an EDI file. It prints a line for each message: the key's source and the id within it, or on standard error why it has no key.
+
+Examples:
+  inboxctl key --by edi <invoice.edi
+  inboxctl key --by json:/order/id <event.json
+  aws sqs receive-message ... | inboxctl key --by attribute:order-id"
+)]
+pub(crate) struct KeyCommand {
+    /// message-id, sns, event-bridge, deduplication-id, edi, json:/POINTER or attribute:NAME
+    #[arg(long, value_name = "STRATEGY", default_value = "message-id", value_parser = strategy)]
+    by: KeyStrategy,
+    /// An envelope around the message, the outermost first; may be given several times
+    #[arg(long, value_name = "ENVELOPE")]
+    unwrap: Vec<Wrapped>,
+    /// The input is the body of one message, whatever it looks like
+    #[arg(long, conflicts_with = "event")]
+    body: bool,
+    /// The input is an event, an answer of SQS, or messages copied from either
+    #[arg(long)]
+    event: bool,
+}
+
+/// A message's key, or why it has none.
+type Line = Result<Key, String>;
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Wrapped {
+    Sns,
+    EventBridge,
+}
+
+fn strategy(text: &str) -> Result<KeyStrategy, String> {
+    Ok(match text.split_once(':') {
+        None if text == "message-id" => key::MessageId::new().into(),
+        None if text == "sns" => key::Sns::new().into(),
+        None if text == "event-bridge" => key::EventBridge::new().into(),
+        None if text == "deduplication-id" => key::DeduplicationId::new().into(),
+        None if text == "edi" => key::Edi::new().into(),
+        Some(("json", pointer)) if pointer.starts_with('/') => KeyStrategy::json_pointer(pointer),
+        Some(("attribute", name)) if !name.is_empty() => KeyStrategy::attribute(name),
+        _ => {
+            return Err("take message-id, sns, event-bridge, deduplication-id, edi, json:/order/id or attribute:NAME".into());
+        }
+    })
+}
+
+impl KeyCommand {
+    pub(crate) async fn run(&self, common: &Common) -> Result<ExitCode, Error> {
+        if stdin().is_terminal() {
+            eprintln!("Paste a message, then press Ctrl-D.");
+        }
+        let mut input = Vec::new();
+        stdin().read_to_end(&mut input)?;
+        let mut code = ExitCode::SUCCESS;
+        for line in self.lines(&text::decode(&input)?).await? {
+            match line {
+                Ok(key) if common.json => {
+                    print::json(&json!({ "source": key.source(), "id": key.id() }))?
+                }
+                Ok(key) => println!("{}\t{}", harmless(key.source()), harmless(key.id())),
+                Err(cause) => {
+                    eprintln!("error: {}", harmless(&cause));
+                    code = ExitCode::from(FAILED);
+                }
+            }
+        }
+        Ok(code)
+    }
+
+    async fn lines(&self, input: &str) -> Result<Vec<Line>, Error> {
+        if self.body {
+            return Ok(vec![self.of_body(input).await]);
+        }
+        let why = match Records::find(input) {
+            Ok(found) if self.event || found.from_sqs == FromSqs::Yes => {
+                self.note_gaps(&found);
+                return Ok(self.of_records(&found).await);
+            }
+            Ok(found) if found.from_sqs == FromSqs::Perhaps => {
+                return self.of_either(input, &found).await;
+            }
+            Ok(_) => "its list has no message from SQS".to_owned(),
+            Err(why) if self.event => {
+                return Err(format!("standard input is no event: {why}").into());
+            }
+            Err(why) => why,
+        };
+        let line = self.of_body(input).await;
+        // Nobody takes an EDI file for an event.
+        if line.is_err() && input.contains('{') {
+            eprintln!("note: standard input was read as a body, because {why}");
+        }
+        Ok(vec![line])
+    }
+
+    /// The input may be messages or a body. It is clear if the strategy finds a key in only one of the two.
+    async fn of_either(&self, input: &str, found: &Records) -> Result<Vec<Line>, Error> {
+        let (body, records) = (self.of_body(input).await, self.of_records(found).await);
+        match (body.is_ok(), records.iter().any(Result::is_ok)) {
+            (true, false) => {
+                eprintln!(
+                    "note: standard input was read as a body; if it is a whole message, say --event"
+                );
+                Ok(vec![body])
+            }
+            (false, true) => {
+                eprintln!(
+                    "note: standard input was read as whole messages; if it is a body, say --body"
+                );
+                self.note_gaps(found);
+                Ok(records)
+            }
+            (true, true) | (false, false) => Err(
+                "standard input may be a body, or whole messages from SQS: say --body or --event"
+                    .into(),
+            ),
+        }
+    }
+
+    async fn of_body(&self, body: &str) -> Line {
+        let mut message = SqsMessage::default();
+        message.body = Some(body.to_owned());
+        let key = self.by.key_of(&message, &self.envelopes()).await;
+        let needs_a_record = matches!(
+            self.by,
+            KeyStrategy::MessageId(_) | KeyStrategy::DeduplicationId(_)
+        ) || matches!(self.by, KeyStrategy::Attribute(_))
+            && self.unwrap.is_empty();
+        key.map_err(|error| match needs_a_record {
+            true => "a body alone has no MessageId and no attributes; give the whole message, or say with --by where in the \
+                     body the key is".to_owned(),
+            false => chain(&*error),
+        })
+    }
+
+    async fn of_records(&self, found: &Records) -> Vec<Line> {
+        let envelopes = self.envelopes();
+        let mut lines = Vec::new();
+        for (index, record) in found.records.iter().enumerate() {
+            let key = self.by.key_of_record(record, &envelopes).await;
+            lines.push(key.map_err(|error| format!("record {}: {}", index + 1, chain(&*error))));
+        }
+        lines
+    }
+
+    /// Says what the input lacks that a consumer gets from Lambda.
+    fn note_gaps(&self, Records { records, .. }: &Records) {
+        let all_lack = |name: &str| {
+            records
+                .iter()
+                .all(|record| !fields(record).contains_key(name))
+        };
+        if records.is_empty() {
+            eprintln!("note: the list of messages is empty");
+        } else if all_lack("messageId") {
+            eprintln!("note: no record has a messageId, so a consumer would refuse them");
+        } else if matches!(self.by, KeyStrategy::DeduplicationId(_)) && all_lack("eventSourceARN") {
+            eprintln!(
+                "note: the input does not name its queue; a consumer's key has the queue's name in place of \"unknown\""
+            );
+        }
+    }
+
+    fn envelopes(&self) -> Vec<Envelope> {
+        let envelope = |wrapped: &Wrapped| match wrapped {
+            Wrapped::Sns => Envelope::Sns,
+            Wrapped::EventBridge => Envelope::EventBridge,
+        };
+        self.unwrap.iter().map(envelope).collect()
+    }
+}
