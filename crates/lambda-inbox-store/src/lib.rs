@@ -24,6 +24,7 @@ mod key;
 pub mod outbox;
 mod prune;
 mod sql;
+mod stored_id;
 mod tables;
 
 pub use booked::booked;
@@ -41,6 +42,7 @@ pub use prune::{
     BatchRowsError, ConsumerPruned, GRACE, PartitionPruned, PruneError, PruneReport, Pruner,
     PrunerBuilder, Retention, Stopped, TablePruned, TimeOrderedPruned,
 };
+pub use stored_id::stored_id;
 pub use tables::{
     DAYS_AHEAD, DAYS_BACK, Duty, GrantError, Layout, LayoutError, MigrateError, Migrated,
     PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table, TimeOrdered,

@@ -149,3 +149,40 @@ async fn status_has_a_line_for_each_consumer() {
     let json = world.run(&["status", "--json"]).json();
     assert_eq!(json["consumers"].as_array().unwrap().len(), 2);
 }
+
+#[tokio::test]
+async fn a_uuid_is_found_however_it_is_typed_and_another_id_only_as_it_is() {
+    const TYPED: &str = " 7C1DE2AA-40BF-4E6D-9A3C-5F0B8D2E71C4\n";
+    let stored = TYPED.trim().to_lowercase();
+    let mut world = World::migrated().await;
+    world.key("payments", "order", &stored).await;
+    world.key("payments", "order", "o-1").await;
+    world.failure("payments", &stored).await;
+    world
+        .sql(&format!(
+            "INSERT INTO lambda_inbox.inbox_by_time (consumer, source, message_id, sent_at, fingerprint) \
+             VALUES ('clicks', 'sqs', '{stored}', now(), ''); \
+             INSERT INTO lambda_inbox.outbox (id, destination, body, attributes, delay_seconds, status) \
+             VALUES ('{stored}', 'queue', '', '{{}}', 0, 'parked')"
+        ))
+        .await;
+    let found = world.run(&["explain", TYPED, "--json"]).json();
+    assert_eq!(found["keys"][0]["message_id"], stored);
+    assert_eq!(found["failures"][0]["message_id"], stored);
+    assert_eq!(found["outbox"]["id"], stored);
+    for consumer in ["payments", "clicks"] {
+        let forget = ["forget", TYPED, "--consumer", consumer, "--yes", "--json"];
+        assert_eq!(world.run(&forget).json()["deleted"], 1, "{consumer}");
+    }
+    for (flag, count) in [("--retry", "retried"), ("--skip", "skipped")] {
+        assert_eq!(
+            world
+                .run(&["outbox", flag, TYPED, "--yes", "--json"])
+                .json()[count],
+            1
+        );
+    }
+    world
+        .run(&["forget", "O-1", "--consumer", "payments", "--yes"])
+        .failed(3);
+}

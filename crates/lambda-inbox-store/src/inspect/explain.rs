@@ -1,9 +1,12 @@
 //! Everything that the database knows about one message.
 
+use super::by_id::spellings;
+use super::failures::is_log_used;
 use super::search::{Found, Place, Search};
 use super::{one, rows, utc};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
+use crate::stored_id;
 use crate::tables::time_ordered::{self, table_name};
 use crate::tables::{Layout, Schema};
 use serde::de::DeserializeOwned;
@@ -118,7 +121,7 @@ pub async fn explain(
         consumer,
         limit,
     };
-    let asked = [id.to_owned()];
+    let asked = spellings(id);
     let mut explanation = look.outbox(id).await?;
     explanation.keys = look.keys(&asked).await?;
     // Tries of a message may have failed under its other id.
@@ -156,31 +159,21 @@ impl Look<'_> {
     /// Begins the explanation with what costs nothing.
     async fn outbox(&mut self, id: &str) -> Result<Explanation, sqlx::Error> {
         let schema = self.schema.quoted();
-        let is_uuid = "?1 ~* '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'";
+        let is_uuid = "?2 ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'";
         let (published, due, done) = (utc("published_at"), utc("due_at"), utc("done_at"));
         let sql = format!(
             "SELECT ?1 AS id, {} AS now, '[]'::json AS keys, '[]'::json AS failures, (\
                SELECT to_json(o) FROM (SELECT id, destination, group_id AS group, status, {published} AS published_at, \
                  {due} AS due_at, {done} AS done_at, refusals, error FROM {schema}.outbox \
-                 WHERE id = CASE WHEN {is_uuid} THEN ?1 END::uuid) AS o) AS outbox, \
-               EXISTS (SELECT FROM {schema}.inbox_failure) AS is_failure_log_used",
+                 WHERE id = CASE WHEN {is_uuid} THEN ?2 END::uuid) AS o) AS outbox, \
+               {} AS is_failure_log_used",
             utc("now()"),
+            is_log_used(self.schema),
         );
-        let arguments = Arguments::default().text(Some(id));
+        let arguments = Arguments::default()
+            .text(Some(id))
+            .text(Some(&stored_id(id)));
         one(self.connection, self.limit, sql, &arguments).await
-    }
-
-    /// Finds keys of the keyed table by its primary key, which begins with the id.
-    pub(super) async fn keys(&mut self, ids: &[String]) -> Result<Vec<BookedKey>, sqlx::Error> {
-        let sql = format!(
-            "SELECT {} FROM {}.inbox AS t WHERE t.message_id = ANY (?1::text[]) \
-             AND (?2 IS NULL OR t.consumer = ?2) ORDER BY t.processed_at DESC",
-            key_columns(Layout::Keyed),
-            self.schema.quoted()
-        );
-        let ids = ids.iter().map(|id| Some(id.as_str()));
-        let arguments = Arguments::default().texts(ids).text(self.consumer);
-        rows(self.connection, self.limit, sql, &arguments).await
     }
 
     /// Finds keys by the MessageId of the delivery that won, and keys of the time-ordered table.
@@ -276,7 +269,7 @@ impl Look<'_> {
     }
 }
 
-fn key_columns(layout: Layout) -> String {
+pub(super) fn key_columns(layout: Layout) -> String {
     format!(
         "consumer, source, message_id, coalesce(transport_message_id, message_id) AS transport_message_id, \
          {} AS sent_at, {} AS processed_at, status, '{}' AS layout",

@@ -62,11 +62,16 @@ pub async fn failures(
 ) -> Result<Failures, sqlx::Error> {
     let log = format!("{}.inbox_failure", schema.quoted());
     let sql = format!(
-        "SELECT {} AS now, '[]'::json AS messages, false AS has_more, \
-           EXISTS (SELECT FROM {log}) AS is_failure_log_used",
-        utc("now()")
+        "SELECT {} AS now, '[]'::json AS messages, false AS has_more, {} AS is_failure_log_used",
+        utc("now()"),
+        is_log_used(schema)
     );
     let mut failures: Failures = one(connection, wait, sql, &Arguments::default()).await?;
+    // With `=`, the planner may take the index by time alone, and read the failures of all other consumers.
+    let newest_first = match consumer {
+        Some(_) => "WHERE consumer BETWEEN ?1 AND ?1 ORDER BY consumer DESC, failed_at DESC",
+        None => "ORDER BY failed_at DESC",
+    };
     // A message without a key is known by its MessageId, and a record without that by its row alone.
     let sql = format!(
         "SELECT consumer, source, message_id, transport_message_id, tries, {} AS first_at, {} AS last_at, outcome, \
@@ -75,9 +80,8 @@ pub async fn failures(
            SELECT DISTINCT ON (consumer, source, name) *, count(*) OVER same AS tries, \
              min(failed_at) OVER same AS first_at \
            FROM (SELECT *, coalesce(message_id, transport_message_id, id::text) AS name FROM {log} \
-             WHERE (?1 IS NULL OR consumer = ?1) \
-             AND (?2 IS NULL OR failed_at >= now() - make_interval(secs => ?2::int8)) \
-             ORDER BY failed_at DESC LIMIT {ROWS_MAX}) AS newest \
+             {newest_first} LIMIT {ROWS_MAX}) AS newest \
+           WHERE ?2 IS NULL OR failed_at >= now() - make_interval(secs => ?2::int8) \
            WINDOW same AS (PARTITION BY consumer, source, name) \
            ORDER BY consumer, source, name, failed_at DESC) AS message \
          ORDER BY failed_at DESC LIMIT ?3::int8",
@@ -94,4 +98,12 @@ pub async fn failures(
     failures.has_more = failures.messages.len() > limit;
     failures.messages.truncate(limit);
     Ok(failures)
+}
+
+/// SQL for whether the failure log has a row. EXISTS would read through all pages that the prune has emptied.
+pub(super) fn is_log_used(schema: &Schema) -> String {
+    format!(
+        "(SELECT failed_at FROM {}.inbox_failure ORDER BY failed_at DESC LIMIT 1) IS NOT NULL",
+        schema.quoted()
+    )
 }

@@ -1,5 +1,6 @@
 //! Deletes the key of one message, so that it can run again.
 
+use super::by_id::spellings;
 use super::explain::{BookedKey, Look};
 use crate::tables::ddl::{Patience, begin, finish};
 use crate::tables::time_ordered::table_name;
@@ -33,7 +34,7 @@ pub async fn forget(
     is_dry_run: bool,
     limit: Duration,
 ) -> Result<Forgotten, sqlx::Error> {
-    let ids = [key.to_owned()];
+    let ids = spellings(key);
     let mut look = Look {
         connection: &mut *connection,
         schema,
@@ -48,7 +49,9 @@ pub async fn forget(
         searched_back_to = found.reached;
     }
     // The search also finds the MessageId of the delivery that won, which is not the key.
-    keys.retain(|found| found.message_id == key && source.is_none_or(|is| is == found.source));
+    keys.retain(|found| {
+        ids.contains(&found.message_id) && source.is_none_or(|is| is == found.source)
+    });
     let is_one = keys.iter().all(|found| found.source == keys[0].source);
     let mut deleted = 0;
     if !is_dry_run && is_one && !keys.is_empty() {

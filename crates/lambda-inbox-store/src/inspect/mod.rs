@@ -3,6 +3,7 @@
 //! Nothing here runs on a message's way. Each question is a short transaction of its own, with a limit for the server, and
 //! reads by index or a bounded number of rows, however many keys there are.
 
+mod by_id;
 mod examine;
 mod explain;
 mod failures;
@@ -20,6 +21,7 @@ pub use forget::{Forgotten, forget};
 pub use rights::Lacking;
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
 
+use crate::prune::sql::IN_INDEX_ORDER;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use crate::sql::statements::Template;
@@ -39,7 +41,7 @@ async fn rows<T: DeserializeOwned>(
 ) -> Result<Vec<T>, sqlx::Error> {
     let sql = format!(
         "SET LOCAL statement_timeout = {}; SET LOCAL timezone = 'UTC'; SET LOCAL datestyle = 'ISO, YMD'; \
-         SELECT to_json(r)::text FROM ({}) AS r",
+         {IN_INDEX_ORDER}; SELECT to_json(r)::text FROM ({}) AS r",
         milliseconds(limit),
         Template(sql).with(arguments)
     );

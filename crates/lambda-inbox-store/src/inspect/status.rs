@@ -1,5 +1,6 @@
 //! How things are. People have it drawn again every few seconds, so each number costs the same however many keys there are.
 
+use super::failures::is_log_used;
 use super::{one, rows, utc};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
@@ -112,6 +113,11 @@ pub async fn status(
     }
     consumers.sort_by(|a, b| (&a.consumer, &a.layout).cmp(&(&b.consumer, &b.layout)));
     let others: Others = one(connection, limit, others(schema), &Arguments::default()).await?;
+    // Both are counted among the same rows, so there may be more of either.
+    let unsent = |counted: i64| match others.waiting + others.parked > COUNT_MAX {
+        true => Count::AtLeast(counted.min(COUNT_MAX)),
+        false => Count::Exactly(counted),
+    };
     Ok(Status {
         now: others.now,
         schema_version: others.schema_version,
@@ -119,8 +125,8 @@ pub async fn status(
         failures: others.failures,
         is_failure_log_used: others.is_failure_log_used,
         outbox: OutboxStatus {
-            waiting: Count::new(others.waiting),
-            parked: Count::new(others.parked),
+            waiting: unsent(others.waiting),
+            parked: unsent(others.parked),
             oldest_at: others.oldest_at,
         },
     })
@@ -138,6 +144,7 @@ struct Others {
 }
 
 fn others(schema: &Schema) -> String {
+    let is_log_used = is_log_used(schema);
     let schema = schema.quoted();
     let further = COUNT_MAX + 1;
     // Parked messages are due since they were parked, so the index has them first.
@@ -147,7 +154,7 @@ fn others(schema: &Schema) -> String {
              SELECT consumer, outcome, count(*) FROM (\
                SELECT consumer, outcome FROM {schema}.inbox_failure WHERE failed_at > now() - interval '1 hour' \
                ORDER BY failed_at DESC LIMIT {further}) AS newest GROUP BY 1, 2 ORDER BY 1, 2) AS f) AS failures, \
-           EXISTS (SELECT FROM {schema}.inbox_failure) AS is_failure_log_used, \
+           {is_log_used} AS is_failure_log_used, \
            outbox.* \
          FROM (SELECT count(*) FILTER (WHERE status = 'waiting') AS waiting, \
              count(*) FILTER (WHERE status = 'parked') AS parked, {} AS oldest_at \

@@ -2,9 +2,9 @@
 
 use super::PruneError;
 use super::report::ConsumerPruned;
-use super::run::Run;
+use super::run::{Run, begin};
 use super::sql::{self, Log};
-use crate::tables::ddl::{Patience, begin, finish};
+use crate::tables::ddl::{Patience, finish};
 use crate::tables::time_ordered;
 use sqlx::AssertSqlSafe;
 use std::time::Duration;

@@ -2,9 +2,10 @@
 
 use super::report::{PartitionPruned, PruneReport, Stopped, TimeOrderedPruned};
 use super::retention::CutOffs;
+use super::sql::IN_INDEX_ORDER;
 use super::{PruneError, Pruner};
 use crate::tables::Schema;
-use crate::tables::ddl::{Patience, begin, finish, lock_key};
+use crate::tables::ddl::{self, Patience, finish, lock_key};
 use crate::tables::partitions::{PartitionsError, create_ahead, is_wait, retire};
 use crate::tables::time_ordered;
 use sqlx::postgres::PgRow;
@@ -288,6 +289,21 @@ impl<'a> Run<'a> {
             Value::Seconds(seconds) => query.bind(seconds),
         });
         bound.fetch_one(&mut *self.connection).await
+    }
+}
+
+/// Opens a transaction of the prune. After an error none is open.
+pub(super) async fn begin(
+    connection: &mut PgConnection,
+    patience: Patience,
+) -> Result<(), sqlx::Error> {
+    ddl::begin(connection, patience).await?;
+    match sqlx::raw_sql(IN_INDEX_ORDER)
+        .execute(&mut *connection)
+        .await
+    {
+        Ok(_) => Ok(()),
+        Err(error) => finish(connection, Err(error)).await,
     }
 }
 

@@ -7,6 +7,13 @@ use crate::tables::time_ordered::table_name;
 /// The most rows that a dry run counts.
 pub(super) const COUNT_MAX: i64 = 1_000_000;
 
+/// Makes `ORDER BY ... LIMIT` read an index in its order and stop at the limit. Statistics are missing after a restore, and
+/// know nothing of a new consumer or a sudden backlog. The planner then expects a few rows, and would read and sort all.
+///
+/// A sort that cannot be avoided now looks expensive, which would start the JIT compiler.
+pub(crate) const IN_INDEX_ORDER: &str =
+    "SET LOCAL enable_sort = off; SET LOCAL enable_incremental_sort = off; SET LOCAL jit = off";
+
 /// SQL for a point in time, from microseconds of the epoch. This is exact, and does not depend on the date style.
 pub(crate) fn at(parameter: &str) -> String {
     format!("('epoch'::timestamptz + {parameter} * interval '1 microsecond')")
@@ -43,14 +50,15 @@ pub(super) fn delete_keys(schema: &Schema) -> String {
     delete_oldest(&inbox, is_due, "processed_at", ["$3", "$4"])
 }
 
-/// Finds and locks the rows first, in the order of the index, because a DELETE has no LIMIT.
+/// Finds and locks the rows first, in the order of the index, because a DELETE has no LIMIT. No index serves `IS TRUE`, so the
+/// DELETE goes straight to these rows, whatever the statistics say.
 fn delete_oldest(table: &str, is_due: &str, time: &str, [from, limit]: [&str; 2]) -> String {
     format!(
         "WITH due AS MATERIALIZED (\
            SELECT ctid FROM {table} WHERE {is_due} AND {time} >= {} \
            ORDER BY {time} LIMIT {limit} FOR UPDATE SKIP LOCKED), \
          gone AS (\
-           DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) AND {is_due} \
+           DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM due)) AND ({is_due}) IS TRUE \
            RETURNING {time}) \
          SELECT count(*), {} FROM gone",
         at(from),

@@ -13,6 +13,7 @@ use aws_sdk_sqs::types::{
 };
 use lambda_inbox_connect::aws;
 use lambda_inbox_functions::inspect::Explanation;
+use lambda_inbox_store::stored_id;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
@@ -219,7 +220,7 @@ fn is_it(ids: &HashSet<&str>, letter: &Message) -> bool {
     // The stamp is `v1;` and the first MessageId, and then a time.
     let ours = ours.flat_map(|text| text.split(';'));
     ours.chain(letter.message_id.as_deref())
-        .any(|id| ids.contains(id))
+        .any(|id| ids.iter().any(|known| stored_id(known) == stored_id(id)))
 }
 
 /// Whether the letter is known by one of the ids, or has one in its attributes or its body, as it is if the consumer takes its key
@@ -231,7 +232,16 @@ fn is_one_of(ids: &HashSet<&str>, letter: &Message) -> bool {
     let mut texts: Vec<&str> = texts.collect();
     texts.extend(letter.body.as_deref());
     ids.iter()
-        .any(|id| texts.iter().any(|text| has_word(text, id)))
+        .any(|id| texts.iter().any(|text| mentions(text, id)))
+}
+
+/// Capitals count only if they make another key, so not in a UUID.
+fn mentions(text: &str, id: &str) -> bool {
+    let id = stored_id(id);
+    match stored_id(&id.to_ascii_uppercase()) == id.to_ascii_lowercase() {
+        true => has_word(&text.to_ascii_lowercase(), &id),
+        false => has_word(text, &id),
+    }
 }
 
 /// `order-7` is not in `order-71`.
@@ -255,6 +265,24 @@ fn refused(queue: &str, error: &(dyn std::error::Error + 'static)) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn capitals_do_not_hide_a_uuid_and_tell_other_ids_apart() {
+        let small = "7c1de2aa-40bf-4e6d-9a3c-5f0b8d2e71c4";
+        let capitals = small.to_uppercase();
+        for (asked, written, is_same) in [
+            (small, capitals.as_str(), true),
+            (capitals.as_str(), small, true),
+            ("ORDER-7", "ORDER-7", true),
+            ("order-7", "ORDER-7", false),
+        ] {
+            let ids = HashSet::from([asked]);
+            let letter = Message::builder().body(format!("id={written}")).build();
+            assert_eq!(is_one_of(&ids, &letter), is_same, "{asked}");
+            let letter = Message::builder().message_id(written).build();
+            assert_eq!(is_it(&ids, &letter), is_same, "{asked}");
+        }
+    }
 
     #[test]
     fn an_id_is_found_as_a_whole_word() {

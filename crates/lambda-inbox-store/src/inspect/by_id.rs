@@ -1,0 +1,81 @@
+//! Finds keys of the keyed table by their id, through its primary key.
+
+use super::explain::{BookedKey, Look, key_columns};
+use super::rows;
+use crate::sql::literal::Arguments;
+use crate::stored_id;
+use crate::tables::Layout;
+use serde::Deserialize;
+
+/// With more sources than this, one pass over the table may be faster than a look-up for each.
+const SOURCES_MAX: usize = 10_000;
+
+/// An id as the inbox stores a key, and as it was typed: a MessageId that is not the key is stored as it came.
+pub(super) fn spellings(id: &str) -> Vec<String> {
+    let mut ids = vec![stored_id(id).into_owned(), id.to_owned()];
+    ids.dedup();
+    ids
+}
+
+#[derive(Deserialize)]
+struct Source {
+    consumer: String,
+    source: String,
+}
+
+impl Look<'_> {
+    /// The keys with these ids, the newest first.
+    pub(super) async fn keys(&mut self, ids: &[String]) -> Result<Vec<BookedKey>, sqlx::Error> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let inbox = format!("{}.inbox", self.schema.quoted());
+        let mut arguments = Arguments::default()
+            .texts(ids.iter().map(|id| Some(id.as_str())))
+            .text(self.consumer);
+        let sources = self.sources_before_the_id(&inbox).await?;
+        let keys = if (1..SOURCES_MAX).contains(&sources.len()) {
+            arguments = arguments
+                .texts(sources.iter().map(|it| Some(it.consumer.as_str())))
+                .texts(sources.iter().map(|it| Some(it.source.as_str())));
+            format!(
+                "SELECT found.* FROM unnest(?3::text[], ?4::text[]) AS s (consumer, source), \
+                   (SELECT DISTINCT unnest(?1::text[]) AS id) AS asked, LATERAL (SELECT * FROM {inbox} AS i \
+                     WHERE i.consumer = s.consumer AND i.source = s.source AND i.message_id = asked.id LIMIT 1) AS found"
+            )
+        } else {
+            format!("SELECT * FROM {inbox} WHERE message_id = ANY (?1::text[])")
+        };
+        // The sub-select hides the name, and we sort here: either could make the planner read all keys of the consumer.
+        let sql = format!(
+            "SELECT {} FROM ({keys}) AS t WHERE ?2 IS NULL OR t.consumer = (SELECT ?2)",
+            key_columns(Layout::Keyed)
+        );
+        let mut keys: Vec<BookedKey> = rows(self.connection, self.limit, sql, &arguments).await?;
+        keys.sort_by(|a, b| b.processed_at.cmp(&a.processed_at));
+        Ok(keys)
+    }
+
+    /// The primary key of a table that format version 2 made begins with consumer and source, so a look-up needs both. This
+    /// jumps from one pair to the next in that index. Empty if the primary key begins with the id.
+    async fn sources_before_the_id(&mut self, inbox: &str) -> Result<Vec<Source>, sqlx::Error> {
+        let sql = format!(
+            "WITH RECURSIVE present AS (\
+               (SELECT consumer, source FROM {inbox} ORDER BY consumer, source LIMIT 1) \
+               UNION ALL \
+               SELECT further.* FROM present CROSS JOIN LATERAL (\
+                 (SELECT i.consumer, i.source FROM {inbox} AS i \
+                   WHERE i.consumer = present.consumer AND i.source > present.source ORDER BY i.source LIMIT 1) \
+                 UNION ALL \
+                 (SELECT i.consumer, i.source FROM {inbox} AS i \
+                   WHERE i.consumer > present.consumer ORDER BY i.consumer, i.source LIMIT 1) \
+                 LIMIT 1) AS further) \
+             SELECT * FROM present WHERE EXISTS (\
+               SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0] \
+               WHERE indrelid = ?1::regclass AND indisprimary AND attname = 'consumer') \
+             LIMIT {SOURCES_MAX}"
+        );
+        let table = Arguments::default().text(Some(inbox));
+        rows(self.connection, self.limit, sql, &table).await
+    }
+}
