@@ -10,6 +10,7 @@ use crate::commands::migrate::Migrate;
 use crate::commands::outbox::{self, Outbox};
 use crate::commands::prune::Prune;
 use crate::commands::redrive::Redrive;
+use crate::commands::reopen::Reopen;
 use crate::commands::status::Status;
 use crate::doctor::Doctor;
 use clap::{Args, Parser, Subcommand};
@@ -58,6 +59,7 @@ pub(crate) enum Command {
     Failures(Failures),
     Forget(Forget),
     Redrive(Redrive),
+    Reopen(Reopen),
     Prune(Prune),
     Migrate(Migrate),
     /// Send what is in the outbox, now
@@ -77,6 +79,7 @@ impl Command {
             Self::Failures(command) => command.run(common).await,
             Self::Forget(command) => command.run(common).await,
             Self::Redrive(command) => command.run(common).await,
+            Self::Reopen(command) => command.run(common).await,
             Self::Prune(command) => command.run(common).await,
             Self::Migrate(command) => command.run(common).await,
             Self::Relay => outbox::relay(common).await,

@@ -7,7 +7,7 @@ use crate::retention_check::TooShort;
 use crate::settings::FunctionSettingsError;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{
-    BatchRowsError, GrantError, KeyError, LayoutError, MigrateError, PruneError,
+    BatchRowsError, GrantError, KeyError, LayoutError, MigrateError, PruneError, ReopenError,
 };
 use lambda_runtime::Diagnostic;
 
@@ -56,6 +56,9 @@ pub enum FunctionError {
     /// The time-ordered table could not be created.
     #[error("the time-ordered layout failed")]
     TimeOrdered(#[from] LayoutError),
+    /// A day of the time-ordered table could not be reopened.
+    #[error("the day was not reopened")]
+    Reopen(#[from] ReopenError),
     /// A role could not be created or given its privileges.
     #[error("the tables are done, the roles are not")]
     Grant(#[from] GrantError),
@@ -162,6 +165,7 @@ impl From<FunctionError> for Diagnostic {
             | FunctionError::TimeOrdered(_)
             | FunctionError::Grant(_)
             | FunctionError::Own(_) => "LambdaInbox.MigrationFailed",
+            FunctionError::Reopen(_) => "LambdaInbox.ReopenFailed",
             FunctionError::OutOfTime => "LambdaInbox.OutOfTime",
             FunctionError::Answer(_) => "LambdaInbox.CloudFormationNotAnswered",
         };

@@ -31,6 +31,8 @@ mod queue_attributes;
 mod queues;
 #[cfg(feature = "sqs")]
 mod redrive;
+#[cfg(feature = "sqs")]
+mod reopen;
 mod retention_check;
 mod settings;
 #[cfg(feature = "sqs")]
@@ -49,5 +51,7 @@ pub use prune::{PruneAnswer, prune};
 pub use queues::{DeadLetters, QueueError};
 #[cfg(feature = "sqs")]
 pub use redrive::{KeyKind, Redrive, Redriven};
+#[cfg(feature = "sqs")]
+pub use reopen::{Reopen, Reopened};
 pub use retention_check::{Lifetime, TooShort, check};
 pub use settings::{FunctionSettings, FunctionSettingsError};

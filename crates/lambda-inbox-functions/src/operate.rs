@@ -8,6 +8,7 @@ use crate::inspect::{
 };
 use crate::outbox::{OutboxAnswer, OutboxCommand, Relay, RelayAnswer, outbox, relay};
 use crate::redrive::{Redrive, Redriven, redrive};
+use crate::reopen::{Reopen, Reopened, reopen};
 use crate::time_left::work_until;
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,7 @@ enum Command {
     Failures(AskFailures),
     Forget(Forget),
     Examine(Examine),
+    Reopen(Reopen),
 }
 
 /// The answer to a command, under the command's name.
@@ -52,6 +54,8 @@ pub enum OperateAnswer {
     Forget(Forgotten),
     /// Facts about the database.
     Examine(Box<Facts>),
+    /// What became of a day.
+    Reopen(Reopened),
 }
 
 /// Does what the event says:
@@ -66,6 +70,7 @@ pub enum OperateAnswer {
 /// | `{"failures": {}}` | names the messages that failed: [`AskFailures`] |
 /// | `{"forget": {...}}` | deletes the key of one message, so that it can run again: [`Forget`] |
 /// | `{"examine": {}}` | gathers facts about the database: [`Examine`] |
+/// | `{"reopen": {"day": "..."}}` | lets the time-ordered table take messages of a day that was pruned: [`Reopen`] |
 ///
 /// # Errors
 /// [`FunctionError`]. Whatever had been done before stays done, and running the command again goes on from there.
@@ -86,6 +91,7 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
         Command::Status(command) => Ok(OperateAnswer::Status(status(command, until).await?)),
         Command::Failures(command) => Ok(OperateAnswer::Failures(failures(command, until).await?)),
         Command::Forget(command) => Ok(OperateAnswer::Forget(forget(command, until).await?)),
+        Command::Reopen(command) => Ok(OperateAnswer::Reopen(reopen(command, until).await?)),
         Command::Examine(command) => {
             let facts = examine(command, until).await?;
             Ok(OperateAnswer::Examine(Box::new(facts)))

@@ -149,6 +149,13 @@ impl StoreError {
         code.is_none_or(|code| code.starts_with("08") || code.starts_with("57P"))
     }
 
+    /// Whether the time-ordered table has no partition for a message's send time.
+    pub fn lacks_a_partition(&self) -> bool {
+        // check_violation. A CHECK constraint would name the partition, not its parent.
+        let table = self.answer().and_then(DatabaseError::table);
+        self.sqlstate().as_deref() == Some("23514") && table == Some(time_ordered::TABLE)
+    }
+
     fn answer(&self) -> Option<&dyn DatabaseError> {
         let mut cause: Option<&(dyn Error + 'static)> = Some(&*self.source);
         while let Some(error) = cause {
@@ -236,15 +243,6 @@ fn fix(stage: Stage, answer: &dyn DatabaseError) -> Option<&'static str> {
         (Stage::Claim | Stage::Statement, "22P05") => Some(NOT_IN_THIS_ENCODING),
         (Stage::Claim | Stage::Statement, "0A000") if is_of_the_encoding(answer) => {
             Some(NOT_IN_THIS_ENCODING)
-        }
-        // check_violation, which is also the answer if a partition is missing.
-        (Stage::Claim | Stage::Statement, "23514")
-            if answer.table() == Some(time_ordered::TABLE) =>
-        {
-            Some(
-                "there is no partition for the message's send time; run the prune or the migrate \
-                 function, which create the partitions of the next days",
-            )
         }
         _ => None,
     }

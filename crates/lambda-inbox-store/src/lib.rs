@@ -41,6 +41,7 @@ pub use prune::{
     BatchRowsError, ConsumerPruned, GRACE, PartitionPruned, PruneError, PruneReport, Pruner,
     PrunerBuilder, Retention, Stopped, TablePruned, TimeOrderedPruned,
 };
+pub use tables::partitions::{ReopenError, reopen_day};
 pub use tables::{
     DAYS_AHEAD, DAYS_BACK, Duty, GrantError, Layout, LayoutError, MigrateError, Migrated,
     PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table, TimeOrdered,

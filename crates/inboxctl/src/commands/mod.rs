@@ -9,6 +9,7 @@ pub(crate) mod migrate;
 pub(crate) mod outbox;
 pub(crate) mod prune;
 pub(crate) mod redrive;
+pub(crate) mod reopen;
 pub(crate) mod status;
 
 use crate::call::{Duty, Error, call};

@@ -9,6 +9,7 @@
 mod doctor;
 mod key;
 mod questions;
+mod reopen;
 mod support;
 
 use support::{World, inboxctl};

@@ -4,6 +4,7 @@
 //! for each kind of handler.
 
 mod each;
+mod no_partition;
 mod retry;
 mod rust_handler;
 mod set;

@@ -1,5 +1,6 @@
 //! What happens after an attempt: verdicts, another attempt, or two smaller sets.
 
+use super::no_partition;
 use super::set::Set;
 use super::verdicts;
 use super::worker::Worker;
@@ -73,6 +74,10 @@ impl Ended {
             ErrorKind::Connection => Self::Again(Again::Connection(error), set),
             ErrorKind::Setup => Self::Outage(Lost { set, reason }),
             ErrorKind::Refused => {
+                let reason = match error.lacks_a_partition() {
+                    true => no_partition::reason(&set),
+                    false => reason,
+                };
                 let verdict = Verdict::failed(reason).with_sqlstate(error.sqlstate());
                 Self::Failed(set, verdict)
             }

@@ -8,9 +8,11 @@ use lambda_inbox::{
     BuildError, Handler, HandlerError, InboxBuilder, Message, Outcome,
     tables::{Layout, Schema, create_time_ordered},
 };
+use lambda_inbox_store::{Pruner, Retention, reopen_day};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -85,6 +87,49 @@ async fn a_record_without_a_partition_is_reported_alone_with_the_fix() {
         );
         let reason = world.reports()[1].reason.clone().unwrap_or_default();
         assert!(reason.contains("run the prune"), "{kind}: {reason}");
+    }
+}
+
+#[tokio::test]
+async fn a_message_older_than_all_partitions_is_booked_once_after_its_day_is_reopened() {
+    // The last millisecond of a day, and the first of the next.
+    let old = [
+        ("inbox-redrive", "v1;first;1709251199999", "2024-02-29"),
+        (
+            "inbox-id",
+            "018df74f-8400-7000-8000-000000000001",
+            "2024-03-01",
+        ),
+    ];
+    let schema = Schema::default();
+    let pruner = Pruner::builder(schema.clone(), Retention::new(14 * DAY));
+    let pruner = pruner.build().unwrap();
+    for (kind, serve) in KINDS {
+        let world = world().await;
+        let (service, mut admin) = (serve(inbox(&world)), world.admin().await);
+        for (name, value, day) in old {
+            let deliver = async |id: &str| {
+                let copy = Record::new(json!(day).to_string()).message_id(id);
+                let copy = copy.attribute(name, "String", value).to_value();
+                world
+                    .deliver(&service, MINUTE, event([copy]))
+                    .await
+                    .unwrap();
+                world.reports().remove(0)
+            };
+            let reason = deliver("m-1").await.reason.unwrap();
+            let fix = format!("`inboxctl reopen {day}`");
+            assert!(reason.contains(&fix), "{kind}: {reason}");
+
+            assert!(reopen_day(&mut admin, &schema, day).await.unwrap());
+            assert_eq!(deliver("m-2").await.outcome, Outcome::Processed, "{kind}");
+            pruner
+                .run(&mut admin, Instant::now() + MINUTE)
+                .await
+                .unwrap();
+            assert_eq!(deliver("m-3").await.outcome, Outcome::Duplicate, "{kind}");
+        }
+        assert_eq!(world.effects().await, 2, "{kind}");
     }
 }
 

@@ -106,7 +106,7 @@ pub(crate) fn days_covered_sql(schema: &Schema) -> String {
 /// detached a table of this name and did not drop it, we attach it again.
 ///
 /// Source: PostgreSQL documentation, ALTER TABLE, "ATTACH PARTITION".
-fn create_sql(schema: &Schema, name: &str, lower: &str, upper: &str) -> String {
+pub(super) fn create_sql(schema: &Schema, name: &str, lower: &str, upper: &str) -> String {
     let parent = table_name(schema);
     let partition = format!("{}.{name}", schema.quoted());
     format!(

@@ -7,9 +7,11 @@
 
 mod ahead;
 mod existing;
+mod reopen;
 mod retire;
 
 pub(crate) use ahead::{create_ahead, days_covered_sql};
+pub use reopen::{ReopenError, reopen_day};
 pub(crate) use retire::retire;
 
 use crate::tables::ddl::{ANYBODY, fix};

@@ -1,0 +1,39 @@
+//! Lets the time-ordered table take the messages of a day that was pruned.
+
+use crate::connect::connect;
+use crate::error::FunctionError;
+use crate::settings::FunctionSettings;
+use lambda_inbox_store::reopen_day;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout_at};
+
+/// The command `reopen`. If a message of the day had been booked before the prune and comes again, it is booked twice.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Reopen {
+    /// The day on which the messages were first sent, in UTC, as in `2026-03-31`.
+    pub day: String,
+}
+
+/// The day has a partition now.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct Reopened {
+    /// Whether it had none before.
+    pub created: bool,
+}
+
+pub(crate) async fn reopen(command: Reopen, until: Instant) -> Result<Reopened, FunctionError> {
+    let schema = FunctionSettings::from_env()?.schema;
+    let mut connection = connect(until).await?;
+    let created = timeout_at(until, reopen_day(&mut connection, &schema, &command.day)).await;
+    let created = created.map_err(|_| FunctionError::OutOfTime)??;
+    if created {
+        tracing::warn!(
+            day = command.day,
+            "day reopened: messages of it that were booked before the prune can be booked twice"
+        );
+    }
+    Ok(Reopened { created })
+}

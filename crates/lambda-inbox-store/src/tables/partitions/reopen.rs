@@ -1,0 +1,109 @@
+//! Creates the partition of one day again, for messages that are older than all partitions.
+//!
+//! Only a person may ask for this. The day's keys were dropped with its partition, so the inbox cannot tell which of its
+//! messages were booked. We do not give such a message a newer time instead: one key with two times would be two rows.
+
+use super::ahead::create_sql;
+use super::existing::{State, partitions};
+use super::remedy;
+use crate::tables::Schema;
+use crate::tables::ddl::{DdlWaits, begin_ddl, finish};
+use crate::tables::time_ordered::{TABLE, table_name};
+use lambda_inbox_connect::sqlstate;
+use sqlx::{AssertSqlSafe, PgConnection};
+
+/// A day could not be reopened.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum ReopenError {
+    /// The day is no date.
+    #[error("{0:?} is no day; write it as in 2026-03-31")]
+    Day(String),
+    /// The schema has no time-ordered table.
+    #[error(
+        "schema {0} has no time-ordered table, and only that one has days; check LAMBDA_INBOX_SCHEMA"
+    )]
+    NoTable(Schema),
+    /// A prune is dropping the day's partition, or was interrupted at it.
+    #[error("a prune has begun to drop this day: run the prune to its end, then run this again")]
+    BeingDropped,
+    /// A statement failed.
+    #[error("could not create the day's partition{}", remedy(.0))]
+    Database(#[from] sqlx::Error),
+}
+
+lambda_inbox_connect::debug_is_text!(ReopenError);
+
+/// Creates the partition of `day` (UTC, as in `2026-03-31`) if it is missing, and returns whether it was. Claims go on
+/// meanwhile. The prune treats it like any other: it drops an old partition unless a young key is in it.
+///
+/// # Errors
+/// [`ReopenError`]; nothing has changed then.
+pub async fn reopen_day(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    day: &str,
+) -> Result<bool, ReopenError> {
+    begin_ddl(connection, schema, DdlWaits::USUAL).await?;
+    let created = find_or_create(connection, schema, day).await;
+    // Only a failed statement can follow a change, and after one the server answers COMMIT with a roll-back.
+    let finished = finish(connection, Ok(())).await;
+    let created = created?;
+    finished?;
+    Ok(created)
+}
+
+async fn find_or_create(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    day: &str,
+) -> Result<bool, ReopenError> {
+    let next_day = day_after(connection, day).await?;
+    let owner = quoted_owner(connection, schema).await?;
+    let all = partitions(connection, schema, 0.0).await?;
+    let found = all
+        .iter()
+        .find(|partition| partition.lower.starts_with(day));
+    match found.map(|partition| partition.state) {
+        Some(State::Attached) => return Ok(false),
+        // If we attached it again, the prune might drop it with new keys in it.
+        Some(State::HalfDetached | State::Detached) => return Err(ReopenError::BeingDropped),
+        None => {}
+    }
+    let name = format!("{TABLE}_{}", day.replace('-', ""));
+    // The prune can drop only what its role owns, and an administrator may be the one who asks.
+    let sql = format!(
+        "{}; ALTER TABLE {}.{name} OWNER TO {owner}",
+        create_sql(schema, &name, day, &next_day),
+        schema.quoted(),
+    );
+    sqlx::raw_sql(AssertSqlSafe(sql))
+        .execute(connection)
+        .await?;
+    Ok(true)
+}
+
+/// Fails unless `day` is exactly a date as the server writes it. After that it is safe in the text of a statement.
+async fn day_after(connection: &mut PgConnection, day: &str) -> Result<String, ReopenError> {
+    let sql = "SELECT to_char(day + 1, 'YYYY-MM-DD') FROM to_date($1, 'YYYY-MM-DD') AS day \
+               WHERE to_char(day, 'YYYY-MM-DD') = $1";
+    let query = sqlx::query_scalar(sql).persistent(false).bind(day);
+    let next_day = match query.fetch_optional(connection).await {
+        // The class "data exception".
+        Err(error) if sqlstate(&error).is_some_and(|code| code.starts_with("22")) => None,
+        next_day => next_day?,
+    };
+    next_day.ok_or_else(|| ReopenError::Day(day.to_owned()))
+}
+
+async fn quoted_owner(
+    connection: &mut PgConnection,
+    schema: &Schema,
+) -> Result<String, ReopenError> {
+    let sql = "SELECT relowner::regrole::text FROM pg_class WHERE oid = to_regclass($1)";
+    let query = sqlx::query_scalar(sql)
+        .persistent(false)
+        .bind(table_name(schema));
+    let owner = query.fetch_optional(connection).await?;
+    owner.ok_or_else(|| ReopenError::NoTable(schema.clone()))
+}
