@@ -5,6 +5,7 @@
 #[path = "../localstack/bank.rs"]
 #[allow(dead_code)] // The other leg uses more of it.
 mod bank;
+mod redrive;
 
 use bank::{Bank, payment};
 use lambda_inbox_tests::{Emulator, Function, Queue, QueueSettings, eventually};

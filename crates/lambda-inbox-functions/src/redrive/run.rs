@@ -1,0 +1,263 @@
+//! One pass through the dead-letter queue.
+
+use super::letter::{Fate, fate, first_id};
+use super::queue::{Queue, attribute};
+use super::{KeyKind, Redrive, Redriven};
+use crate::error::FunctionError;
+use aws_sdk_sqs::types::{Message, MessageSystemAttributeName as Name};
+use futures_util::{FutureExt, StreamExt, stream};
+use lambda_inbox_store::{Consumer, Schema, StoredFingerprint, booked};
+use sqlx::PgConnection;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// How many letters are received, looked up and sent back at once. SQS gives out ten at most.
+const AT_ONCE: usize = 10;
+
+/// How often in a row the queue must have nothing for us before we believe that it is empty.
+const EMPTY_ANSWERS: u32 = 3;
+
+/// How often the log says how far the run is.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+const BEHIND: &str = "it is behind a letter of its message group that was left";
+const SECOND: &str = "this run has seen the same message before: it has failed again, or it is a copy; the next run takes it";
+const OF_ANOTHER_QUEUE: &str = "it came from another queue than the one named in `to`";
+
+/// How many letters that were left the answer names. The log has all of them.
+const NAMED_MAX: usize = 100;
+
+pub(super) struct Run {
+    pub(super) command: Redrive,
+    pub(super) key: KeyKind,
+    pub(super) from: Queue,
+    pub(super) to: Queue,
+    pub(super) connection: PgConnection,
+    pub(super) schema: Schema,
+    pub(super) consumer: Consumer,
+    pub(super) seen: Seen,
+    pub(super) report: Redriven,
+}
+
+/// What a run remembers, because the letters that it leaves show again after some minutes. The next run needs none of
+/// it: SQS hands out the first letter of a message group first, so that run decides about each group from its start.
+#[derive(Default)]
+pub(super) struct Seen {
+    /// The present MessageIds of all letters so far.
+    letters: HashSet<String>,
+    /// The present MessageId of each message's first letter, by the id that the consumer knows.
+    first_letters: HashMap<String, String>,
+    /// The message groups of a FIFO queue in which a letter could not go back.
+    left_groups: HashSet<String>,
+    /// The latest receipts of the letters that were not deleted, by MessageId.
+    receipts: HashMap<String, String>,
+}
+
+type Done = (Message, Result<Fate, String>);
+
+impl Run {
+    /// Goes through the whole queue.
+    pub(super) async fn all(&mut self) -> Result<(), FunctionError> {
+        let mut empty_answers = 0;
+        let mut logged = Instant::now();
+        while empty_answers < EMPTY_ANSWERS {
+            let began = Instant::now();
+            let letters = self.from.receive().await?;
+            empty_answers = if letters.is_empty() {
+                empty_answers + 1
+            } else {
+                0
+            };
+            let receipts = letters
+                .iter()
+                .filter_map(|letter| letter.message_id.clone().zip(letter.receipt_handle.clone()));
+            self.seen.receipts.extend(receipts);
+            let letters: Vec<_> = letters
+                .into_iter()
+                .filter(|letter| self.is_new_and_asked_for(letter))
+                .collect();
+            let sent = self.some(letters).await?;
+            if logged.elapsed() >= PROGRESS_INTERVAL {
+                self.log_progress();
+                logged = Instant::now();
+            }
+            if let Some(per_second) = self.command.per_second {
+                let pause = Duration::from_secs(1) * sent / per_second.get();
+                sleep_until(began + pause).await;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn log_progress(&self) {
+        let Redriven {
+            sent,
+            booked,
+            left,
+            finished,
+            dry_run,
+            ..
+        } = self.report;
+        tracing::info!(sent, booked, left, finished, dry_run, "redrive");
+    }
+
+    fn is_new_and_asked_for(&mut self, letter: &Message) -> bool {
+        let id = letter.message_id().unwrap_or_default();
+        let only = self.command.only.as_ref();
+        let is_asked_for =
+            only.is_none_or(|only| only.contains(id)) && !self.command.skip.contains(id);
+        // Two letters may be copies of one message, of which one is asked for.
+        if is_asked_for {
+            let first = self.seen.first_letters.entry(first_id(letter).to_owned());
+            first.or_insert_with(|| id.to_owned());
+        }
+        let is_new = self.seen.letters.insert(id.to_owned());
+        self.report.left += u64::from(is_new && !is_asked_for);
+        is_new && is_asked_for
+    }
+
+    /// Returns how many were sent back.
+    async fn some(&mut self, letters: Vec<Message>) -> Result<u32, FunctionError> {
+        if letters.is_empty() {
+            return Ok(0);
+        }
+        // A consumer that ignores stamps knows a letter by its present id.
+        let ids = letters
+            .iter()
+            .flat_map(|letter| [Some(first_id(letter)), letter.message_id()]);
+        let ids: Vec<_> = ids.flatten().collect();
+        let booked = booked(&mut self.connection, &self.schema, &self.consumer, &ids);
+        let booked = booked.await.map_err(FunctionError::Lookup)?;
+        let work = self
+            .lanes(letters)
+            .into_iter()
+            .map(|lane| self.lane(lane, &booked).boxed());
+        let work: Vec<_> = work.collect();
+        let done: Vec<Vec<Done>> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
+        let mut sent = 0;
+        for (letter, done) in done.into_iter().flatten() {
+            match done {
+                Ok(fate @ (Fate::SendBack | Fate::Delete)) => {
+                    let is_sent = fate == Fate::SendBack;
+                    sent += u32::from(is_sent);
+                    self.report.booked += u64::from(!is_sent);
+                    let named = &mut self.report.would_go_back;
+                    if self.command.dry_run && is_sent && named.len() < NAMED_MAX {
+                        named.extend(letter.message_id.clone());
+                    }
+                    if !self.command.dry_run {
+                        self.seen
+                            .receipts
+                            .remove(letter.message_id().unwrap_or_default());
+                    }
+                }
+                Ok(Fate::Leave(reason)) => self.leave(letter, reason.to_owned()),
+                Err(reason) => self.leave(letter, reason),
+            }
+        }
+        self.report.sent += u64::from(sent);
+        Ok(sent)
+    }
+
+    /// Letters that must go one after the other: those of one group, on a FIFO queue.
+    fn lanes(&self, letters: Vec<Message>) -> Vec<Vec<Message>> {
+        if !self.to.is_fifo() {
+            return letters.into_iter().map(|letter| vec![letter]).collect();
+        }
+        let mut groups: BTreeMap<Option<String>, Vec<Message>> = BTreeMap::new();
+        for letter in letters {
+            let group = attribute(&letter, &Name::MessageGroupId);
+            groups.entry(group).or_default().push(letter);
+        }
+        groups.into_values().collect()
+    }
+
+    /// If a letter cannot go back, those behind it stay too.
+    async fn lane(
+        &self,
+        letters: Vec<Message>,
+        booked: &HashMap<String, StoredFingerprint>,
+    ) -> Vec<Done> {
+        let mut done: Vec<Done> = Vec::with_capacity(letters.len());
+        for letter in letters {
+            let group = attribute(&letter, &Name::MessageGroupId);
+            let is_behind = group.is_some_and(|group| self.seen.left_groups.contains(&group))
+                || done
+                    .last()
+                    .is_some_and(|(_, done)| matches!(done, Err(_) | Ok(Fate::Leave(_))));
+            let fate = match is_behind {
+                true => Ok(Fate::Leave(BEHIND)),
+                false => self.one(&letter, booked).await,
+            };
+            done.push((letter, fate));
+        }
+        done
+    }
+
+    async fn one(
+        &self,
+        letter: &Message,
+        booked: &HashMap<String, StoredFingerprint>,
+    ) -> Result<Fate, String> {
+        let ids = [first_id(letter), letter.message_id().unwrap_or_default()];
+        let booked = ids.iter().find_map(|id| booked.get(*id));
+        let fate = match self.is_of_another_queue(letter) {
+            true => Fate::Leave(OF_ANOTHER_QUEUE),
+            false => match fate(letter, self.key, booked) {
+                // Otherwise a message that fails at once would go round for as long as the run lasts.
+                Fate::SendBack if self.is_second_letter(letter) => Fate::Leave(SECOND),
+                fate @ (Fate::SendBack | Fate::Delete | Fate::Leave(_)) => fate,
+            },
+        };
+        if self.command.dry_run {
+            return Ok(fate);
+        }
+        match fate {
+            Fate::Leave(_) => return Ok(fate),
+            Fate::SendBack => self.to.send(letter).await?,
+            Fate::Delete => {}
+        }
+        let deleted = self.from.delete(letter).await;
+        // The next run sends another copy, with the same key.
+        deleted.map_err(|error| {
+            format!("it was sent back or had been booked, but SQS did not delete it: {error}")
+        })?;
+        Ok(fate)
+    }
+
+    fn is_second_letter(&self, letter: &Message) -> bool {
+        let first = self.seen.first_letters.get(first_id(letter));
+        first != letter.message_id.as_ref()
+    }
+
+    /// Several queues may share a dead-letter queue.
+    fn is_of_another_queue(&self, letter: &Message) -> bool {
+        let source = attribute(letter, &Name::DeadLetterQueueSourceArn);
+        source.is_some_and(|arn| arn.rsplit(':').next() != self.to.url.rsplit('/').next())
+    }
+
+    fn leave(&mut self, letter: Message, reason: String) {
+        if self.to.is_fifo() {
+            let group = attribute(&letter, &Name::MessageGroupId);
+            self.seen.left_groups.extend(group);
+        }
+        let id = letter.message_id.unwrap_or_default();
+        tracing::warn!(message_id = id, reason, "dead letter left");
+        self.report.left += 1;
+        if self.report.reasons.len() < NAMED_MAX {
+            self.report.reasons.insert(id, reason);
+        }
+    }
+
+    /// Otherwise the next run, or a person, would not see them for minutes.
+    pub(super) async fn show_what_is_hidden(&self) {
+        let receipts: Vec<_> = self.seen.receipts.values().cloned().collect();
+        let shown = receipts
+            .chunks(AT_ONCE)
+            .map(|some| self.from.show(some).boxed());
+        let shown: Vec<_> = shown.collect();
+        let shown = stream::iter(shown).buffer_unordered(AT_ONCE);
+        shown.collect::<Vec<()>>().await;
+    }
+}
