@@ -78,9 +78,14 @@ impl Deadline {
     }
 
     /// When to stop a handler that began at `began`, if other messages wait. We keep a tenth of the function's time for
-    /// each of them, or at least the reserve that one needs to start. But the handler always gets half of the time that
-    /// was left when it began. Without a deadline each handler has its own time.
-    pub(crate) fn stop_at(&self, began: Instant, waiting: usize) -> Instant {
+    /// each of them, or at least the reserve that one needs to start. But the handler gets half of the time that
+    /// was left when it began, or less if its turn ends before. Without a deadline each handler has its own time.
+    pub(crate) fn stop_at(
+        &self,
+        began: Instant,
+        waiting: usize,
+        turn_ends: Option<Instant>,
+    ) -> Instant {
         if self.lambda.is_none() {
             return began + self.timing.limit;
         }
@@ -88,11 +93,28 @@ impl Deadline {
         if waiting == 0 {
             return stop;
         }
-        let half = began + stop.saturating_duration_since(began) / 2;
+        let half = self.half_time(began);
+        let earliest = turn_ends.map_or(half, |at| at.min(half));
         let waiting = u32::try_from(waiting).unwrap_or(u32::MAX);
         let kept = (self.total / WAITING_SHARE).max(self.timing.reserve);
         let kept = kept.saturating_mul(waiting);
-        stop.checked_sub(kept).map_or(half, |at| at.max(half))
+        stop.checked_sub(kept)
+            .map_or(earliest, |at| at.max(earliest))
+    }
+
+    /// When half of the handlers' time that was left at `began` is over.
+    pub(crate) fn half_time(&self, began: Instant) -> Instant {
+        began + self.handler_until().saturating_duration_since(began) / 2
+    }
+
+    /// The last moment at which a record may start; `None` without a deadline.
+    pub(crate) fn last_start(&self) -> Option<Instant> {
+        self.lambda?.checked_sub(self.timing.reserve)
+    }
+
+    /// How much time the invocation had when it began.
+    pub(crate) fn total(&self) -> Duration {
+        self.total
     }
 
     /// When a handler that begins now is stopped at the latest.
@@ -226,7 +248,7 @@ mod tests {
         let deadline = deadline(130_000, 100_000);
         let began = Instant::now();
         for (waiting, seconds) in [(0, 29.5), (1, 26.5), (3, 20.5), (9, 14.75), (10_000, 14.75)] {
-            let until = deadline.stop_at(began, waiting);
+            let until = deadline.stop_at(began, waiting, None);
             assert_eq!((until - began).as_secs_f64(), seconds, "{waiting} wait");
         }
     }
@@ -234,7 +256,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn in_a_short_function_too_another_message_can_start_after_one_that_was_stopped() {
         let deadline = deadline(103_000, 100_000);
-        let until = deadline.stop_at(Instant::now(), 1);
+        let until = deadline.stop_at(Instant::now(), 1, None);
         sleep_until(until).await;
         assert!(deadline.may_start());
     }
@@ -246,7 +268,7 @@ mod tests {
         assert!(deadline.may_start());
         let began = Instant::now();
         for waiting in [0, 9] {
-            let until = deadline.stop_at(began, waiting);
+            let until = deadline.stop_at(began, waiting, None);
             assert_eq!(until - began, Duration::from_secs(30));
         }
         assert_eq!(deadline.limits().statement, Duration::from_secs(30));

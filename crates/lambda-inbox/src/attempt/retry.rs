@@ -9,7 +9,7 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_store::{ErrorKind, Stage, StoreError};
 use std::future::Future;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// How often messages run again at once after a deadlock or a serialisation failure.
 const CONFLICT_RETRIES_MAX: u32 = 3;
@@ -106,8 +106,8 @@ pub(super) async fn run<A: Attempt>(
             Ended::Again(again, set) => (again, set),
         };
         set = same;
-        let now = Instant::now();
-        let has_time = batch.deadline.may_start() && set.stop.at(batch, now) > now;
+        let turn = batch.turns.begin();
+        let has_time = batch.deadline.may_start() && set.stop_at(batch, turn) > turn.began;
         match again {
             Again::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
                 sleep(CONFLICT_PAUSE * 2_u32.pow(conflicts)).await;

@@ -17,7 +17,6 @@ use std::collections::HashMap;
 use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// What runs on the messages that were claimed.
 pub(crate) trait Work<T>: Send + Sync {
@@ -115,7 +114,7 @@ impl<D: Decode, H: Work<D::Body>> RustHandler<D, H> {
         messages: &[Message<D::Body>],
     ) -> Ended {
         let batch = worker.batch;
-        let began = Instant::now();
+        let turn = batch.turns.begin();
         let is_used = claim.has_a_used_session();
         let record = match &set.units[..] {
             [unit] => Some(Arc::clone(&unit.prepared.record)),
@@ -131,9 +130,12 @@ impl<D: Decode, H: Work<D::Body>> RustHandler<D, H> {
             }
             Ok(())
         };
-        let handled = supervise(|| set.stop.at(batch, began), work).await;
+        let handled = supervise(|| set.stop_at(batch, turn), work).await;
         let verdict = match &handled {
-            Handled::Done => return settle(worker, claim, set).await,
+            Handled::Done => {
+                batch.turns.succeeded(turn);
+                return settle(worker, claim, set).await;
+            }
             Handled::Failed(BulkError::Whole(error)) => {
                 verdicts::failed(error, &batch.settings.consumer)
             }
@@ -141,7 +143,13 @@ impl<D: Decode, H: Work<D::Body>> RustHandler<D, H> {
                 Verdict::failed("the handler named no message of the batch as failed")
             }
             Handled::Panicked(text) => verdicts::panicked(text),
-            Handled::Stopped => verdicts::stopped(&batch.deadline, began.elapsed()),
+            Handled::Stopped => {
+                let ran = turn.began.elapsed();
+                let verdict = verdicts::stopped(&batch.deadline, ran);
+                batch.turns.stopped();
+                worker.roll_back_stopped(claim, ran).await;
+                return Ended::Failed(set, verdict);
+            }
         };
         worker.roll_back(claim).await;
         if let Handled::Panicked(_) = handled {

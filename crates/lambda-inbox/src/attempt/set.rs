@@ -3,6 +3,7 @@
 use super::verdicts;
 use crate::batch::Batch;
 use crate::batch::prepare::{Job, Prepared};
+use crate::batch::turns::{SUSPECT_FROM, Turn};
 use crate::outcome::{Outcome, Verdict};
 use crate::record::message::receive_count;
 use lambda_inbox_store::{Entry, RowClaim, Status};
@@ -32,18 +33,11 @@ pub(crate) struct Set {
 pub(super) enum Stop {
     /// Depends on how many messages wait. It is computed again when the time is up, because fewer may wait by then.
     WhileOthersWait,
-    /// At a fixed time.
-    At(Instant),
-}
-
-impl Stop {
-    /// The stop time for a handler that began at `began`.
-    pub(super) fn at(self, batch: &Batch<'_>, began: Instant) -> Instant {
-        match self {
-            Self::WhileOthersWait => batch.stop_at(began),
-            Self::At(at) => at,
-        }
-    }
+    /// At a fixed time, or earlier if the set's turn is shorter.
+    At {
+        latest: Instant,
+        sets_waiting: usize,
+    },
 }
 
 impl Unit {
@@ -85,6 +79,31 @@ impl Set {
             stop: Stop::WhileOthersWait,
             claim_wait: batch.settings.timing.claim_wait,
             last: None,
+        }
+    }
+
+    /// When to stop its handler.
+    pub(super) fn stop_at(&self, batch: &Batch<'_>, turn: Turn) -> Instant {
+        let is_suspect = self
+            .units
+            .iter()
+            .all(|unit| unit.receives() >= SUSPECT_FROM);
+        let turn_ends = |waiting| match is_suspect {
+            true => batch.turns.suspect_until(turn, waiting, &batch.deadline),
+            false => None,
+        };
+        match self.stop {
+            Stop::WhileOthersWait => {
+                let waiting = batch.waiting();
+                let for_this_connection = waiting.div_ceil(batch.settings.connections.get());
+                batch
+                    .deadline
+                    .stop_at(turn.began, waiting, turn_ends(for_this_connection))
+            }
+            Stop::At {
+                latest,
+                sets_waiting,
+            } => turn_ends(sets_waiting).map_or(latest, |at| at.min(latest)),
         }
     }
 

@@ -9,7 +9,9 @@ use super::verdicts;
 use super::worker::Worker;
 use crate::outcome::{Outcome, Verdict};
 use crate::record::jsonb::for_jsonb;
-use lambda_inbox_store::{ErrorKind, Failure, FreshRow, Limits, Statement, Status, StoreError};
+use lambda_inbox_store::{
+    Connection, ErrorKind, Failure, FreshRow, Limits, Statement, Status, StoreError,
+};
 use tokio::time::Instant;
 
 /// A handler that is one SQL statement.
@@ -28,19 +30,27 @@ impl Attempt for OneStatement {
         if set.units.is_empty() {
             return Ended::Done;
         }
-        let began = Instant::now();
+        // Before the turn begins, because connecting may take longer than a short one.
+        let connection = worker.connection().await;
+        let turn = batch.turns.begin();
         let limits = batch.deadline.limits();
         let limits = Limits {
             claim_wait: set.claim_wait,
-            until: set.stop.at(batch, began),
+            until: set.stop_at(batch, turn),
             ..limits
         };
-        let Err(error) = self.send(worker, &set, &limits).await else {
+        let sent = async { self.send(worker, connection?, &set, &limits).await };
+        let Err(error) = sent.await else {
+            batch.turns.succeeded(turn);
             return Ended::Done;
         };
         // The time is up, but the statement may have committed. If so, the halves turn out to be duplicates.
         if error.kind() == ErrorKind::Connection && limits.until <= Instant::now() {
-            return Ended::Failed(set, verdicts::stopped(&batch.deadline, began.elapsed()));
+            batch.turns.stopped();
+            return Ended::Failed(
+                set,
+                verdicts::stopped(&batch.deadline, turn.began.elapsed()),
+            );
         }
         Ended::after_error(set, error)
     }
@@ -50,10 +60,10 @@ impl OneStatement {
     async fn send(
         &self,
         worker: &mut Worker<'_>,
+        connection: Connection,
         set: &Set,
         limits: &Limits,
     ) -> Result<(), StoreError> {
-        let connection = worker.connection().await?;
         let rows: Vec<FreshRow<'_>> = set.units.iter().map(row).collect();
         let (claims, connection) = match connection.run_statement(&self.0, &rows, limits).await {
             Ok(done) => done,

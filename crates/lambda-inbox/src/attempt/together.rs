@@ -9,12 +9,14 @@ use super::retry::{self, Attempt, Lost};
 use super::set::{Set, Stop, Unit};
 use super::worker::Worker;
 use crate::batch::prepare::Job;
+use crate::batch::turns::SUSPECT_FROM;
 use crate::batch::{Batch, NO_TIME, NoConnection};
 use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_store::Key;
 use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use tokio::time::Instant;
 
 /// Sets get this many times smaller with each receive.
@@ -40,7 +42,7 @@ impl<A: Attempt> Together<A> {
                     set.add_verdict(batch, &set.last.clone().unwrap_or_else(untouched));
                     continue;
                 }
-                set.stop = stop(batch, &set, !sets.is_empty() || !copies.is_empty());
+                set.stop = stop(batch, &set, sets.len() + usize::from(!copies.is_empty()));
                 match retry::run(&self.0, &mut worker, set).await {
                     Ok(parts) => sets.extend(parts),
                     Err(Lost { set, reason }) => {
@@ -70,13 +72,16 @@ impl<A: Attempt> Run for Together<A> {
 
 /// A set gets half of the remaining time, so that its parts and other sets can still run. A new set or a single message
 /// gets all of it if nothing else waits.
-fn stop(batch: &Batch<'_>, set: &Set, others_wait: bool) -> Stop {
-    let has_all = !others_wait && (set.is_new || set.units.len() == 1);
-    let (now, stop) = (Instant::now(), batch.deadline.handler_until());
-    Stop::At(match has_all {
-        true => stop,
-        false => now + stop.saturating_duration_since(now) / 2,
-    })
+fn stop(batch: &Batch<'_>, set: &Set, sets_waiting: usize) -> Stop {
+    let has_all = sets_waiting == 0 && (set.is_new || set.units.len() == 1);
+    let latest = match has_all {
+        true => batch.deadline.handler_until(),
+        false => batch.deadline.half_time(Instant::now()),
+    };
+    Stop::At {
+        latest,
+        sets_waiting,
+    }
 }
 
 /// Splits records into the first copy of each key and the further copies, which must wait for the first. Keeps the
@@ -101,10 +106,16 @@ fn sets(batch: &Batch<'_>, jobs: Vec<Job>) -> VecDeque<Set> {
     }
     let mut sets = VecDeque::new();
     for (receives, mut units) in by_receives {
+        if receives >= SUSPECT_FROM {
+            // Otherwise the same messages would be with or behind one that never ends each time.
+            let random = RandomState::new();
+            units.sort_by_cached_key(|unit| random.hash_one(unit.position));
+        }
         let smaller = SMALLER.saturating_pow(receives.saturating_sub(1));
         let size = all.div_ceil(smaller);
         while !units.is_empty() {
             let rest = units.split_off(size.min(units.len()));
+            units.sort_by_key(|unit| unit.position);
             sets.push_back(Set::new(batch, units));
             units = rest;
         }

@@ -17,6 +17,11 @@ use tokio::time::{Instant, timeout_at};
 /// Retry a failed connect only if it failed faster than this. Both attempts together then take about 5 s.
 const AGAIN_WITHIN: Duration = Duration::from_secs(1);
 
+/// We wait for the roll-back of a stopped handler for the time that it ran divided by this, but at least
+/// [`ROLL_BACK_MIN`], which is about what a new connection costs.
+const ROLL_BACK_PART: u32 = 10;
+const ROLL_BACK_MIN: Duration = Duration::from_millis(20);
+
 pub(crate) struct Worker<'a> {
     pub(super) batch: &'a Batch<'a>,
     slot: Slot,
@@ -192,6 +197,14 @@ impl<'a> Worker<'a> {
     pub(super) async fn roll_back(&mut self, claim: Claim) {
         let connection = claim.roll_back(self.batch.deadline.settle_until()).await;
         self.put_back(connection);
+    }
+
+    /// Rolls back after a handler was stopped. If its statement still runs, no answer comes, and waiting for one takes
+    /// the time of the other messages. So we soon close the connection, and the server rolls back.
+    pub(super) async fn roll_back_stopped(&mut self, claim: Claim, ran: Duration) {
+        let soon = Instant::now() + (ran / ROLL_BACK_PART).max(ROLL_BACK_MIN);
+        let until = soon.min(self.batch.deadline.settle_until());
+        self.put_back(claim.roll_back(until).await);
     }
 
     /// The next record of this worker's lane, or of the next lane if there is time for one.

@@ -5,6 +5,7 @@
 //! same message group share a lane too.
 
 use crate::batch::prepare::Job;
+use crate::batch::turns::SUSPECT_FROM;
 use crate::record::message::receive_count;
 use lambda_inbox_store::Key;
 use std::cmp::Reverse;
@@ -16,14 +17,10 @@ pub(crate) struct Lane {
     pub(crate) jobs: Vec<Job>,
 }
 
-/// From this receive count on, a message runs after the others. It has failed twice or never had its turn, and its
-/// handler may never end.
-const LAST_FROM: u32 = 3;
-
 /// Puts records with the same key or the same message group into one lane.
 ///
 /// Lanes with the highest receive count come first. Otherwise a batch that runs out of time could leave the same
-/// records behind each time, until they land in the dead-letter queue untouched. But records received [`LAST_FROM`]
+/// records behind each time, until they land in the dead-letter queue untouched. But records received [`SUSPECT_FROM`]
 /// times or more come last, in random order: one that never ends must not take the time of the same others each time.
 pub(crate) fn lanes(jobs: Vec<Job>) -> VecDeque<Lane> {
     let mut lanes: Vec<Vec<Job>> = Vec::new();
@@ -68,7 +65,7 @@ pub(crate) fn lanes(jobs: Vec<Job>) -> VecDeque<Lane> {
     lanes.sort_by_cached_key(|lane| {
         let receives = lane.jobs.iter().map(receives).max().unwrap_or_default();
         let position = lane.jobs.first().map(|job| job.position);
-        if receives < LAST_FROM {
+        if receives < SUSPECT_FROM {
             (false, Reverse(receives), 0)
         } else {
             (true, Reverse(0), random.hash_one(position))

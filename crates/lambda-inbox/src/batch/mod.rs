@@ -4,10 +4,12 @@ mod failure_log;
 pub(crate) mod lanes;
 pub(crate) mod prepare;
 mod response;
+pub(crate) mod turns;
 
 use self::lanes::{Lane, lanes};
 use self::prepare::{Identity, Job, Records};
 use self::response::{Answer, response};
+use self::turns::Turns;
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
@@ -21,7 +23,6 @@ use lambda_inbox_store::{Consumer, FailedMessage};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::time::Instant;
 
 pub(crate) const NO_TIME: &str =
     "too little time was left to start it, so SQS delivers it again (see LAMBDA_INBOX_RESERVE_MS)";
@@ -33,6 +34,7 @@ pub(crate) struct NoConnection(pub(crate) String);
 pub(crate) struct Batch<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) deadline: Deadline,
+    pub(crate) turns: Turns,
     #[cfg(feature = "sqs")]
     pub(crate) queue_arn: Option<Arc<str>>,
     /// What its handlers have put into the outbox.
@@ -48,6 +50,7 @@ impl<'a> Batch<'a> {
         Self {
             settings,
             deadline,
+            turns: Turns::default(),
             #[cfg(feature = "sqs")]
             queue_arn: records.queue_arn,
             published: Published::new(settings.store.table()),
@@ -115,9 +118,9 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// When to stop a handler that began at `began`, given how many messages wait now.
-    pub(crate) fn stop_at(&self, began: Instant) -> Instant {
-        self.deadline.stop_at(began, self.open().waiting)
+    /// How many records wait for a worker.
+    pub(crate) fn waiting(&self) -> usize {
+        self.open().waiting
     }
 
     fn open(&self) -> std::sync::MutexGuard<'_, Open> {

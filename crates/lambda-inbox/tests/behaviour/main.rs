@@ -21,6 +21,7 @@ mod handlers;
 mod isolation;
 mod keys;
 mod kinds;
+mod many_stuck;
 mod misbehaviour;
 mod mismatch;
 mod observation;
