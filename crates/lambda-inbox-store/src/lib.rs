@@ -43,6 +43,7 @@ pub use prune::{
     PrunerBuilder, Retention, Stopped, TablePruned, TimeOrderedPruned,
 };
 pub use stored_id::stored_id;
+pub use tables::partitions::{ReopenError, reopen_day};
 pub use tables::{
     DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION, Layout, LayoutError,
     MigrateError, Migrated, PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table,

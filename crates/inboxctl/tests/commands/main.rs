@@ -10,6 +10,7 @@ mod doctor;
 mod key;
 mod questions;
 mod relay;
+mod reopen;
 mod support;
 
 use support::{World, inboxctl};

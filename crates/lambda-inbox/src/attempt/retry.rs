@@ -1,5 +1,6 @@
 //! What happens after an attempt: verdicts, another attempt, or two smaller sets.
 
+use super::no_partition;
 use super::set::Set;
 use super::verdicts;
 use super::worker::Worker;
@@ -8,7 +9,7 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_store::{ErrorKind, Stage, StoreError};
 use std::future::Future;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// How often messages run again at once after a deadlock or a serialisation failure.
 const CONFLICT_RETRIES_MAX: u32 = 3;
@@ -73,6 +74,10 @@ impl Ended {
             ErrorKind::Connection => Self::Again(Again::Connection(error), set),
             ErrorKind::Setup => Self::Outage(Lost { set, reason }),
             ErrorKind::Refused => {
+                let reason = match error.lacks_a_partition() {
+                    true => no_partition::reason(&set),
+                    false => reason,
+                };
                 let verdict = Verdict::failed(reason).with_sqlstate(error.sqlstate());
                 Self::Failed(set, verdict)
             }
@@ -101,8 +106,8 @@ pub(super) async fn run<A: Attempt>(
             Ended::Again(again, set) => (again, set),
         };
         set = same;
-        let now = Instant::now();
-        let has_time = batch.deadline.may_start() && set.stop.at(batch, now) > now;
+        let turn = batch.turns.begin();
+        let has_time = batch.deadline.may_start() && set.stop_at(batch, turn) > turn.began;
         match again {
             Again::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
                 sleep(CONFLICT_PAUSE * 2_u32.pow(conflicts)).await;
