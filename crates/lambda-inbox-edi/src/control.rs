@@ -1,6 +1,7 @@
 //! A translator passes ISA13 on as the number 905, but the raw text says `000000905`. Both must give the same
 //! key, whichever way a message reaches the inbox.
 
+use crate::text::PADDING;
 use crate::{Excerpt, InvalidValue};
 
 /// Digits of ISA13 (X12 data element I12, N0 9/9).
@@ -19,7 +20,7 @@ const DIGITS: usize = 9;
 /// # Errors
 /// [`InvalidValue::ControlNumber`] if it is not one to nine ASCII digits.
 pub fn x12_control_number(written: &str) -> Result<String, InvalidValue> {
-    let digits = written.trim_matches(' ');
+    let digits = written.trim_matches(PADDING);
     let valid = (1..=DIGITS).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit());
     if !valid {
         return Err(InvalidValue::ControlNumber {

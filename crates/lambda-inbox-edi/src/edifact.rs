@@ -107,6 +107,8 @@ fn parse(text: &str, encoding: Encoding, to_body: ToBody<'_>) -> Result<Header, 
     };
     Ok(Header {
         interchange: interchange(&unb_values)?,
+        control_ends_line: is_line_end(service.terminator)
+            && unb_values.last == (REFERENCE_0020, 0),
         signs: service.signs(encoding),
         fixed: 0..to_body(una_signs),
         segments: to_body(unb),
@@ -117,8 +119,8 @@ fn parse(text: &str, encoding: Encoding, to_body: ToBody<'_>) -> Result<Header, 
 
 fn interchange(unb: &Values<'_>) -> Result<Interchange, HeaderFault> {
     let party = |element| {
-        Party::new(&unb.value(element, 1), &unb.value(element, 0))
-            .with_internal(&unb.value(element, 2), &unb.value(element, 3))
+        let value = |component| unb.value(element, component);
+        Party::padded(&value(1), &value(0), &value(2), &value(3))
     };
     let reference = unb.value(REFERENCE_0020, 0);
     let test = unb.value(TEST_INDICATOR_0035, 0);

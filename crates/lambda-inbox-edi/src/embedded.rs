@@ -36,7 +36,35 @@ fn is_header(body: &[u8], at: usize, outer: &Header) -> bool {
     }
     let possible = follows_line_end(body, at)
         || (outer.signs.element.is_at(body, at + 3) && !touches_release(body, at, outer));
-    possible && read::at(body, at).is_ok_and(|header| header.unmistakable)
+    possible
+        && begins_like_a_header(body.get(at..).unwrap_or_default())
+        && read::at(body, at).is_ok_and(|header| header.unmistakable)
+}
+
+/// A look at a few bytes. Without it, each word such as `LAGUNA+` or `VISA*` would cost as much as a whole header.
+fn begins_like_a_header(text: &[u8]) -> bool {
+    if let Some(rest) = text.strip_prefix(b"ISA") {
+        return has_codes_of_isa(rest);
+    }
+    // UNB and its S001, such as UNOC:3, without the signs. Two of UNA's six signs may be letters.
+    let letters: [u8; 13] = first(text.iter().filter(|byte| byte.is_ascii_alphanumeric()));
+    letters
+        .windows(8)
+        .any(|unb| matches!(unb, [b'U', b'N', b'B', .., b'A'..=b'Z', b'0'..=b'9']))
+}
+
+/// Whether ISA01 and ISA03 may have two characters each. `text` begins with the separator.
+fn has_codes_of_isa(text: &[u8]) -> bool {
+    let start: [u8; 18] = first(text.iter().filter(|byte| !matches!(byte, b'\r' | b'\n')));
+    let is_code = |at: usize| start[at] == start[0] && start[at + 3] == start[0];
+    let after_short_isa02 = (4..14).find(|&at| start[at] == start[0]);
+    // Bytes are characters only in ASCII.
+    !start.is_ascii() || (is_code(0) && (is_code(14) || after_short_isa02.is_some_and(is_code)))
+}
+
+/// The first bytes, filled up with zeros.
+fn first<'a, const N: usize>(mut bytes: impl Iterator<Item = &'a u8>) -> [u8; N] {
+    std::array::from_fn(|_| bytes.next().copied().unwrap_or_default())
 }
 
 fn follows_line_end(body: &[u8], at: usize) -> bool {

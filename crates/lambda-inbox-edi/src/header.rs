@@ -6,7 +6,10 @@ use crate::signs::Signs;
 /// A header and where it lies. All offsets are bytes of the body.
 #[derive(Clone, Debug)]
 pub(crate) struct Header {
+    /// It may still have padding: see [`Header::identity`].
     pub(crate) interchange: Interchange,
+    /// Whether the control reference is the last value of a segment that ends with its line.
+    pub(crate) control_ends_line: bool,
     pub(crate) signs: Signs,
     /// The part read by position, without its terminator: ISA, or UNA. Empty if there is no UNA.
     pub(crate) fixed: std::ops::Range<usize>,
@@ -20,6 +23,10 @@ pub(crate) struct Header {
 }
 
 impl Header {
+    pub(crate) fn identity(self) -> Interchange {
+        self.interchange.unpadded(self.control_ends_line)
+    }
+
     pub(crate) fn moved_by(self, by: usize) -> Self {
         Self {
             fixed: self.fixed.start + by..self.fixed.end + by,

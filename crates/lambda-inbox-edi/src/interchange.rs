@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::text::PADDING;
 use crate::{InvalidValue, Party, x12_control_number};
 
 /// The standard an interchange is written in.
@@ -172,6 +173,17 @@ impl Interchange {
     /// ISA09 and ISA10; S004. As written, such as `260105 0930`: neither standard states a zone.
     pub fn date_time(&self) -> Option<&str> {
         self.date_time.as_deref()
+    }
+
+    /// Removes the parties' padding, and that of the control reference if it ends a line.
+    pub(crate) fn unpadded(mut self, control_ends_line: bool) -> Self {
+        self.sender = self.sender.without(&PADDING);
+        self.receiver = self.receiver.without(&PADDING);
+        if control_ends_line {
+            self.control
+                .truncate(self.control.trim_end_matches(PADDING).len());
+        }
+        self
     }
 
     fn assemble(

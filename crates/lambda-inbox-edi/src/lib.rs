@@ -20,10 +20,10 @@
 //!
 //! - **X12**: ISA05, ISA06, ISA07, ISA08 and ISA13 ([X12 RFI 723]). Read at the fixed offsets of
 //!   the 105-character header, so a separator sign inside an id does no harm. Ids lose their
-//!   trailing blanks, which are padding; ISA13 is nine digits.
+//!   trailing blanks and non-breaking spaces, which are padding; ISA13 is nine digits.
 //! - **EDIFACT**: S002, S003 and 0020 in full ([JSWG], UNB note 2). 0020 is text: `00000417` is
 //!   not `417`. Ids lose trailing blanks, which ISO 9735 calls non-significant in elements of
-//!   variable length; 0020 is kept exactly as written.
+//!   variable length; 0020 is kept as written, without blanks that fill up its line.
 //! - Both: whether it is **production or test** (ISA15, 0035), because many partners number the
 //!   two from the same range. Date and time tell a number apart from its reuse years later, if
 //!   [`KeyOptions::with_date_time`] asks for them.
@@ -46,11 +46,13 @@
 //! # What is tolerated
 //!
 //! - Before a header and after a trailer: a byte order mark, white space (space, tab, CR, LF, form
-//!   feed) and stray apostrophes; after a trailer also stray segment terminators. Nothing else;
+//!   feed) and stray apostrophes; after a trailer also stray segment terminators, non-breaking spaces and Ctrl-Z. Nothing else;
 //!   tags must be upper case.
 //! - Between UNA and UNB, and between segments: a byte order mark and white space.
 //! - A missing trailer, a missing last terminator, and a missing ISA16 (with or without the
 //!   separator before it).
+//! - Lines that are filled up with blanks, if each holds whole segments.
+//! - An ISA whose padding was cut short, unless it is wrapped or has a blank inside an id.
 //! - Any syntax identifier in S001. EDIFACT without UNA uses the standard signs, or those of
 //!   character set level B (IS1, IS3, IS4) if UNB is followed by IS3.
 //! - Line ends **inside** a header, as wrapping at 80 columns leaves them. They are not data, so the
@@ -81,6 +83,7 @@ mod error;
 mod header;
 mod interchange;
 mod key;
+mod padding;
 mod party;
 mod read;
 mod refusal;
@@ -98,5 +101,6 @@ pub use control::x12_control_number;
 pub use error::{EdiError, Excerpt, HeaderFault, InvalidValue};
 pub use interchange::{Interchange, Standard, Usage};
 pub use key::KeyOptions;
+pub use padding::{padded_header, without_padding};
 pub use party::Party;
 pub use scan::{first_header, identities, identity};

@@ -1,5 +1,7 @@
 //! Ids repeat across qualifiers: `123456789` may name one party in one code list and another party in the next.
 
+use crate::text::PADDING;
+
 /// Sender or receiver of an interchange.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Party {
@@ -10,25 +12,39 @@ pub struct Party {
 }
 
 impl Party {
-    /// A party by its qualifier (empty for none) and id. Trailing blanks of both are padding and are removed;
-    /// leading blanks stay.
+    /// A party by its qualifier (empty for none) and id. Trailing blanks and non-breaking spaces of both are padding and
+    /// are removed; leading ones stay.
     pub fn new(qualifier: &str, id: &str) -> Self {
-        Self {
-            qualifier: unpadded(qualifier).to_owned(),
-            id: unpadded(id).to_owned(),
-            internal: None,
-            internal_sub: None,
-        }
+        Self::padded(qualifier, id, "", "").without(&PADDING)
     }
 
     /// Adds EDIFACT's internal routing ids, 0008 and 0042 of a sender, 0014 and 0046 of a receiver. An empty id
     /// counts as absent.
     pub fn with_internal(self, id: &str, sub: &str) -> Self {
-        let present = |text: &str| Some(unpadded(text).to_owned()).filter(|text| !text.is_empty());
+        Self::padded(&self.qualifier, &self.id, id, sub).without(&PADDING)
+    }
+
+    /// A party that keeps its non-breaking spaces: see [`padded_header`](crate::padded_header).
+    pub(crate) fn padded(qualifier: &str, id: &str, internal: &str, sub: &str) -> Self {
+        let written = Self {
+            qualifier: qualifier.to_owned(),
+            id: id.to_owned(),
+            internal: Some(internal.to_owned()),
+            internal_sub: Some(sub.to_owned()),
+        };
+        written.without(&[' '])
+    }
+
+    pub(crate) fn without(self, padding: &[char]) -> Self {
+        let trim = |mut text: String| {
+            text.truncate(text.trim_end_matches(padding).len());
+            text
+        };
         Self {
-            internal: present(id),
-            internal_sub: present(sub),
-            ..self
+            qualifier: trim(self.qualifier),
+            id: trim(self.id),
+            internal: self.internal.map(trim).filter(|id| !id.is_empty()),
+            internal_sub: self.internal_sub.map(trim).filter(|id| !id.is_empty()),
         }
     }
 
@@ -51,8 +67,4 @@ impl Party {
     pub fn internal_sub(&self) -> Option<&str> {
         self.internal_sub.as_deref()
     }
-}
-
-fn unpadded(text: &str) -> &str {
-    text.trim_end_matches(' ')
 }

@@ -26,8 +26,14 @@ use crate::header::Header;
 use crate::read;
 use crate::segments::{Segment, Segments};
 use crate::signs::{Signs, Terminator};
-use crate::text::skip_filler;
+use crate::text::{padding_at, skip_filler};
 use crate::{EdiError, Excerpt, Interchange, Standard};
+
+/// A tag and the separator after it, with room for line ends.
+const TAG_BYTES_MAX: usize = 16;
+
+/// How many bytes [`identities`] first searches for the end of an interchange.
+const FIRST_REACH: usize = 256;
 
 /// The identity of the body's first interchange, from the header alone.
 ///
@@ -37,7 +43,7 @@ use crate::{EdiError, Excerpt, Interchange, Standard};
 /// # Errors
 /// [`EdiError::Empty`], [`EdiError::NotAnInterchange`], [`EdiError::Header`].
 pub fn first_header(body: &[u8]) -> Result<Interchange, EdiError> {
-    read::first(body).map(|header| header.interchange)
+    read::first(body).map(Header::identity)
 }
 
 /// The identity of the one interchange that the body holds.
@@ -47,9 +53,9 @@ pub fn first_header(body: &[u8]) -> Result<Interchange, EdiError> {
 /// [`EdiError::TrailingContent`].
 pub fn identity(body: &[u8]) -> Result<Interchange, EdiError> {
     let header = read::first(body)?;
-    match next_header(body, &header)? {
+    match next_header(body, &header, body.len())? {
         Some(at) => Err(EdiError::SeveralInterchanges { at }),
-        None => Ok(header.interchange),
+        None => Ok(header.identity()),
     }
 }
 
@@ -62,19 +68,26 @@ pub fn identities(body: &[u8]) -> Result<Vec<Interchange>, EdiError> {
     let mut header = read::first(body)?;
     let mut found = Vec::new();
     loop {
-        let next = next_header(body, &header)?;
-        found.push(header.interchange);
+        let next = next_header(body, &header, FIRST_REACH)?;
+        found.push(header.identity());
         let Some(at) = next else { return Ok(found) };
         header = read::at(body, at)?;
     }
 }
 
-/// Where the interchange after this one starts, if there is one.
-fn next_header(body: &[u8], header: &Header) -> Result<Option<usize>, EdiError> {
-    let after_trailer = match follow(body, header) {
-        Boundary::Header(at) => return Ok(Some(at)),
-        Boundary::EndOfBody => return Ok(None),
-        Boundary::Trailer(next) => skip_after_trailer(body, next, &header.signs.terminator),
+/// Where the interchange after this one starts, if there is one. Searches `reach` bytes first, and then more and more. To
+/// search the whole rest for each of many interchanges that were cut off would take quadratic time.
+fn next_header(body: &[u8], header: &Header, mut reach: usize) -> Result<Option<usize>, EdiError> {
+    let after_trailer = loop {
+        let limit = header.end.saturating_add(reach).min(body.len());
+        match follow(body, header, limit) {
+            Boundary::Header(at) => return Ok(Some(at)),
+            Boundary::Trailer(next) => {
+                break skip_after_trailer(body, next, &header.signs.terminator);
+            }
+            Boundary::None if limit == body.len() => return Ok(None),
+            Boundary::None => reach = reach.saturating_mul(4),
+        }
     };
     match body.get(after_trailer..).unwrap_or_default() {
         [] => Ok(None),
@@ -86,10 +99,10 @@ fn next_header(body: &[u8], header: &Header) -> Result<Option<usize>, EdiError> 
     }
 }
 
-/// Skips what may follow a trailer: filler, and stray terminators.
+/// Skips what may follow a trailer: filler, padding and stray terminators.
 fn skip_after_trailer(body: &[u8], next: usize, terminator: &Terminator) -> usize {
     let mut at = skip_filler(body, next);
-    while let Some(len) = terminator.len_at(body, at) {
+    while let Some(len) = terminator.len_at(body, at).or_else(|| padding_at(body, at)) {
         at = skip_filler(body, at + len);
     }
     at
@@ -100,22 +113,27 @@ enum Boundary {
     Header(usize),
     /// The trailer ends before here.
     Trailer(usize),
-    EndOfBody,
+    None,
 }
 
-fn follow(body: &[u8], header: &Header) -> Boundary {
-    let mut boundary = Boundary::EndOfBody;
-    let mut end = body.len();
-    for segment in Segments::new(body, header.end, &header.signs) {
+/// The first boundary before `limit`.
+fn follow(body: &[u8], header: &Header, limit: usize) -> Boundary {
+    let mut boundary = Boundary::None;
+    let mut end = limit;
+    for segment in Segments::new(body.get(..limit).unwrap_or(body), header.end, &header.signs) {
         // All tags that we look for begin with these letters.
         if !matches!(body.get(segment.start), Some(b'I' | b'U')) {
             continue;
         }
-        if opens_interchange(body, segment, header) {
+        // A segment that the limit cuts off may look like a tag that it is not, such as UNA for UNABLE.
+        let is_whole = segment.end < limit || limit == body.len();
+        if (is_whole || limit - segment.start > TAG_BYTES_MAX)
+            && opens_interchange(body, segment, header)
+        {
             (boundary, end) = (Boundary::Header(segment.start), segment.start);
             break;
         }
-        if is_trailer(body, segment, header) {
+        if is_whole && is_trailer(body, segment, header) {
             (boundary, end) = (Boundary::Trailer(segment.next), segment.next);
             break;
         }

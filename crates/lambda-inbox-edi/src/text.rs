@@ -3,6 +3,15 @@
 
 const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
 
+/// The blank, and the non-breaking space that mail and web pages make of it.
+pub(crate) const PADDING: [char; 2] = [' ', '\u{a0}'];
+
+/// The non-breaking space in Latin-1, and its last byte in UTF-8.
+pub(crate) const NO_BREAK: u8 = 0xA0;
+
+/// DOS programs end a file with Ctrl-Z.
+pub(crate) const END_OF_FILE: u8 = 0x1A;
+
 /// How the bytes of a header are read. See the crate docs for the rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
@@ -46,6 +55,15 @@ pub(crate) fn skip_filler(body: &[u8], from: usize) -> usize {
     skip(body, from, |byte| {
         byte.is_ascii_whitespace() || byte == b'\''
     })
+}
+
+/// The length of the non-breaking space or Ctrl-Z at `at`, if there is one.
+pub(crate) fn padding_at(body: &[u8], at: usize) -> Option<usize> {
+    match body.get(at..)? {
+        [0xC2, NO_BREAK, ..] => Some(2),
+        [NO_BREAK | END_OF_FILE, ..] => Some(1),
+        _ => None,
+    }
 }
 
 fn skip(body: &[u8], mut at: usize, passes: impl Fn(u8) -> bool) -> usize {

@@ -18,6 +18,8 @@ const COMPONENTS: usize = 4;
 pub(crate) struct Values<'a> {
     raw: [[&'a str; COMPONENTS]; ELEMENTS],
     release: Option<char>,
+    /// The positions of the last element and its last component.
+    pub(crate) last: (usize, usize),
 }
 
 impl<'a> Values<'a> {
@@ -31,6 +33,7 @@ impl<'a> Values<'a> {
         let mut values = Self {
             raw: Default::default(),
             release: service.release,
+            last: (0, 0),
         };
         let (mut element, mut component, mut start) = (0, 0, 0);
         let mut chars = text.char_indices();
@@ -51,6 +54,7 @@ impl<'a> Values<'a> {
                 return Err(HeaderFault::LineEnd);
             }
             if ends {
+                values.last = (element, component);
                 return Ok((values, start));
             } else if element == ELEMENTS_MAX {
                 return Err(HeaderFault::Unterminated);

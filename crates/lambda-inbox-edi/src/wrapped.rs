@@ -5,7 +5,7 @@
 //! A header is read this way only if it cannot be read as it is. A line end that is the segment terminator
 //! is therefore never taken for wrapping: without it the header does not end.
 
-use memchr::memchr2;
+use memchr::{memchr2, memchr2_iter};
 
 use crate::HeaderFault;
 use crate::header::Header;
@@ -22,7 +22,7 @@ pub(crate) fn read_header(
 }
 
 /// Reads a header as UTF-8 if its bytes are valid, else as Latin-1. Bytes after the header do not matter.
-fn decode(
+pub(crate) fn decode(
     window: &[u8],
     parse: impl Fn(&str, Encoding, ToBody<'_>) -> Result<Header, HeaderFault>,
 ) -> Result<Header, HeaderFault> {
@@ -60,8 +60,12 @@ fn read_unwrapped(
 
 /// The bytes without CR and LF.
 pub(crate) fn unwrapped(bytes: &[u8]) -> Vec<u8> {
-    let mut kept = bytes.to_vec();
-    kept.retain(|byte| !is_line_end(*byte));
+    let mut kept = Vec::with_capacity(bytes.len());
+    let mut from = 0;
+    for end in memchr2_iter(b'\r', b'\n', bytes).chain([bytes.len()]) {
+        kept.extend_from_slice(bytes.get(from..end).unwrap_or_default());
+        from = end + 1;
+    }
     kept
 }
 

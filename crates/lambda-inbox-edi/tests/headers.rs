@@ -38,7 +38,7 @@ fn a_header_cut_off_anywhere_is_refused() {
 fn a_broken_fixed_length_layout_names_the_place() {
     let body = x12(905);
     assert_eq!(
-        fault(body.replacen("ACMESUPPLY     *", "ACMESUPPLY*", 1)),
+        fault(body.replacen("ACMESUPPLY     *", "ACME SUPPLY*", 1)),
         HeaderFault::Layout { offset: 50 }
     );
     assert_eq!(
@@ -210,7 +210,7 @@ fn bytes_after_the_header_have_no_say_in_its_encoding() {
     let ambiguous = [b"UNB+UNOC:3+\xC3\xBC+B+260105+7'".as_slice()].concat();
     assert_eq!(first_header(&ambiguous).unwrap().sender().id(), "ü");
     // Padded to bytes, this has valid bytes but the wrong length; what follows does not change that.
-    let mut padded = isa("ABCDEFGHIJKLM\u{fc}", "B", "1").replace("\u{fc} *", "\u{fc}*");
+    let mut padded = isa("ABCDEF HIJKLM\u{fc}", "B", "1").replace("\u{fc} *", "\u{fc}*");
     assert_eq!(fault(&padded), HeaderFault::Layout { offset: 50 });
     padded.push_str("GS*PO~");
     let followed = [padded.as_bytes(), b"\xFC~"].concat();
