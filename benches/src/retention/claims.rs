@@ -90,6 +90,7 @@ impl Claimer {
         Ok(Arc::new(Entry {
             consumer: self.consumer.clone(),
             fingerprint: Fingerprint::of_bytes(id.as_bytes()),
+            former: None,
             key: Key::new("sqs", id.as_str())?,
             sent_at: Some(SystemTime::now()),
             status: Status::Processed,

@@ -35,7 +35,8 @@ pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};
 pub use failure_log::{FailedMessage, FailureLogError};
 pub use key::{
-    Consumer, Entry, Fingerprint, Ignored, Key, KeyError, PART_BYTES_MAX, Status, StoredFingerprint,
+    Consumer, Entry, Fingerprint, FormerKey, Ignored, Key, KeyError, PART_BYTES_MAX, Status,
+    StoredFingerprint, without_bom,
 };
 pub use prune::{
     BatchRowsError, ConsumerPruned, GRACE, PartitionPruned, PruneError, PruneReport, Pruner,

@@ -35,6 +35,8 @@ pub const POISON: &str = "lambda_inbox.inbox.poison";
 pub const UNKNOWN: &str = "lambda_inbox.inbox.unknown";
 /// Counter, `{message}`: the handler ended the transaction or ignored an SQL error, which is a bug.
 pub const BOUNDARY_VIOLATIONS: &str = "lambda_inbox.inbox.boundary_violations";
+/// Counter, `{message}`: its id is all zeros or a hash of its body, so it got another key. The producer needs a fix.
+pub const WEAK_IDS: &str = "lambda_inbox.inbox.weak_ids";
 /// Counter, `{invocation}`: the invocation failed because the database could not be used.
 pub const OUTAGES: &str = "lambda_inbox.inbox.outages";
 

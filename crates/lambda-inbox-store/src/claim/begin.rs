@@ -125,7 +125,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`StoreError`] of stage [`Stage::Begin`]; the connection is closed.
-    async fn begin(
+    pub(super) async fn begin(
         mut self,
         limits: &Limits,
         prepare: Option<String>,
@@ -228,6 +228,7 @@ mod tests {
             sent_at: None,
             status: Status::Processed,
             fingerprint: Fingerprint::of_body("x"),
+            former: None,
             transport_message_id: id.into(),
         })
     }

@@ -3,6 +3,7 @@
 //! if that delivery rolls back.
 
 mod begin;
+mod former;
 mod many;
 mod one;
 mod roll_back;
@@ -80,7 +81,7 @@ pub struct Claim {
 impl Connection {
     /// Opens a transaction and writes the keys of `entries` in it. They must be all different and of one consumer. One
     /// round trip; two on a connection's first use or after it has idled, and one more for each key that another
-    /// delivery commits while this claim waits for it.
+    /// delivery commits while this claim waits for it. Two more if an entry has a former key.
     ///
     /// The transaction is READ COMMITTED, read-write, durable, has its own timeouts, and does not have the settings of
     /// an earlier handler.
@@ -92,6 +93,18 @@ impl Connection {
     /// [`Stage::Claim`](crate::Stage::Claim). Its kind is [`ErrorKind::Busy`](crate::ErrorKind::Busy) if another
     /// delivery still holds one of the keys after `limits.claim_wait`.
     pub async fn claim(
+        self,
+        entries: &[Arc<Entry>],
+        limits: &Limits,
+    ) -> Result<Claimed, Box<Failure>> {
+        if entries.iter().all(|entry| entry.former.is_none()) {
+            return self.claim_keys(entries, limits).await;
+        }
+        let (connection, entries) = Box::pin(self.choose_keys(entries, limits)).await?;
+        connection.claim_keys(&entries, limits).await
+    }
+
+    async fn claim_keys(
         self,
         entries: &[Arc<Entry>],
         limits: &Limits,

@@ -44,22 +44,22 @@ impl Connection {
     }
 
     fn fingerprint_sql(&self, entry: &Entry) -> String {
-        let key = Arguments::default()
-            .text(Some(entry.consumer.as_str()))
-            .text(Some(entry.key.source()))
-            .text(Some(entry.key.id()))
-            .number(entry.sent_at.and_then(epoch_milliseconds));
-        self.shared.statements.fingerprint.with(&key)
+        self.shared.statements.fingerprint.with(&key(entry))
     }
 }
 
-/// The arguments of the claim's statement.
-pub(super) fn arguments(entry: &Entry, limits: &Limits) -> Arguments {
+/// The arguments that find an entry's row.
+pub(super) fn key(entry: &Entry) -> Arguments {
     Arguments::default()
         .text(Some(entry.consumer.as_str()))
         .text(Some(entry.key.source()))
         .text(Some(entry.key.id()))
         .number(entry.sent_at.and_then(epoch_milliseconds))
+}
+
+/// The arguments of the claim's statement.
+pub(super) fn arguments(entry: &Entry, limits: &Limits) -> Arguments {
+    key(entry)
         .text(Some(entry.status.as_str()))
         .bytes(entry.fingerprint.as_bytes())
         .text(entry.transport())

@@ -185,7 +185,10 @@ impl Connection {
     fn behind_commit(&mut self, next: Next) -> Option<(Next, String)> {
         let claim = &self.shared.statements.claim;
         let is_prepared = self.session.prepared.contains(&claim.name());
-        if self.shared.table().profile == Profile::Pooled || !is_prepared {
+        if self.shared.table().profile == Profile::Pooled
+            || !is_prepared
+            || next.entry.former.is_some()
+        {
             return None;
         }
         let limits = Limits {

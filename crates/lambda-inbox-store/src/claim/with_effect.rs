@@ -6,7 +6,7 @@ use super::rows::{Columns, Part, sorted};
 use super::{After, Claim, Claimed, Failure, Held, RowClaim, Settled};
 use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
-use crate::key::{Entry, Status};
+use crate::key::{Entry, Status, without_bom};
 use crate::sql::milliseconds;
 use crate::sql::statements::{NOTHING_FRESH, composed};
 use crate::tables::{Profile, Table};
@@ -65,7 +65,7 @@ pub struct Statement {
 pub struct FreshRow<'a> {
     /// The row to be claimed.
     pub entry: &'a Arc<Entry>,
-    /// The body, which must be JSON that `jsonb` takes.
+    /// The body, which must be JSON that `jsonb` takes, apart from a byte order mark.
     pub body: &'a str,
     /// The value of `receive_count`.
     pub receive_count: i32,
@@ -126,6 +126,24 @@ impl Connection {
     /// [`Failure`], usually with stage [`Stage::Statement`]. Nothing is stored, unless the error's kind is
     /// [`ErrorKind::Connection`]: then we do not know.
     pub async fn run_statement(
+        self,
+        statement: &Statement,
+        rows: &[FreshRow<'_>],
+        limits: &Limits,
+    ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
+        if rows.iter().all(|row| row.entry.former.is_none()) {
+            return self.claim_and_run(statement, rows, limits).await;
+        }
+        let entries: Vec<_> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
+        let (connection, entries) = Box::pin(self.choose_keys(&entries, limits)).await?;
+        let rows = rows.iter().zip(&entries);
+        let rows: Vec<_> = rows
+            .map(|(row, entry)| FreshRow { entry, ..*row })
+            .collect();
+        connection.claim_and_run(statement, &rows, limits).await
+    }
+
+    async fn claim_and_run(
         mut self,
         statement: &Statement,
         rows: &[FreshRow<'_>],
@@ -182,7 +200,7 @@ impl Connection {
         error: StoreError,
     ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
         let entries: Vec<Arc<Entry>> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
-        let Claimed { rows, held } = self.claim(&entries, limits).await?;
+        let Claimed { rows, held } = self.claim_keys(&entries, limits).await?;
         let has_work = |(entry, row): (&Arc<Entry>, &RowClaim)| {
             *row == RowClaim::Won && entry.status == Status::Processed
         };
@@ -285,7 +303,12 @@ impl Connection {
             .bind(columns.statuses)
             .bind(columns.fingerprints)
             .bind(columns.transports)
-            .bind(sorted.iter().map(|row| row.body).collect::<Vec<_>>())
+            .bind(
+                sorted
+                    .iter()
+                    .map(|row| without_bom(row.body))
+                    .collect::<Vec<_>>(),
+            )
             .bind(
                 sorted
                     .iter()

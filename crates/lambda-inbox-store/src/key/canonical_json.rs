@@ -8,6 +8,12 @@ use std::borrow::Cow;
 /// The deepest nesting that serde_json reads. Deeper bodies are hashed as bytes.
 const DEPTH_MAX: usize = 128;
 
+/// A text without the byte order mark that Windows programs put before it. A reader of JSON may ignore the mark (RFC 8259,
+/// section 8.1), but neither serde_json nor Postgres does.
+pub fn without_bom(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
+}
+
 /// Writes the canonical form of `text` to `out`: no white space, fields sorted by name, strings with
 /// one spelling for each character. Equal field names keep their order.
 ///

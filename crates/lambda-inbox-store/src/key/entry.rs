@@ -37,6 +37,17 @@ pub struct Entry {
     pub fingerprint: Fingerprint,
     /// The SQS MessageId of this delivery.
     pub transport_message_id: Arc<str>,
+    /// The key that an earlier release gave this message, if it is another one.
+    pub former: Option<Box<FormerKey>>,
+}
+
+/// The key under which an earlier release may have committed a message.
+#[derive(Clone, Debug)]
+pub struct FormerKey {
+    /// The key.
+    pub key: Key,
+    /// If different messages shared the key: the SQS MessageIds of this one. A row that another has written does not count.
+    pub deliveries: Option<Vec<String>>,
 }
 
 impl Entry {

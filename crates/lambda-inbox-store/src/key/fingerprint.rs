@@ -2,11 +2,12 @@
 //! The fingerprint tells a duplicate, which we skip, from a different message with the same key. Skipping that one
 //! would lose money.
 
-use crate::key::canonical_json;
+use crate::key::canonical_json::{self, without_bom};
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-/// A version byte and a hash of the body, and perhaps a second hash that leaves [some fields](Ignored) out.
+/// A version byte and a hash of the body, and perhaps more hashes that leave out padding or [some fields](Ignored).
+/// The first hash of a body never changes, because other releases compare it.
 ///
 /// The hash is the SHA-256 of the [canonical form](Fingerprint::of_body) of a JSON body, and of the bytes of any other.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -15,14 +16,17 @@ pub struct Fingerprint(Vec<u8>);
 impl Fingerprint {
     const VERSION: u8 = 1;
     /// The version and the hash of the whole body.
-    const WHOLE_BYTES: usize = 33;
+    const WHOLE_BYTES: usize = 1 + Self::HASH_BYTES;
+    const HASH_BYTES: usize = 32;
 
-    /// The fingerprint of a message's body. For JSON, the order of fields, white space and the
+    /// The fingerprint of a message's body. For JSON, the order of fields, a byte order mark, white space and the
     /// spelling of characters (`A` or `\u0041`) do not matter, while numbers count as written: `1e2`
     /// is not `100`. A body that is not JSON is taken byte for byte.
     pub fn of_body(body: &str) -> Self {
         let mut canonical = Vec::with_capacity(body.len());
-        match canonical_json::write(body, &[], &mut canonical) {
+        let json = without_bom(body);
+        match canonical_json::write(json, &[], &mut canonical) {
+            Some(()) if json.len() < body.len() => Self::of_bytes(body.as_bytes()).or(&canonical),
             Some(()) => Self::of_bytes(&canonical),
             None => Self::of_bytes(body.as_bytes()),
         }
@@ -35,8 +39,10 @@ impl Fingerprint {
         let paths: Vec<_> = ignored.0.iter().map(Vec::as_slice).collect();
         // The list is part of the hash, so hashes without other fields differ.
         let mut canonical = format!("{paths:?}").into_bytes();
-        if !paths.is_empty() && canonical_json::write(body, &paths, &mut canonical).is_some() {
-            fingerprint.0.extend(Sha256::digest(&canonical));
+        if !paths.is_empty()
+            && canonical_json::write(without_bom(body), &paths, &mut canonical).is_some()
+        {
+            fingerprint = fingerprint.or(&canonical);
         }
         fingerprint
     }
@@ -49,6 +55,13 @@ impl Fingerprint {
         Self(fingerprint)
     }
 
+    /// Adds another form of the same body. Two fingerprints agree if they share a form.
+    #[must_use]
+    pub fn or(mut self, bytes: &[u8]) -> Self {
+        self.0.extend(Sha256::digest(bytes));
+        self
+    }
+
     /// The bytes as stored: the version, then the hashes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -58,17 +71,14 @@ impl Fingerprint {
     /// another version cannot be compared, so we assume that it is: after an upgrade, redeliveries of old messages must not
     /// turn into failures.
     pub fn agrees_with(&self, stored: &StoredFingerprint) -> bool {
-        let (whole, without) = parts(&self.0);
-        let (stored_whole, stored_without) = parts(&stored.0);
-        whole.first() != stored_whole.first()
-            || whole == stored_whole
-            || (!without.is_empty() && without == stored_without)
+        self.0.first() != stored.0.first()
+            || hashes(&self.0).any(|ours| hashes(&stored.0).any(|theirs| ours == theirs))
     }
 }
 
-/// The version with the hash of the whole body, and the hash without some fields.
-fn parts(fingerprint: &[u8]) -> (&[u8], &[u8]) {
-    fingerprint.split_at(fingerprint.len().min(Fingerprint::WHOLE_BYTES))
+fn hashes(fingerprint: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let after_version = fingerprint.get(1..).unwrap_or_default();
+    after_version.chunks(Fingerprint::HASH_BYTES)
 }
 
 /// Fields of a JSON body that do not count for its [`Fingerprint`], such as the time at which the producer sent it. Each is

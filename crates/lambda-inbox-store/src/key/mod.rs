@@ -4,7 +4,8 @@ mod canonical_json;
 mod entry;
 mod fingerprint;
 
-pub use entry::{Entry, Status};
+pub use canonical_json::without_bom;
+pub use entry::{Entry, FormerKey, Status};
 pub(crate) use entry::{TransactionId, epoch_milliseconds};
 pub use fingerprint::{Fingerprint, Ignored, StoredFingerprint};
 

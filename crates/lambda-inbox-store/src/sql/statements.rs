@@ -8,6 +8,7 @@ pub(crate) struct Statements {
     pub(crate) claim: PreparedStatement,
     pub(crate) claim_many: PreparedStatement,
     pub(crate) fingerprint: Template,
+    pub(crate) delivery: Template,
 }
 
 impl Statements {
@@ -16,6 +17,7 @@ impl Statements {
             claim: claim(table),
             claim_many: claim_many(table),
             fingerprint: fingerprint(table),
+            delivery: delivery(table),
         }
     }
 }
@@ -79,8 +81,13 @@ impl PreparedStatement {
                 let arguments = arguments.literals().join(", ");
                 format!("{CLAIM} EXECUTE {} ({arguments})", self.name)
             }
-            Profile::Pooled => format!("{CLAIM} {}", self.template.with(arguments)),
+            Profile::Pooled => self.unprepared(arguments),
         }
+    }
+
+    /// The whole text, which runs in any session.
+    pub(crate) fn unprepared(&self, arguments: &Arguments) -> String {
+        format!("{CLAIM} {}", self.template.with(arguments))
     }
 }
 
@@ -189,6 +196,14 @@ fn fingerprint(table: &Table) -> Template {
     let (inbox, this) = (table.quoted(), this_row(table, "?2", "?3", "?4"));
     Template(format!(
         "SELECT (SELECT encode(i.fingerprint, 'hex') FROM {inbox} AS i WHERE {this}) AS fingerprint"
+    ))
+}
+
+/// Reads the SQS MessageId of the delivery that has committed a row. Always one row, with NULL if there is none.
+fn delivery(table: &Table) -> Template {
+    let (inbox, this) = (table.quoted(), this_row(table, "?2", "?3", "?4"));
+    Template(format!(
+        "SELECT (SELECT coalesce(i.transport_message_id, i.message_id) FROM {inbox} AS i WHERE {this}) AS delivery"
     ))
 }
 

@@ -2,7 +2,8 @@
 
 use crate::deadline::Deadline;
 use crate::envelope::{ContentError, ResolveError, Unwrapped, advice, is_s3_test_event, unwrap};
-use crate::key::{Keyed, by_message_id};
+use crate::key::{Keyed, Weak, by_message_id};
+use crate::metrics;
 use crate::outcome::{Mark, Outcome, Verdict};
 use crate::record::body::Decode;
 use crate::record::decode::{DecodeError, Head, decode};
@@ -48,6 +49,7 @@ pub(crate) struct Prepared {
     pub(crate) content: Arc<Unwrapped>,
     /// Its status says whether the handler has anything to do.
     pub(crate) entry: Arc<Entry>,
+    weak: Option<Weak>,
 }
 
 /// A record that waits for its turn.
@@ -103,6 +105,7 @@ impl Records {
                 prepared.push(record.await);
             }
         }
+        report_weak_ids(settings, &prepared);
         let groups = groups(fifo, &heads);
         let prepared_records = prepared.iter().zip(records);
         let identities = heads.into_iter().zip(prepared_records).zip(&groups);
@@ -129,6 +132,20 @@ impl Records {
             queue_arn,
             fifo,
         })
+    }
+}
+
+/// Counts the messages whose id could not be their key, and warns once for the batch.
+fn report_weak_ids(settings: &Settings, records: &[Result<Prepared, Verdict>]) {
+    let consumer = settings.consumer.as_str();
+    let records = records.iter().flatten();
+    let weak =
+        records.filter_map(|record| Some((record.weak?, &*record.entry.transport_message_id)));
+    for (index, (weak, message_id)) in weak.enumerate() {
+        metrics::increment(metrics::WEAK_IDS, consumer);
+        if index == 0 {
+            tracing::warn!(consumer, message_id, "{}", weak.advice());
+        }
     }
 }
 
@@ -282,6 +299,8 @@ impl Prepared {
             key,
             sent_at: original,
             fingerprint,
+            former,
+            weak,
         } = keyed;
         let body = content.body(&record).unwrap_or_default();
         let entry = Entry {
@@ -292,11 +311,13 @@ impl Prepared {
             fingerprint: fingerprint
                 .unwrap_or_else(|| Fingerprint::of_body_without(body, &settings.may_differ)),
             transport_message_id,
+            former,
         };
         Self {
             record,
             content: Arc::new(content),
             entry: Arc::new(entry),
+            weak,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Source: EventBridge User Guide, "AWS service event metadata" and "Archiving and replaying events".
 
 use super::EnvelopeProblem;
+use lambda_inbox_store::without_bom;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -37,7 +38,7 @@ pub(super) fn parse(body: &str) -> Result<(EventBridgeEnvelope, String), Envelop
         replay_name: Option<String>,
     }
     let fields: Fields<'_> =
-        serde_json::from_str(body).map_err(|_| EnvelopeProblem::NotAnObject)?;
+        serde_json::from_str(without_bom(body)).map_err(|_| EnvelopeProblem::NotAnObject)?;
     let text = |name, value: Option<String>| {
         value
             .filter(|value| !value.is_empty())

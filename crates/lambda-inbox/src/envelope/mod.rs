@@ -67,6 +67,11 @@ pub(crate) fn advice(body: Option<&str>, declared: &[Envelope]) -> Option<String
     })
 }
 
+/// The text that was published, if the body is an SNS notification.
+pub(crate) fn sns_message(body: &str) -> Option<String> {
+    sns::parse(body).ok().map(|(_, message)| message)
+}
+
 /// The innermost body, and the envelopes that were removed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unwrapped {

@@ -2,6 +2,7 @@
 //! get the same format.
 
 use super::EnvelopeProblem;
+use lambda_inbox_store::without_bom;
 use serde::Deserialize;
 use std::collections::HashMap;
 
@@ -45,7 +46,8 @@ pub(super) fn parse(body: &str) -> Result<(SnsEnvelope, String), EnvelopeProblem
         timestamp: Option<String>,
         message_attributes: Option<HashMap<String, SnsAttribute>>,
     }
-    let fields: Fields = serde_json::from_str(body).map_err(|_| EnvelopeProblem::NotAnObject)?;
+    let fields: Fields =
+        serde_json::from_str(without_bom(body)).map_err(|_| EnvelopeProblem::NotAnObject)?;
     match fields.r#type.as_deref() {
         Some("Notification") => {}
         Some(_) => return Err(EnvelopeProblem::NotANotification),

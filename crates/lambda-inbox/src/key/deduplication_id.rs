@@ -1,10 +1,11 @@
 //! The id by which a FIFO queue finds duplicates. The queue does so for five minutes, the inbox for as long as it keeps
 //! the key.
 
-use super::{KeyProblem, Keyed, Subject};
+use super::body_hash::Hash;
+use super::{KeyProblem, Keyed, Subject, Weak};
 use crate::record::decode::queue_name;
-use sha2::{Digest, Sha256};
-use std::fmt::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const FIELD: &str = "MessageDeduplicationId";
 
@@ -12,12 +13,16 @@ const FIELD: &str = "MessageDeduplicationId";
 ///
 /// On a queue with content-based deduplication the id is the SHA-256 of the body, so two real events with equal bodies
 /// would count as one. We refuse such an id, unless you call [`DeduplicationId::asserted_unique`] because bodies never
-/// repeat. A move to the dead-letter queue replaces the id, so do not read messages from there with this key.
+/// repeat. Other hashes of the body (MD5, SHA-1, SHA-512, or one of the text inside an envelope) are not refused: such a
+/// message is keyed by the id that AWS gave it, and the log has a warning.
+///
+/// A move to the dead-letter queue replaces the id, so do not read messages from there with this key.
 ///
 /// Source: SQS Developer Guide, "Using the message deduplication ID".
 #[derive(Clone, Debug, Default)]
 pub struct DeduplicationId {
     asserted_unique: bool,
+    has_warned: Arc<AtomicBool>,
 }
 
 impl DeduplicationId {
@@ -44,7 +49,8 @@ impl DeduplicationId {
         let group =
             attribute("MessageGroupId").ok_or_else(|| self.missing("MessageGroupId", message))?;
         let body = record.body.as_deref().unwrap_or_default();
-        if !self.asserted_unique && id.eq_ignore_ascii_case(&sha256(body)) {
+        let hash = Hash::parse(id).filter(|_| !self.asserted_unique);
+        if matches!(&hash, Some(hash @ Hash::Sha256(_)) if hash.is_of(body)) {
             return Err(KeyProblem::NotAnIdentity {
                 field: FIELD.to_owned(),
                 problem: "is the SHA-256 of the body (content-based deduplication), so equal bodies \
@@ -54,7 +60,23 @@ impl DeduplicationId {
         }
         // A queue's name has no slash, so the first one ends it.
         let source = format!("{}/{group}", queue_name(record.event_source_arn.as_deref()));
-        Keyed::new(source, id, || FIELD.to_owned())
+        let mut keyed = Keyed::new(source, id, || FIELD.to_owned())?;
+        match hash {
+            Some(hash) if hash.is_of_message(message) => keyed.weak = Some(Weak::BodyHash),
+            // 32 digits are usually a UUID without hyphens.
+            Some(Hash::Md5(_)) | None => {}
+            Some(_) => self.warn_of_unknown_hash(),
+        }
+        Ok(keyed)
+    }
+
+    fn warn_of_unknown_hash(&self) {
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                "{FIELD} looks like a hash; if it is made from the content, the second of two equal events is skipped: \
+                 let the producer set a new id for each event, or if it does, use DeduplicationId::new().asserted_unique()"
+            );
+        }
     }
 
     fn missing(&self, field: &str, message: &Subject<'_>) -> KeyProblem {
@@ -67,14 +89,4 @@ impl DeduplicationId {
             field: format!("{field} ({kind})"),
         }
     }
-}
-
-fn sha256(body: &str) -> String {
-    Sha256::digest(body)
-        .iter()
-        .fold(String::with_capacity(64), |mut hex, byte| {
-            // Writing to a String cannot fail.
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
 }

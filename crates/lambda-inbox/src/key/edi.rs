@@ -1,13 +1,15 @@
 //! A key that stays the same however often a partner sends an interchange.
 
 use super::json_pointer::text_or_number;
-use super::{KeyProblem, Keyed, StrategyError, Subject};
+use super::{Key, KeyProblem, Keyed, StrategyError, Subject};
 use crate::key::pointer::Pointer;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use lambda_inbox_connect::chain;
-use lambda_inbox_edi::{KeyOptions, identity, line_end_blind};
-use lambda_inbox_store::Fingerprint;
+use lambda_inbox_edi::{
+    Interchange, KeyOptions, identity, line_end_blind, padded_header, without_padding,
+};
+use lambda_inbox_store::{Fingerprint, FormerKey};
 use std::borrow::Cow;
 
 /// Keys by the header of an X12 or EDIFACT interchange: sender and receiver with their qualifiers, production or test,
@@ -80,16 +82,29 @@ impl Edi {
     pub(super) fn find(&self, message: &Subject<'_>) -> Result<Keyed, KeyProblem> {
         let bytes = self.interchange(message.body()?)?;
         let found = identity(&bytes).map_err(|error| KeyProblem::Body(chain(&error)))?;
-        let source = found.source(&self.options);
-        let keyed = Keyed::new(source, &found.message_id(&self.options), || {
-            "the interchange".to_owned()
-        })?;
-        let mut blind = Vec::with_capacity(bytes.len());
-        line_end_blind(&bytes, |piece| blind.extend_from_slice(piece));
-        Ok(Keyed {
-            fingerprint: Some(Fingerprint::of_bytes(&blind)),
-            ..keyed
-        })
+        let mut keyed = self.keyed(&found)?;
+        let mut fingerprint = Fingerprint::of_bytes(&blind(&bytes));
+        if let Some(plain) = without_padding(&bytes) {
+            fingerprint = fingerprint.or(&blind(&plain));
+            let former = self.padded_key(&bytes).filter(|key| *key != keyed.key);
+            keyed.former = former.map(|key| {
+                Box::new(FormerKey {
+                    key,
+                    deliveries: None,
+                })
+            });
+        }
+        keyed.fingerprint = Some(fingerprint);
+        Ok(keyed)
+    }
+
+    fn keyed(&self, found: &Interchange) -> Result<Keyed, KeyProblem> {
+        let (source, id) = (found.source(&self.options), found.message_id(&self.options));
+        Keyed::new(source, &id, || "the interchange".to_owned())
+    }
+
+    fn padded_key(&self, bytes: &[u8]) -> Option<Key> {
+        Some(self.keyed(&padded_header(bytes).ok()?).ok()?.key)
     }
 
     fn interchange<'a>(&self, body: &'a str) -> Result<Cow<'a, [u8]>, KeyProblem> {
@@ -120,4 +135,10 @@ impl Edi {
             .map(Cow::Owned)
             .map_err(|_| KeyProblem::Body("the interchange is not base64".into()))
     }
+}
+
+fn blind(bytes: &[u8]) -> Vec<u8> {
+    let mut blind = Vec::with_capacity(bytes.len());
+    line_end_blind(bytes, |piece| blind.extend_from_slice(piece));
+    blind
 }

@@ -72,7 +72,7 @@ pub(crate) fn by_message_id(record: &SqsMessage) -> Result<Keyed, KeyProblem> {
 }
 
 /// The id that the sender's outbox has given the message; through SNS it may be in the envelope.
-fn outbox_id<'a>(message: &Subject<'a>) -> Option<&'a str> {
+pub(super) fn outbox_id<'a>(message: &Subject<'a>) -> Option<&'a str> {
     let own = message.record.message_attributes.get(outbox::ID);
     let sns = message.content.sns.as_ref();
     let outer = || Some(sns?.attributes.get(outbox::ID)?.value.as_str());
@@ -82,7 +82,7 @@ fn outbox_id<'a>(message: &Subject<'a>) -> Option<&'a str> {
     }
 }
 
-fn by_outbox_id(id: &str) -> Result<Keyed, KeyProblem> {
+pub(super) fn by_outbox_id(id: &str) -> Result<Keyed, KeyProblem> {
     let field = || format!("message attribute {:?}", outbox::ID);
     // A copy has another SentTimestamp, so the time comes from the id.
     let published = Uuid::try_parse(id.trim())
@@ -102,7 +102,7 @@ fn by_outbox_id(id: &str) -> Result<Keyed, KeyProblem> {
     })
 }
 
-fn stamped(record: &SqsMessage) -> Result<Keyed, KeyProblem> {
+pub(super) fn stamped(record: &SqsMessage) -> Result<Keyed, KeyProblem> {
     let field = || format!("message attribute {STAMP:?}");
     let malformed = || KeyProblem::NotAnIdentity {
         field: field(),

@@ -12,9 +12,13 @@
 //! | [`Custom`] | depends on your function | yours | yours |
 //!
 //! Without a key there is no claim. If a key is missing or malformed, that record fails permanently. It never gets a
-//! shared key, and we never fall back to another strategy.
+//! shared key, and no other strategy is tried.
+//!
+//! An id that is an all-zero UUID does not tell messages apart. Such a message is keyed by the id that AWS or an outbox gave
+//! it, and the log has a warning.
 
 mod attribute;
+mod body_hash;
 mod custom;
 mod deduplication_id;
 #[cfg(feature = "edi")]
@@ -25,6 +29,7 @@ mod json_pointer;
 mod message_id;
 mod normal;
 pub(crate) mod pointer;
+mod weak;
 
 pub use attribute::Attribute;
 pub use custom::{Content, Custom};
@@ -38,12 +43,13 @@ pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
 pub(crate) use message_id::by_message_id;
+pub(crate) use weak::Weak;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};
 use crate::handler::BoxError;
 use aws_lambda_events::sqs::SqsMessage;
 use failure::Context;
-use lambda_inbox_store::Fingerprint;
+use lambda_inbox_store::{Fingerprint, FormerKey};
 use std::borrow::Cow;
 use std::time::SystemTime;
 
@@ -155,15 +161,18 @@ impl KeyStrategy {
         content: &Unwrapped,
     ) -> Result<Keyed, KeyFailure> {
         let subject = Subject { record, content };
-        self.find(&subject).map_err(|problem| {
-            KeyFailure::new(
-                problem,
-                Context {
-                    strategy: self.name(),
-                    message_id: record.message_id.clone(),
-                },
-            )
-        })
+        let keyed = self.find(&subject);
+        keyed
+            .and_then(|keyed| weak::replace(keyed, &subject))
+            .map_err(|problem| {
+                KeyFailure::new(
+                    problem,
+                    Context {
+                        strategy: self.name(),
+                        message_id: record.message_id.clone(),
+                    },
+                )
+            })
     }
 
     /// The envelope whose id is the key. It is removed from the body too.
@@ -223,6 +232,10 @@ pub(crate) struct Keyed {
     pub(crate) sent_at: Option<SystemTime>,
     /// The body's fingerprint, if the strategy knows which differences do not count.
     pub(crate) fingerprint: Option<Fingerprint>,
+    /// The key that an earlier release gave the message, if it is another one.
+    pub(crate) former: Option<Box<FormerKey>>,
+    /// Set if the id that the strategy found does not tell messages apart.
+    pub(crate) weak: Option<Weak>,
 }
 
 impl Keyed {
@@ -242,6 +255,8 @@ impl Keyed {
             key,
             sent_at: None,
             fingerprint: None,
+            former: None,
+            weak: normal::is_nil(value).then_some(Weak::Nil),
         })
     }
 }

@@ -14,3 +14,10 @@ pub(super) fn uuid_or_as_written(value: &str) -> Cow<'_, str> {
         _ => Cow::Borrowed(value),
     }
 }
+
+/// Whether a value is the all-zero UUID: with or without hyphens, in braces, or as a URN.
+pub(super) fn is_nil(value: &str) -> bool {
+    let value = value.trim();
+    value.trim_end_matches('}').ends_with("0000")
+        && Uuid::try_parse(value).is_ok_and(|uuid| uuid.is_nil())
+}

@@ -1,6 +1,7 @@
 //! JSON pointers (RFC 6901) on JSON text. We build no value tree, because a number that passes through a float may
 //! change.
 
+use lambda_inbox_store::without_bom;
 use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -45,7 +46,8 @@ impl Pointer {
 
     /// The value at the pointer, as written.
     pub(crate) fn find<'a>(&self, json: &'a str) -> Result<&'a RawValue, NotFound> {
-        let mut value: &RawValue = serde_json::from_str(json).map_err(|_| NotFound::NotJson)?;
+        let mut value: &RawValue =
+            serde_json::from_str(without_bom(json)).map_err(|_| NotFound::NotJson)?;
         for token in &self.tokens {
             value = match value.get().as_bytes().first() {
                 Some(b'{') => field(value, token)?,

@@ -3,6 +3,7 @@
 use crate::record::decode::DecodeError;
 use crate::record::misfit::misfit;
 use aws_lambda_events::sqs::SqsMessage;
+use lambda_inbox_store::without_bom;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
@@ -29,7 +30,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Decode for Json<T> {
     type Body = T;
 
     fn decode(_: &SqsMessage, body: Option<&str>) -> Result<T, DecodeError> {
-        let body = body.ok_or(DecodeError::NoBody)?;
+        let body = without_bom(body.ok_or(DecodeError::NoBody)?);
         serde_json::from_str(body).map_err(|error| DecodeError::Body {
             problem: misfit::<T>(body, &error),
             line: error.line(),

@@ -4,6 +4,7 @@
 use crate::envelope::Unwrapped;
 use crate::record::decode::DecodeError;
 use aws_lambda_events::sqs::SqsMessage;
+use lambda_inbox_store::without_bom;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
@@ -15,7 +16,7 @@ pub(crate) fn for_jsonb<'a>(
     if content.offloaded.is_some() {
         return Err(DecodeError::Offloaded);
     }
-    let body = content.body(record).ok_or(DecodeError::NoBody)?;
+    let body = without_bom(content.body(record).ok_or(DecodeError::NoBody)?);
     let not_json = |error: serde_json::Error| DecodeError::Body {
         problem: "not JSON that Postgres takes".to_owned(),
         line: error.line(),

@@ -193,6 +193,7 @@ mod tests {
             status: Status::Processed,
             fingerprint: Fingerprint::of_body(""),
             transport_message_id: id.into(),
+            former: None,
         };
         Message::new((), &entry, Arc::default(), Arc::default(), None)
     }
