@@ -204,6 +204,7 @@ mod tests {
             status: Status::Processed,
             fingerprint: Fingerprint::of_body(""),
             transport_message_id: id.into(),
+            former: None,
         };
         Message::new((), Arc::new(entry), Arc::default(), Arc::default(), None)
     }
