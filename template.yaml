@@ -775,6 +775,22 @@ Resources:
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: *AlarmActions
+  WeakIdsAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: >-
+        A producer sends ids that do not tell its events apart. Each message is booked, also if the producer has sent it
+        twice. See docs/guide/operating.md.
+      Namespace: lambda-inbox
+      MetricName: lambda_inbox.inbox.weak_ids
+      Dimensions: *Consumer
+      Statistic: Sum
+      Period: 3600
+      EvaluationPeriods: 1
+      Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: *AlarmActions
   # A message that fails alone comes back after the visibility timeout only, which shorter periods would miss.
   # Where even these do, on a quiet queue with a long timeout, OldestMessageAlarm rings.
   OutageAlarm:

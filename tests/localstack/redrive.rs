@@ -85,7 +85,10 @@ async fn a_dead_letter_that_was_booked_is_deleted_and_the_others_are_booked_once
 
     assert_eq!(test.run(&["--dry-run"]).await, [2, 1, 0]);
     // The look has hidden nothing.
-    assert_eq!(test.run(&["--skip", &unwanted]).await, [1, 1, 1]);
+    assert_eq!(
+        test.run(&["--skip", &unwanted.to_uppercase()]).await,
+        [1, 1, 1]
+    );
     test.consumer.map(&test.queue, 10).await;
     test.bank.assert_booked_once([2]).await;
     test.queue.wait_until_empty().await;
@@ -172,7 +175,7 @@ async fn people_can_ask_what_happened_to_a_dead_letter_and_it_stays_where_it_is(
     let answer = test.explain(&id, &["--show-body"]).await;
     assert_eq!(answer["queue"]["letter"]["body"], payment(1));
 
-    assert_eq!(test.run(&["--only", &id]).await, [1, 0, 13]);
+    assert_eq!(test.run(&["--only", &id.to_uppercase()]).await, [1, 0, 13]);
     test.consumer.map(&test.queue, 10).await;
     test.queue.wait_until_empty().await;
     let answer = test.explain(&id, &[]).await;

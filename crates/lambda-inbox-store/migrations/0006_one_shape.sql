@@ -193,7 +193,9 @@ BEGIN
     RETURN EXISTS (
         SELECT FROM lambda_inbox.inbox AS i
         WHERE i.message_id = lambda_inbox.stored_id(has_committed.message_id)
-            AND i.source = has_committed.source AND i.consumer = has_committed.consumer
+            AND i.source = has_committed.source
+            -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
+            AND i.consumer = (SELECT has_committed.consumer)
     );
 END $$;
 

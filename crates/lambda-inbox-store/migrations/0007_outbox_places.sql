@@ -51,6 +51,10 @@ BEGIN
     IF to_regclass('lambda_inbox.outbox_unplaced') IS NULL THEN
         CREATE INDEX outbox_unplaced ON lambda_inbox.outbox (position) WHERE position < 0;
     END IF;
+    -- For `inboxctl failures --consumer`, which would otherwise read the failures of all other consumers.
+    IF to_regclass('lambda_inbox.inbox_failure_consumer') IS NULL THEN
+        CREATE INDEX inbox_failure_consumer ON lambda_inbox.inbox_failure (consumer, failed_at);
+    END IF;
     -- What is to be sent to each destination that keeps no order.
     IF to_regclass('lambda_inbox.outbox_unordered') IS NULL THEN
         CREATE INDEX outbox_unordered ON lambda_inbox.outbox (destination, due_at)

@@ -16,9 +16,11 @@ pub async fn booked(
     consumer: &Consumer,
     message_ids: &[&str],
 ) -> Result<HashMap<String, StoredFingerprint>, sqlx::Error> {
+    // One look-up for each whole key, and the name in a sub-select: otherwise the planner may read all keys of a new consumer.
     let sql = format!(
-        "SELECT message_id, fingerprint FROM {}.inbox \
-         WHERE message_id = ANY ($1) AND source IN ('sqs', 'outbox') AND consumer = $2",
+        "SELECT id, fingerprint FROM unnest($1) AS id, unnest(ARRAY['sqs', 'outbox']) AS known, LATERAL (\
+           SELECT fingerprint FROM {}.inbox \
+           WHERE message_id = id AND source = known AND consumer = (SELECT $2) LIMIT 1) AS found",
         schema.quoted()
     );
     let rows: Vec<(String, Vec<u8>)> = sqlx::query_as(AssertSqlSafe(sql))

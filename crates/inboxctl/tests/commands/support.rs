@@ -57,6 +57,8 @@ fn run(arguments: &[&str], url: Option<&str>, input: &[u8], more: &[(&str, &str)
     // The tests' own environment has a DATABASE_URL too.
     command.env_remove("DATABASE_URL").args(arguments);
     command.envs(url.map(|url| ("DATABASE_URL", url)));
+    // The doctor tries whether it reaches SQS.
+    command.env("AWS_ENDPOINT_URL", "http://127.0.0.1:9");
     command.envs(more.iter().copied());
     command
         .stdin(Stdio::piped())

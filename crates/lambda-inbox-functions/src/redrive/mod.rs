@@ -91,7 +91,17 @@ pub struct Redriven {
     pub remaining: Option<u64>,
 }
 
-pub(crate) async fn redrive(command: Redrive, until: Instant) -> Result<Redriven, FunctionError> {
+pub(crate) async fn redrive(
+    mut command: Redrive,
+    until: Instant,
+) -> Result<Redriven, FunctionError> {
+    for ids in command.only.iter_mut().chain([&mut command.skip]) {
+        let stored: Vec<String> = ids
+            .iter()
+            .map(|id| lambda_inbox_store::stored_id(id).into_owned())
+            .collect();
+        ids.extend(stored);
+    }
     let settings = FunctionSettings::from_env()?;
     let consumer = Consumer::new(command.consumer.as_str()).map_err(FunctionError::Consumer)?;
     let from = Queue::find("from", &command.from).await?;

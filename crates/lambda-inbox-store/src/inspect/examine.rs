@@ -182,10 +182,12 @@ struct Unsent {
     seconds: f64,
 }
 
+/// Of a large backlog, this looks only at the messages that have been due the longest.
 fn unsent(schema: &Schema) -> String {
     format!(
-        "SELECT extract(epoch FROM clock_timestamp() - min(published_at)) AS seconds FROM {}.outbox \
-         WHERE done_at IS NULL HAVING count(*) > 0",
+        "SELECT extract(epoch FROM clock_timestamp() - min(published_at)) AS seconds FROM (\
+           SELECT published_at FROM {}.outbox WHERE done_at IS NULL ORDER BY due_at LIMIT 10000) AS due \
+         HAVING count(*) > 0",
         schema.quoted()
     )
 }

@@ -182,9 +182,11 @@ fn time(milliseconds: &str) -> String {
     format!("to_timestamp({milliseconds}::float8 / 1000)")
 }
 
-/// The condition that finds a row `i` of the inbox. `?1` is the consumer.
+/// The condition that finds a row `i` of the inbox. `?1` is the consumer. The sub-select hides the name from the planner. If
+/// its statistics lack the name, it expects no rows, takes the prune's index, and reads all keys of that consumer.
 fn this_row(table: &Table, source: &str, message_id: &str, sent_at: &str) -> String {
-    let key = format!("i.consumer = ?1 AND i.source = {source} AND i.message_id = {message_id}");
+    let key =
+        format!("i.consumer = (SELECT ?1) AND i.source = {source} AND i.message_id = {message_id}");
     match table.layout {
         Layout::Keyed => key,
         Layout::TimeOrdered => format!("i.sent_at = {} AND {key}", time(sent_at)),

@@ -1,4 +1,4 @@
-//! No statement reads more because more waits, or more was sent. `PLAN_ROWS=1000000` tries a million rows.
+//! No statement reads more because more waits, or more was sent. `LARGE_TABLE_ROWS=1000000` tries a million rows.
 
 use crate::{LIMIT, World, message, uuid};
 use lambda_inbox_store::outbox::{Decision, Search, backlog, decide, due, note, unsent};
@@ -12,7 +12,7 @@ const READ: &str = "SELECT sum(pg_stat_get_xact_tuples_returned(oid))::int8 FROM
 const READ_MAX: i64 = 2_500;
 
 fn rows() -> i64 {
-    std::env::var("PLAN_ROWS").map_or(10_000, |rows| rows.parse().unwrap())
+    std::env::var("LARGE_TABLE_ROWS").map_or(10_000, |rows| rows.parse().unwrap())
 }
 
 /// Runs the work in a transaction that is rolled back, and fails if it reads more than `max`.

@@ -27,7 +27,7 @@ mod envelope;
 mod failure;
 mod json_pointer;
 mod message_id;
-mod normal;
+mod nil;
 pub(crate) mod pointer;
 mod weak;
 
@@ -245,7 +245,7 @@ impl Keyed {
         value: &str,
         field: impl FnOnce() -> String,
     ) -> Result<Self, KeyProblem> {
-        let key = Key::new(source, normal::uuid_or_as_written(value)).map_err(|error| {
+        let key = Key::new(source, lambda_inbox_store::stored_id(value)).map_err(|error| {
             KeyProblem::Unusable {
                 field: field(),
                 error,
@@ -256,7 +256,7 @@ impl Keyed {
             sent_at: None,
             fingerprint: None,
             former: None,
-            weak: normal::is_nil(value).then_some(Weak::Nil),
+            weak: nil::is_nil(value).then_some(Weak::Nil),
         })
     }
 }

@@ -90,6 +90,7 @@ mod tests {
             sent_at: Some(SystemTime::UNIX_EPOCH + Duration::from_millis(first)),
             status: Status::Processed,
             fingerprint: Fingerprint::of_body(""),
+            former: None,
             transport_message_id: id.into(),
         };
         Cause::at(last, &entry, queue)

@@ -72,6 +72,7 @@ impl<T> Message<T> {
                 sent_at: sent_at(&record),
                 status: Status::Processed,
                 fingerprint: Fingerprint::of_body(record.body.as_deref().unwrap_or_default()),
+                former: None,
                 transport_message_id: record.message_id.as_deref().unwrap_or_default().into(),
             }),
             record: Arc::new(record),
