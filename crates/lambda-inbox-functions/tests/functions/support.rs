@@ -89,7 +89,9 @@ pub(crate) fn migrate_function_at(url: &str) -> LocalRuntimeBuilder {
 /// The function for people's commands.
 #[cfg(feature = "sqs")]
 pub(crate) fn operate_function_at(url: &str) -> LocalRuntimeBuilder {
+    // `examine` tries whether it reaches SQS.
     function(env!("CARGO_BIN_EXE_lambda-inbox-operate"), url)
+        .env("AWS_ENDPOINT_URL", "http://127.0.0.1:9")
 }
 
 fn function(binary: &str, url: &str) -> LocalRuntimeBuilder {
