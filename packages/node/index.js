@@ -13,6 +13,7 @@ const { isPlain, keyOf } = require('./key');
  * @property {Key} [key]
  * @property {'no' | 'asked' | 'yes'} [claimed]
  * @property {boolean} [isDuplicate]
+ * @property {boolean} [wasStopped]
  * @property {any} [error] Whatever was thrown.
  * @property {boolean} [done]
  */
@@ -22,6 +23,9 @@ const RESERVE_MS = 1000;
 
 /** The time for a batch if nobody says how much there is, as in a test of yours. */
 const OUTSIDE_OF_LAMBDA_MS = 30_000;
+
+/** An equal part is at least the function's time divided by this. Otherwise no message of a large batch could finish. */
+const TURNS_MAX = 100;
 
 /** Thrown by `claim`, so that your transaction is rolled back. */
 class Duplicate extends Error {}
@@ -54,19 +58,28 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
     await settle(consumer, messages, query);
     const lanes = split(messages.filter(({ done }) => !done), isFifo);
     let waiting = lanes.flat().length;
+    let wasAnyStopped = false;
+    let leastPart = time / TURNS_MAX;
 
     const work = async () => {
       for (let lane; (lane = lanes.shift()); ) {
         for (const [position, message] of lane.entries()) {
-          const left = ends - RESERVE_MS - Date.now();
+          const began = Date.now();
+          const left = ends - RESERVE_MS - began;
           if (left <= 0) {
             console.error(`lambda-inbox: ${consumer} starts no more messages, and they come back, because its time is nearly up`);
             return;
           }
           // While others wait, a message may take half of the time that is left, or more if enough remains for them.
           waiting -= 1;
-          const limit = waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
+          let limit = waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
+          // Messages that never end come back together, and a few halves use up any invocation. So suspects get equal parts.
+          if (wasAnyStopped && isSuspect(message)) {
+            limit = Math.min(limit, Math.max(left / (Math.ceil(waiting / concurrency) + 1), leastPart));
+          }
           if (message.key) await attempt(consumer, message, message.key, handler, limit);
+          if (message.wasStopped) wasAnyStopped = true;
+          if (!message.error) leastPart = Math.max(leastPart, 2 * (Date.now() - began));
           // Some handlers do it only if all goes well, and the next one gets their connection.
           if (message.key && message.error) await rollBack(query);
           if (isFifo) await settle(consumer, [message], query);
@@ -116,11 +129,19 @@ function split(messages, isFifo) {
     const name = isFifo ? message.record.attributes?.MessageGroupId : message;
     lanes.set(name, [...(lanes.get(name) ?? []), message]);
   }
-  // From its third delivery on a message runs after the others, in random order: perhaps it never ends.
+  // Suspects run after the others, in random order.
   /** @param {Message[]} lane */
-  const place = ([{ record }]) => (Number(record.attributes?.ApproximateReceiveCount) >= 3 ? 1 + Math.random() : 0);
+  const place = ([message]) => (isSuspect(message) ? 1 + Math.random() : 0);
   const placed = [...lanes.values()].map((lane) => ({ lane, place: place(lane) }));
   return placed.sort((a, b) => a.place - b.place).map(({ lane }) => lane);
+}
+
+/**
+ * From its third delivery on, a message is a suspect: its handler may never end.
+ * @type {(message: Message) => boolean}
+ */
+function isSuspect({ record }) {
+  return Number(record.attributes?.ApproximateReceiveCount) >= 3;
 }
 
 /**
@@ -160,7 +181,10 @@ async function attempt(consumer, message, key, handler, limit) {
   Object.assign(message, { outcome: 'processed', claimed: 'no' });
   let timer;
   const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`it was stopped after ${Math.round(limit)} ms`)), limit);
+    timer = setTimeout(() => {
+      message.wasStopped = true;
+      reject(new Error(`it was stopped after ${Math.round(limit)} ms`));
+    }, limit);
   });
   try {
     await Promise.race([handler(record, claim), late]);

@@ -29,6 +29,9 @@ RESERVE = 1.0
 # The time for a batch if nobody says how much there is, as in a test of yours, in seconds.
 OUTSIDE_OF_LAMBDA = 30.0
 
+# An equal part is at least the function's time divided by this. Otherwise no message of a large batch could finish.
+TURNS_MAX = 100
+
 log = logging.getLogger("lambda_inbox")
 
 
@@ -139,20 +142,27 @@ async def _run(
     is_fifo = any(message.group is not None for message in messages)
     # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
     await _settle(consumer, messages, query)
-    stopped = set()
+    was_any_stopped, least_part = False, total / TURNS_MAX
     ordered = messages if is_fifo else sorted(messages, key=_place)
-    for position, message in enumerate(ordered):
-        left = ends - RESERVE - time.monotonic()
+    waiting = [message for message in ordered if not message.done]
+    while waiting:
+        message, began = waiting.pop(0), time.monotonic()
+        left = ends - RESERVE - began
         if left <= 0:
             log.error("%s starts no more messages, and they come back, because its time is nearly up", consumer)
             break
-        if message.done or message.group in stopped:
-            continue
         # While others wait, a message may take half of the time that is left, or more if enough remains for them.
-        waiting = len(ordered) - position - 1
-        limit = max(left / 2, left - waiting * max(total / 10, RESERVE)) if waiting else left
+        limit = max(left / 2, left - len(waiting) * max(total / 10, RESERVE))
+        # Messages that never end come back together, and a few halves use up any invocation. So suspects get equal parts.
+        if was_any_stopped and _is_suspect(message):
+            limit = min(limit, max(left / (len(waiting) + 1), least_part))
         if message.key:
             await _attempt(consumer, message, handler, limit)
+            took = time.monotonic() - began
+            if took >= limit:
+                was_any_stopped = True
+            elif not message.error:
+                least_part = max(least_part, 2 * took)
             if message.error:
                 # Some handlers do it only if all goes well, and the next one gets their connection.
                 await _roll_back(query)
@@ -160,7 +170,7 @@ async def _run(
             await _settle(consumer, [message], query)
             # What is behind it in its group must wait for it.
             if not message.done:
-                stopped.add(message.group)
+                waiting = [other for other in waiting if other.group != message.group]
     if not is_fifo:
         await _settle(consumer, messages, query)
 
@@ -189,15 +199,22 @@ def _read(event: object, attribute: str | None) -> list[Message]:
 
 
 def _place(message: Message) -> float:
-    """From its third delivery on a message runs after the others, in random order: perhaps it never ends."""
+    """Suspects run after the others, in random order."""
+    return 1 + random.random() if _is_suspect(message) else 0
+
+
+def _is_suspect(message: Message) -> bool:
+    """From its third delivery on, a message is a suspect: its handler may never end."""
     receives = system_attribute(message.record, "ApproximateReceiveCount")
-    return 1 + random.random() if receives.isdecimal() and float(receives) >= 3 else 0
+    return receives.isdecimal() and float(receives) >= 3
 
 
 async def _attempt(consumer: str, message: Message, handler: Handler, limit: float) -> None:
     is_async = inspect.iscoroutinefunction(handler)
-    # The server ends the transaction a little later than we do.
-    until = time.monotonic() + limit + RESERVE
+    # The server ends the transaction a little later than we do. Only the server can stop a query of psycopg2, so a suspect
+    # gets little extra time: the others would lose it.
+    extra = min(limit, RESERVE) / 4 if _is_suspect(message) else RESERVE
+    until = time.monotonic() + limit + extra
     claim = Claim(consumer, message, until, _started if is_async else _finish)
     message.outcome = "processed"
     try:

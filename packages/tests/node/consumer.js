@@ -15,11 +15,13 @@ async function main() {
   const book = (record, claim) => {
     const what = record.body;
     if (what === 'nothing') return claim.nothing();
+    if (what === 'hangs without a connection') return new Promise(() => {});
     return transaction(async (run) => {
       if (what === 'outside') await claim(query);
       else if (what === 'not awaited') claim(run);
       else if (what !== 'forgotten') await claim(run).catch((error) => { if (what !== 'catches') throw error; });
       if (what === 'hangs') await new Promise(() => setTimeout(() => {}, 60_000));
+      if (what === 'locked') await run('UPDATE account SET balance = 1 WHERE id = 2');
       await run('UPDATE account SET balance = balance + 1 WHERE id = 1');
       if (what === 'fails') throw new Error('the card was declined');
       if (what === 'ignores an error') await run('SELECT 1 / 0').catch(() => {});

@@ -37,6 +37,8 @@ def book(record, claim):
             claim(tx)
         if what == "hangs":
             time.sleep(60)
+        if what == "locked":
+            run(tx, "UPDATE account SET balance = 1 WHERE id = 2 RETURNING 1")
         run(tx, "UPDATE account SET balance = balance + 1 WHERE id = 1 RETURNING 1")
         if what == "fails":
             raise ValueError("the card was declined")
@@ -63,6 +65,8 @@ async def book_async(record, claim):
             await claim(tx)
         if what == "hangs":
             await asyncio.sleep(60)
+        if what == "locked":
+            await tx("UPDATE account SET balance = 1 WHERE id = 2")
         await tx("UPDATE account SET balance = balance + 1 WHERE id = 1")
         if what == "fails":
             raise ValueError("the card was declined")
