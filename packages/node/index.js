@@ -96,7 +96,7 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
     if (!isFifo) await settle(consumer, messages, query);
 
     for (const message of messages) explain(consumer, message);
-    count(consumer, messages.map(({ outcome }) => outcome));
+    count(consumer, messages.flatMap(({ outcome, key }) => (key?.nil ? [outcome, 'weak_ids'] : outcome)));
     const failed = messages.filter(({ done }) => !done).map(({ record }) => record.messageId);
     return { batchItemFailures: [...new Set(failed)].map((itemIdentifier) => ({ itemIdentifier })) };
   };

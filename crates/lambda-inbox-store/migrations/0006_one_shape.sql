@@ -90,9 +90,13 @@ BEGIN
     END IF;
 
     -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
-    -- table. It must also be a procedure, a block, or have its own COMMIT. A SELECT tells its caller whether to begin the work,
-    -- so what it has written, such as a line of a log, is not the work.
-    IF current_query() ~* '(^|;)([[:space:]]|--.*[[:cntrl:]]|/[*].*[*]/)*(call|do|commit|end)[[:>:]]' AND EXISTS (
+    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
+    -- work, so what it has written, such as a line of a log, is not the work.
+    --
+    -- Only the first and the last word count. Between them may be values from the message.
+    IF (current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
+        OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
+    ) AND EXISTS (
         SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
         WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
             AND relkind IN ('r', 'p', 'f', 'm') AND relpersistence <> 't' AND relation <> TG_RELID

@@ -139,6 +139,23 @@ async fn tables_from_any_number_of_the_files_can_be_migrated() {
 }
 
 #[tokio::test]
+async fn a_dropped_outbox_or_failure_log_is_made_again() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = database.connect().await.unwrap();
+    let all = "inbox_failure, outbox";
+    for tables in ["outbox", "inbox_failure, migration", all, all] {
+        migrate(&mut connection, &Schema::default()).await.unwrap();
+        let sql = AssertSqlSafe(format!(
+            "SET search_path = lambda_inbox; DROP TABLE {tables}"
+        ));
+        sqlx::raw_sql(sql)
+            .execute(&mut connection)
+            .await
+            .expect(tables);
+    }
+}
+
+#[tokio::test]
 async fn a_table_of_the_users_is_not_taken_for_the_inbox() {
     let database = TestDatabase::create().await.unwrap();
     let mut connection = database.connect().await.unwrap();

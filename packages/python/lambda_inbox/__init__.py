@@ -176,7 +176,8 @@ async def _run(
 
     for message in messages:
         _explain(consumer, message)
-    _count(consumer, [message.outcome for message in messages])
+    weak = ["weak_ids" for message in messages if message.key and message.key.nil]
+    _count(consumer, [message.outcome for message in messages] + weak)
     failed = dict.fromkeys(message.record["messageId"] for message in messages if not message.done)
     return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}
 

@@ -135,7 +135,20 @@ async fn upgrade(connection: &mut PgConnection, schema: &Schema) -> Result<Migra
         Some(_) => String::new(),
     };
     for (version, _, sql) in MIGRATIONS {
-        if *version > before || REPEATED.contains(version) {
+        // Consumers work without these two tables, so people leave them out or drop them.
+        let is_due = match version {
+            2 => ask(connection, &lacks(schema, FAILURES)).await?,
+            4 => ask(connection, &lacks(schema, OUTBOX)).await?,
+            _ => *version > before || REPEATED.contains(version),
+        };
+        if is_due && *version == 4 && before >= 4 {
+            // It outlives its table.
+            script += &format!(
+                "DROP SEQUENCE IF EXISTS {}.outbox_position;\n",
+                schema.quoted()
+            );
+        }
+        if is_due {
             script += &schema.in_script(sql);
         }
     }
@@ -178,19 +191,30 @@ pub(crate) fn version_sql(schema: &Schema, is_noted: bool) -> String {
         true => format!("(SELECT max(version) FROM {})", table_name(schema)),
         false => "NULL".to_owned(),
     };
-    let schema = schema.quoted();
-    let lacks = |table: &str, column: &str| {
-        format!(
-            "NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('{schema}.{table}') AND attname = '{column}')"
-        )
-    };
     format!(
         "SELECT greatest({noted}, CASE WHEN {} THEN NULL WHEN {} THEN 1 WHEN {} THEN 2 \
            WHEN to_regproc('{schema}.has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version",
-        lacks("inbox", "transport_message_id"),
-        lacks("inbox_failure", "transport_message_id"),
-        lacks("outbox", "refusals"),
+        lacks(schema, INBOX),
+        lacks(schema, FAILURES),
+        lacks(schema, OUTBOX),
+        schema = schema.quoted(),
     )
+}
+
+const INBOX: [&str; 2] = ["inbox", "transport_message_id"];
+const FAILURES: [&str; 2] = ["inbox_failure", "transport_message_id"];
+const OUTBOX: [&str; 2] = ["outbox", "refusals"];
+
+fn lacks(schema: &Schema, [table, column]: [&str; 2]) -> String {
+    let schema = schema.quoted();
+    format!(
+        "NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('{schema}.{table}') AND attname = '{column}')"
+    )
+}
+
+async fn ask(connection: &mut PgConnection, condition: &str) -> Result<bool, sqlx::Error> {
+    let sql = AssertSqlSafe(format!("SELECT {condition}"));
+    sqlx::raw_sql(sql).fetch_one(connection).await?.try_get(0)
 }
 
 pub(crate) fn table_name(schema: &Schema) -> String {

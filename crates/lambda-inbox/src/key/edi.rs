@@ -86,6 +86,12 @@ impl Edi {
         let mut fingerprint = Fingerprint::of_bytes(&blind(&bytes));
         if let Some(plain) = without_padding(&bytes) {
             fingerprint = fingerprint.or(&blind(&plain));
+            if str::from_utf8(&bytes).is_err() {
+                // A copy without padding has only the hash of its own bytes, which are Latin-1.
+                let text = String::from_utf8_lossy(&plain);
+                let latin1: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
+                fingerprint = fingerprint.or(&blind(latin1.as_ref().unwrap_or(&plain)));
+            }
             let former = self.padded_key(&bytes).filter(|key| *key != keyed.key);
             keyed.former = former.map(|key| {
                 Box::new(FormerKey {

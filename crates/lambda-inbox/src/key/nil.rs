@@ -4,7 +4,6 @@ use uuid::Uuid;
 
 /// Whether a value is the all-zero UUID: with or without hyphens, in braces, or as a URN.
 pub(super) fn is_nil(value: &str) -> bool {
-    let value = value.trim();
-    value.trim_end_matches('}').ends_with("0000")
-        && Uuid::try_parse(value).is_ok_and(|uuid| uuid.is_nil())
+    let value = value.trim().trim_matches(['{', '}']);
+    value.ends_with("0000") && Uuid::try_parse(value).is_ok_and(|uuid| uuid.is_nil())
 }

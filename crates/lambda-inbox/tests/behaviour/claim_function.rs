@@ -159,6 +159,8 @@ async fn a_claim_without_a_transaction_is_refused_whatever_it_is_wrapped_in() {
         "SELECT reserve('payments') -- ; commit",
         "SELECT CASE WHEN reserve('payments') THEN 1 END",
         "SELECT reserve_and_log('on-call')",
+        "SELECT reserve_and_log('payments'), 'fragile; do not drop; commit'",
+        "/* a */ SELECT reserve_and_log('payments'), '*/ call me'",
         "EXECUTE prepared('data-set')",
         "CALL book(false, false)",
         "CALL book(false, true)",

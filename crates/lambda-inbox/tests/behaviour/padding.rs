@@ -101,3 +101,22 @@ async fn a_padded_interchange_is_booked_once_also_if_its_key_was_stored_with_pad
         assert_eq!(outcome(&world, &service, &body).await, expected, "{body}");
     }
 }
+
+#[cfg(feature = "edi")]
+#[tokio::test]
+async fn a_padded_copy_in_latin_1_is_a_duplicate() {
+    use base64::prelude::{BASE64_STANDARD, Engine};
+    let world = World::new().await;
+    let key = lambda_inbox::key::Edi::new().within("/file").base64();
+    let service = world
+        .inbox()
+        .key(key)
+        .build()
+        .unwrap()
+        .text_handler(store_id);
+    let plain = b"UNB+UNOC:3+MILL+YARD+260301:1200+5'NAD+BY+S\xe4gewerk'UNZ+0+5'".as_slice();
+    for (padding, expected) in [("", Processed), ("  \x1a", Duplicate)] {
+        let body = json!({ "file": BASE64_STANDARD.encode([plain, padding.as_bytes()].concat()) });
+        assert_eq!(outcome(&world, &service, &body.to_string()).await, expected);
+    }
+}
