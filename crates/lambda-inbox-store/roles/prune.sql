@@ -5,9 +5,9 @@
 -- asks for it; without that function run it as the tables' owner, who needs CREATEROLE, after the migration and
 -- after every upgrade that brings tables. Running it again changes nothing.
 --
--- With daily partitions the prune drops tables, so it must own them: run ALTER TABLE lambda_inbox.inbox_by_time
--- OWNER TO "lambda_inbox_prune" yourself, partitions included, and GRANT "lambda_inbox_prune" TO the owner of the other
--- tables, who runs the migrations.
+-- With daily partitions the prune creates and drops tables, which this script does not allow. Afterwards run
+-- `inboxctl doctor`. It prints the statements that give inbox_by_time and each partition to a role with CREATE on the
+-- schema, whose members are the prune and the tables' owner.
 
 DO $$
 BEGIN

@@ -16,6 +16,8 @@ use std::process::ExitCode;
     after_help = "Only if the work must be done again: undo its effect, forget the key, and then redrive the dead letter or have the producer send
 the message again. If a message was booked twice, undo one effect and keep the key: it keeps further copies away.
 
+What the message publishes keeps its ids only if it runs under the same key. Under the default key, the MessageId, a producer's resend is a new message: what it publishes has new ids, and the next consumer books that again.
+
 Example:
   inboxctl forget --consumer payments order-7"
 )]

@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 /// A run ends after 50 s. One that was much shorter has sent all there was.
 const FULL_RUN: Duration = Duration::from_secs(40);
 
+/// The function names no more messages than this.
+const NAMED_MAX: usize = 100;
+
 /// Sends what is due in the outbox.
 pub(crate) async fn relay(common: &Common) -> Result<ExitCode, Error> {
     let progress = Progress::new("sending");
@@ -147,6 +150,11 @@ fn tell(answer: &Value) {
             text("status"),
             text("destination"),
             text("error")
+        );
+    }
+    if unsent.len() >= NAMED_MAX {
+        println!(
+            "The list ends at {NAMED_MAX} messages, and there may be more. `inboxctl status` counts what is unsent."
         );
     }
 }

@@ -50,7 +50,11 @@ impl Status {
 }
 
 fn text(status: &inspect::Status) -> String {
-    let mut text = format!("{}\n\n", time(&status.now));
+    let mut text = format!(
+        "{}, tables of version {}\n\n",
+        time(&status.now),
+        status.schema_version
+    );
     if status.consumers.is_empty() {
         text += "No consumer has booked anything yet.\n";
     } else {

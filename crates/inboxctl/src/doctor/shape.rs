@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Severity};
 use lambda_inbox_functions::examine::{DatabaseFacts, Difference};
+use lambda_inbox_store::inspect::PARTITION_OWNERS;
 
 /// The primary key of an inbox that version 2 made. A migration would hold up all claims while it builds another.
 const SLOWER_KEY: &str = "PRIMARY KEY (consumer, source, message_id)";
@@ -14,6 +15,10 @@ pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
             missing,
             unexpected,
         } = &mut difference;
+        if table == PARTITION_OWNERS {
+            findings.push(not_owned(missing, &database.schema));
+            continue;
+        }
         let is_slower = table == "inbox" && unexpected.iter().any(|part| part == SLOWER_KEY);
         if is_slower {
             unexpected.retain(|part| part != SLOWER_KEY);
@@ -73,6 +78,19 @@ fn differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
               queries can get slow."
             .to_owned(),
         fix: fixes.join("\n"),
+    }
+}
+
+fn not_owned(statements: &[String], schema: &str) -> Finding {
+    Finding {
+        severity: Severity::Error,
+        code: "partitions-not-owned",
+        subject: format!("{schema}.inbox_by_time"),
+        seen: "The prune's role does not own the table and all its partitions, or their owner lacks CREATE on the schema."
+            .to_owned(),
+        why: "The prune fails when it has to create or drop a partition. Without a partition for its day a message cannot be booked."
+            .to_owned(),
+        fix: format!("-- As the present owner, or as an administrator:\n{}", statements.join("\n")),
     }
 }
 

@@ -1,8 +1,9 @@
 //! The doctor on databases that each have one fault.
 
 use crate::support::World;
-use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
-use sqlx::ConnectOptions;
+use lambda_inbox_testkit::postgres::{Cluster, PgBouncer, is_left_out};
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{AssertSqlSafe, ConnectOptions};
 
 const DOCTOR: &[&str] = &["doctor", "--json"];
 
@@ -164,4 +165,57 @@ async fn a_template_is_checked_without_asking_the_database() {
     let world = World::empty().await;
     let found = world.run_with(&arguments, &nowhere).findings();
     assert!(found.is_empty(), "{found:?}");
+}
+
+/// On a server of its own, because roles belong to all databases of one.
+#[tokio::test]
+async fn a_prune_that_cannot_keep_partitions_is_found_with_the_statements_to_paste() {
+    let (world, cluster) = (World::empty().await, Cluster::start().await.unwrap());
+    let login = |role| {
+        cluster
+            .options()
+            .username(role)
+            .password("x")
+            .database("shop")
+    };
+    let (owner, prune) = (login("shop"), login("Sweeper"));
+    let sql = async |role: &PgConnectOptions, sql: &str| {
+        let mut connection = role.connect().await.unwrap();
+        let sql = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
+        sql.execute(&mut connection).await.unwrap();
+    };
+    let run = |role: &PgConnectOptions, arguments: &[&str]| {
+        let url = role.to_url_lossy();
+        let variables = [
+            ("DATABASE_URL", url.as_str()),
+            ("LAMBDA_INBOX_PRUNE_ROLE", "Sweeper"),
+            ("LAMBDA_INBOX_RETENTION", "28d"),
+        ];
+        world.run_with(arguments, &variables)
+    };
+    let migrate = ["migrate", "--yes", "--time-ordered"];
+    let admin = cluster.options();
+    sql(&admin, "CREATE ROLE shop LOGIN CREATEROLE PASSWORD 'x'").await;
+    sql(&admin, "CREATE DATABASE shop OWNER shop").await;
+    run(&owner, &migrate).good();
+    sql(&owner, "ALTER ROLE \"Sweeper\" PASSWORD 'x'").await;
+    for fault in [
+        "-- as migrated",
+        "CREATE TABLE lambda_inbox.old PARTITION OF lambda_inbox.inbox_by_time FOR VALUES FROM ('2019-01-01Z') TO ('2019-01-02Z')",
+        "REVOKE CREATE ON SCHEMA lambda_inbox FROM lambda_inbox_partitions",
+    ] {
+        sql(&owner, fault).await;
+        assert_eq!(run(&prune, DOCTOR).findings(), ["partitions-not-owned"]);
+        let report = run(&owner, DOCTOR).json_whatever_the_code();
+        sql(&owner, report["findings"][0]["fix"].as_str().unwrap()).await;
+        assert!(run(&prune, DOCTOR).findings().is_empty(), "{report}");
+    }
+    run(&prune, &["reopen", "2020-02-29", "--yes"]).good();
+    // Each can drop the partition that the other has made.
+    let drop = "DO $$ BEGIN EXECUTE 'DROP TABLE lambda_inbox.inbox_by_time_' || to_char(now(), 'YYYYMMDD'); END $$";
+    sql(&prune, drop).await;
+    run(&prune, &["prune", "--yes"]).good();
+    sql(&owner, drop).await;
+    run(&owner, &migrate).good();
+    sql(&prune, drop).await;
 }

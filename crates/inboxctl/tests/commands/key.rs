@@ -168,3 +168,22 @@ fn input_without_messages_is_refused_with_its_real_cause() {
         assert!(said.contains(cause), "{cause}: {said}");
     }
 }
+
+#[test]
+fn an_answer_of_sqs_without_attributes_gets_the_options_that_ask_for_them() {
+    let bare = r#"{"Messages": [{"MessageId": "m-1", "Body": "x"}]}"#;
+    for by in ["attribute:tenant", "deduplication-id"] {
+        for (input, has_hint) in [(bare, true), (RECEIVED, false), (EVENT, false)] {
+            let said = inboxctl(&["key", "--by", by], Some(input)).failed(3);
+            assert_eq!(said.contains("--attribute-names All"), has_hint, "{said}");
+        }
+    }
+}
+
+#[test]
+fn an_id_of_zeros_gets_a_note() {
+    let event = EVENT.replace("o-7", "00000000-0000-0000-0000-000000000000");
+    let ended = inboxctl(&["key", "--by", "json:/order"], Some(&event));
+    assert_eq!(ended.log.matches("all zeros").count(), 1, "{}", ended.log);
+    assert_eq!(ended.good(), "sqs\tm-1\n/order\t9\n");
+}

@@ -186,3 +186,32 @@ async fn a_uuid_is_found_however_it_is_typed_and_another_id_only_as_it_is() {
         .run(&["forget", "O-1", "--consumer", "payments", "--yes"])
         .failed(3);
 }
+
+#[tokio::test]
+async fn status_and_explain_answer_on_tables_of_version_2() {
+    for dump in [
+        include_str!("../../../lambda-inbox/tests/formats/2.sql"),
+        include_str!("../../../lambda-inbox/tests/formats/2-without-partitions.sql"),
+    ] {
+        let mut world = World::empty().await;
+        world.sql(dump).await;
+        world.key("billing", "order", "order-7").await;
+        let status = world.run(&["status"]).good();
+        assert!(status.contains("tables of version 2"), "{status}");
+        let story = world.run(&["explain", "order-7"]).good();
+        assert!(story.contains("billing booked it"), "{story}");
+    }
+}
+
+#[tokio::test]
+async fn a_cut_list_of_the_outbox_says_so_and_has_the_parked_message() {
+    let mut world = World::migrated().await;
+    let rows = "INSERT INTO lambda_inbox.outbox (id, destination, body, attributes, delay_seconds, error, status, published_at) \
+         SELECT gen_random_uuid(), 'parcels', '', '{}', 0, 'refused', CASE n WHEN 1 THEN 'parked' ELSE 'waiting' END, \
+           now() - n * interval '1 minute' FROM generate_series(1, 130) AS n";
+    world.sql(rows).await;
+    let list = world.run(&["outbox"]).good();
+    let lines: Vec<&str> = list.lines().collect();
+    assert!(lines[99].contains("parked to parcels"), "{list}");
+    assert!(lines[100].contains("there may be more"), "{list}");
+}

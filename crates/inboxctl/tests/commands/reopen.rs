@@ -48,3 +48,20 @@ async fn what_cannot_be_reopened_is_refused_with_the_fix() {
         assert!(said.contains(fix), "{said}");
     }
 }
+
+#[tokio::test]
+async fn a_day_within_a_wide_partition_is_open_and_one_of_the_future_is_refused() {
+    let mut world = World::migrated().await;
+    for lower in ["MINVALUE", "'-infinity'", "'2020-01-01Z'"] {
+        let wide = format!(
+            "DROP TABLE IF EXISTS lambda_inbox.wide; CREATE TABLE lambda_inbox.wide \
+             PARTITION OF lambda_inbox.inbox_by_time FOR VALUES FROM ({lower}) TO ('2020-03-01Z')"
+        );
+        world.sql(&wide).await;
+        assert_eq!(world.run(&REOPEN).json()["created"], false, "{lower}");
+    }
+    let after = world.run(&["reopen", "2020-03-01", "--yes", "--json"]);
+    assert_eq!(after.json()["created"], true);
+    let said = world.run(&["reopen", "2999-01-01", "--yes"]).failed(3);
+    assert!(said.contains("in the future"), "{said}");
+}

@@ -1,7 +1,7 @@
 //! Facts about the database, for whoever looks for what is wrong with it. They judge nothing.
 
 use super::rights::{Lacking, lacking};
-use super::{one, rows};
+use super::{one, owners, rows};
 use crate::prune::retention::{CutOffs, Retention};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
@@ -145,6 +145,8 @@ pub async fn examine(
         let (sql, none) = (shape::parts_sql(schema), Arguments::default());
         let parts: Vec<shape::Part> = rows(look.connection, limit, sql, &none).await?;
         facts.differences = shape::differences(&parts);
+        let owners = owners::difference(look.connection, schema, limit).await?;
+        facts.differences.extend(owners);
     }
     if major(&facts.server_version) >= 15 {
         facts.collation_change = look.first(COLLATION_CHANGE.to_owned()).await?;

@@ -3,7 +3,7 @@
 use super::by_id::spellings;
 use super::failures::is_log_used;
 use super::search::{Found, Place, Search};
-use super::{one, rows, utc};
+use super::{one, outbox_or_empty, rows, utc};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
 use crate::stored_id;
@@ -158,13 +158,13 @@ pub(super) struct Look<'a> {
 impl Look<'_> {
     /// Begins the explanation with what costs nothing.
     async fn outbox(&mut self, id: &str) -> Result<Explanation, sqlx::Error> {
-        let schema = self.schema.quoted();
+        let outbox = outbox_or_empty(self.connection, self.schema).await?;
         let is_uuid = "?2 ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'";
         let (published, due, done) = (utc("published_at"), utc("due_at"), utc("done_at"));
         let sql = format!(
             "SELECT ?1 AS id, {} AS now, '[]'::json AS keys, '[]'::json AS failures, (\
                SELECT to_json(o) FROM (SELECT id, destination, group_id AS group, status, {published} AS published_at, \
-                 {due} AS due_at, {done} AS done_at, refusals, error FROM {schema}.outbox \
+                 {due} AS due_at, {done} AS done_at, refusals, error FROM {outbox} \
                  WHERE id = CASE WHEN {is_uuid} THEN ?2 END::uuid) AS o) AS outbox, \
                {} AS is_failure_log_used",
             utc("now()"),

@@ -8,6 +8,7 @@ mod examine;
 mod explain;
 mod failures;
 mod forget;
+mod owners;
 mod rights;
 mod search;
 mod status;
@@ -18,6 +19,7 @@ pub use examine::{
 pub use explain::{BookedKey, Explanation, FailedTry, OutboxFate, explain};
 pub use failures::{FailedMessages, Failures, failures};
 pub use forget::{Forgotten, forget};
+pub use owners::PARTITION_OWNERS;
 pub use rights::Lacking;
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
 
@@ -25,6 +27,7 @@ use crate::prune::sql::IN_INDEX_ORDER;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use crate::sql::statements::Template;
+use crate::tables::Schema;
 use serde::de::DeserializeOwned;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
@@ -64,6 +67,35 @@ async fn one<T: DeserializeOwned>(
 ) -> Result<T, sqlx::Error> {
     let rows = rows(connection, limit, sql, arguments).await?;
     rows.into_iter().next().ok_or(sqlx::Error::RowNotFound)
+}
+
+/// Whether the schema has one of the inbox's tables.
+async fn has_table(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    table: &'static str,
+) -> Result<bool, sqlx::Error> {
+    let sql = format!(
+        "SELECT to_regclass('{}.{table}') IS NOT NULL",
+        schema.quoted()
+    );
+    let row = sqlx::raw_sql(AssertSqlSafe(sql))
+        .fetch_one(connection)
+        .await?;
+    row.try_get(0)
+}
+
+/// SQL for the outbox, to follow FROM. Tables before version 4 have none, which reads as an empty one.
+async fn outbox_or_empty(
+    connection: &mut PgConnection,
+    schema: &Schema,
+) -> Result<String, sqlx::Error> {
+    Ok(match has_table(connection, schema, "outbox").await? {
+        true => format!("{}.outbox", schema.quoted()),
+        false => "json_to_recordset('[]') AS outbox (id uuid, destination text, group_id text, status text, \
+                  published_at timestamptz, due_at timestamptz, done_at timestamptz, refusals int, error text)"
+            .to_owned(),
+    })
 }
 
 /// SQL for a time as text, such as `2026-12-19T10:04:05.123Z`.

@@ -1,10 +1,11 @@
 //! How things are. People have it drawn again every few seconds, so each number costs the same however many keys there are.
 
 use super::failures::is_log_used;
-use super::{one, rows, utc};
+use super::{has_table, one, outbox_or_empty, rows, utc};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
 use crate::sql::statements::Template;
+use crate::tables::migrate::version_sql;
 use crate::tables::time_ordered::{self, table_name};
 use crate::tables::{Layout, Schema};
 use serde::{Deserialize, Serialize};
@@ -112,7 +113,13 @@ pub async fn status(
         consumers.push(row.counted(connection, schema).await?);
     }
     consumers.sort_by(|a, b| (&a.consumer, &a.layout).cmp(&(&b.consumer, &b.layout)));
-    let others: Others = one(connection, limit, others(schema), &Arguments::default()).await?;
+    let version = version_sql(schema, has_table(connection, schema, "migration").await?);
+    let sql = others(
+        schema,
+        &version,
+        &outbox_or_empty(connection, schema).await?,
+    );
+    let others: Others = one(connection, limit, sql, &Arguments::default()).await?;
     // Both are counted among the same rows, so there may be more of either.
     let unsent = |counted: i64| match others.waiting + others.parked > COUNT_MAX {
         true => Count::AtLeast(counted.min(COUNT_MAX)),
@@ -143,13 +150,13 @@ struct Others {
     oldest_at: Option<String>,
 }
 
-fn others(schema: &Schema) -> String {
+fn others(schema: &Schema, version: &str, outbox: &str) -> String {
     let is_log_used = is_log_used(schema);
     let schema = schema.quoted();
     let further = COUNT_MAX + 1;
     // Parked messages are due since they were parked, so the index has them first.
     format!(
-        "SELECT {} AS now, (SELECT coalesce(max(version), 0) FROM {schema}.migration) AS schema_version, \
+        "SELECT {} AS now, coalesce(({version}), 0) AS schema_version, \
            (SELECT coalesce(json_agg(f), '[]') FROM (\
              SELECT consumer, outcome, count(*) FROM (\
                SELECT consumer, outcome FROM {schema}.inbox_failure WHERE failed_at > now() - interval '1 hour' \
@@ -158,7 +165,7 @@ fn others(schema: &Schema) -> String {
            outbox.* \
          FROM (SELECT count(*) FILTER (WHERE status = 'waiting') AS waiting, \
              count(*) FILTER (WHERE status = 'parked') AS parked, {} AS oldest_at \
-           FROM (SELECT status, published_at FROM {schema}.outbox WHERE done_at IS NULL \
+           FROM (SELECT status, published_at FROM {outbox} WHERE done_at IS NULL \
              ORDER BY due_at LIMIT {further}) AS due) AS outbox",
         utc("now()"),
         utc("min(published_at)")

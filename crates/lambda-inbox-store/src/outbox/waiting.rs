@@ -63,7 +63,8 @@ pub struct Unsent {
     pub behind: i64,
 }
 
-/// The messages that could not be sent so far, the oldest first, at most `limit`.
+/// The messages that could not be sent so far, the oldest first, at most `limit`. If there are more, parked ones get the
+/// places first, because they wait for a person.
 ///
 /// # Errors
 /// Those of the statement.
@@ -77,7 +78,8 @@ pub async fn unsent(
         "{BY_INDEX}; SELECT id::text, destination, group_id, status, error, (SELECT count(*) FROM (\
            SELECT FROM {outbox} AS b WHERE b.destination = o.destination AND b.group_id = o.group_id \
            AND b.position > o.position AND b.done_at IS NULL ORDER BY b.position) AS behind) \
-         FROM {failed} ORDER BY published_at, id LIMIT {limit}",
+         FROM (SELECT o.* FROM {failed} ORDER BY status <> 'parked', published_at, id LIMIT {limit}) AS o \
+         ORDER BY published_at, id",
         failed = oldest(&outbox, "waiting, parked", "true", limit),
     );
     let rows = sqlx::raw_sql(AssertSqlSafe(sql))

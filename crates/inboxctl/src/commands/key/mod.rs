@@ -159,9 +159,34 @@ impl KeyCommand {
         let mut lines = Vec::new();
         for (index, record) in found.records.iter().enumerate() {
             let key = self.by.key_of_record(record, &envelopes).await;
+            if key
+                .as_ref()
+                .is_ok_and(|key| self.replaces_zeros(key, record.get()))
+            {
+                eprintln!(
+                    "note: record {}: an id of all zeros tells no messages apart, so the key is the MessageId",
+                    index + 1
+                );
+            }
             lines.push(key.map_err(|error| format!("record {}: {}", index + 1, chain(&*error))));
         }
+        let reads_attributes = matches!(
+            self.by,
+            KeyStrategy::Attribute(_) | KeyStrategy::DeduplicationId(_)
+        );
+        if reads_attributes && found.lacks_attributes && lines.iter().any(Result::is_err) {
+            eprintln!(
+                "note: `aws sqs receive-message` leaves attributes out unless you add \
+                 --message-attribute-names All --attribute-names All"
+            );
+        }
         lines
+    }
+
+    fn replaces_zeros(&self, key: &Key, record: &str) -> bool {
+        !matches!(self.by, KeyStrategy::MessageId(_))
+            && key.source() == "sqs"
+            && record.replace('-', "").contains(&"0".repeat(32))
     }
 
     /// Says what the input lacks that a consumer gets from Lambda.

@@ -23,6 +23,8 @@ pub(super) struct Records {
     /// As Lambda would deliver them.
     pub(super) records: Vec<Box<RawValue>>,
     pub(super) from_sqs: FromSqs,
+    /// Whether an answer of SQS lacks a kind of attributes. SQS gives them only if it is asked to.
+    pub(super) lacks_attributes: bool,
 }
 
 impl Records {
@@ -48,11 +50,18 @@ impl Records {
             None | Some(FromSqs::Perhaps) if is_list_alone => FromSqs::Yes,
             found => found.unwrap_or(FromSqs::No),
         };
+        let any_has = |name: &str| entries.iter().any(|it| self::fields(it).contains_key(name));
+        let lacks_attributes =
+            any_has("Body") && !(any_has("Attributes") && any_has("MessageAttributes"));
         let records = entries.into_iter().map(as_record);
         let records = records
             .collect::<Result<_, _>>()
             .map_err(|error| error.to_string())?;
-        Ok(Self { records, from_sqs })
+        Ok(Self {
+            records,
+            from_sqs,
+            lacks_attributes,
+        })
     }
 }
 

@@ -68,9 +68,32 @@ async fn find_and_create(
     };
     let name = format!("{TABLE}_{day}");
     sqlx::raw_sql(AssertSqlSafe(create_sql(schema, &name, &lower, &upper)))
-        .execute(connection)
+        .execute(&mut *connection)
         .await?;
+    hand_over(connection, schema, &name).await?;
     Ok(Some(name))
+}
+
+/// Gives a new partition to the table's owner, so that the prune can drop it whoever has made it. The server refuses that
+/// if the owner may not create tables. Claims need the partition anyway, so we leave that case to the doctor.
+async fn hand_over(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    name: &str,
+) -> Result<(), sqlx::Error> {
+    let sql = "SELECT relowner::regrole::text FROM pg_class WHERE oid = to_regclass($1) \
+               AND pg_get_userbyid(relowner) <> current_user AND has_schema_privilege(relowner, relnamespace, 'CREATE')";
+    let query = sqlx::query_scalar(sql)
+        .persistent(false)
+        .bind(table_name(schema));
+    let owner: Option<String> = query.fetch_optional(&mut *connection).await?;
+    if let Some(owner) = owner {
+        let sql = format!("ALTER TABLE {}.{name} OWNER TO {owner}", schema.quoted());
+        sqlx::raw_sql(AssertSqlSafe(sql))
+            .execute(connection)
+            .await?;
+    }
+    Ok(())
 }
 
 /// The first day in the window that no partition reaches into: first from today on, then in the past. Days are in UTC

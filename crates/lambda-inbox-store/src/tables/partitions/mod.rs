@@ -51,7 +51,7 @@ pub struct PartitionsError {
 lambda_inbox_connect::debug_is_text!(PartitionsError);
 
 const MAY_NOT: &str = "; the role must own the time-ordered table and its partitions, and have CREATE on \
-     the schema";
+     the schema (`inboxctl doctor` prints the statements)";
 
 fn remedy(error: &sqlx::Error) -> String {
     match sqlstate(error).as_deref() {

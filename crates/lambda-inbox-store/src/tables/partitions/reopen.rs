@@ -4,7 +4,7 @@
 //! messages were booked. We do not give such a message a newer time instead: one key with two times would be two rows.
 
 use super::ahead::create_sql;
-use super::existing::{State, partitions};
+use super::existing::{State, partitions, partitions_sql};
 use super::remedy;
 use crate::tables::Schema;
 use crate::tables::ddl::{DdlWaits, begin_ddl, finish};
@@ -19,6 +19,11 @@ pub enum ReopenError {
     /// The day is no date.
     #[error("{0:?} is no day; write it as in 2026-03-31")]
     Day(String),
+    /// The day has not begun, so it was never pruned.
+    #[error(
+        "{0} is in the future; name the day of the consumer's error. The prune creates the days ahead"
+    )]
+    Future(String),
     /// The schema has no time-ordered table.
     #[error(
         "schema {0} has no time-ordered table, and only that one has days; check LAMBDA_INBOX_SCHEMA"
@@ -60,15 +65,17 @@ async fn find_or_create(
 ) -> Result<bool, ReopenError> {
     let next_day = day_after(connection, day).await?;
     let owner = quoted_owner(connection, schema).await?;
-    let all = partitions(connection, schema, 0.0).await?;
-    let found = all
-        .iter()
-        .find(|partition| partition.lower.starts_with(day));
-    match found.map(|partition| partition.state) {
+    match state(connection, schema, day).await? {
         Some(State::Attached) => return Ok(false),
         // If we attached it again, the prune might drop it with new keys in it.
         Some(State::HalfDetached | State::Detached) => return Err(ReopenError::BeingDropped),
         None => {}
+    }
+    let is_future = sqlx::query_scalar::<_, bool>("SELECT $1::date > current_date")
+        .persistent(false)
+        .bind(day);
+    if is_future.fetch_one(&mut *connection).await? {
+        return Err(ReopenError::Future(day.to_owned()));
     }
     let name = format!("{TABLE}_{}", day.replace('-', ""));
     // The prune can drop only what its role owns, and an administrator may be the one who asks.
@@ -81,6 +88,31 @@ async fn find_or_create(
         .execute(connection)
         .await?;
     Ok(true)
+}
+
+/// The state of the partition that has the day. It may have many days, or lack a bound.
+async fn state(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    day: &str,
+) -> Result<Option<State>, sqlx::Error> {
+    let sql = format!(
+        "SELECT is_half_detached FROM ({}) AS p WHERE tstzrange(lower, upper) @> tstzrange($1::date, $1::date + 1) \
+         AND coalesce(lower, upper) IS NOT NULL",
+        partitions_sql(schema)
+    );
+    let query = sqlx::query_scalar(AssertSqlSafe(sql))
+        .persistent(false)
+        .bind(day);
+    Ok(match query.fetch_optional(&mut *connection).await? {
+        Some(false) => Some(State::Attached),
+        Some(true) => Some(State::HalfDetached),
+        None => {
+            let all = partitions(connection, schema, 0.0).await?;
+            let detached = all.iter().find(|it| it.lower.starts_with(day));
+            detached.map(|it| it.state)
+        }
+    })
 }
 
 /// Fails unless `day` is exactly a date as the server writes it. After that it is safe in the text of a statement.
