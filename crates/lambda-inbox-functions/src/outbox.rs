@@ -93,7 +93,7 @@ pub struct OutboxAnswer {
     pub skipped: u64,
     /// How many are sent once more.
     pub resent: u64,
-    /// The oldest that could not be sent so far, a hundred at most.
+    /// The oldest that could not be sent so far, a hundred at most. Parked ones are never left out for others.
     pub unsent: Vec<Unsent>,
 }
 
