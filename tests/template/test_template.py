@@ -319,7 +319,7 @@ class EveryStack(unittest.TestCase):
         found = resources(DATABASE_OUTPUTS)
         alarms = of_type(found, "AWS::CloudWatch::Alarm").values()
         ours = [alarm["Dimensions"] for alarm in alarms if alarm["Namespace"] == "lambda-inbox"]
-        self.assertEqual(len(ours), 7)
+        self.assertEqual(len(ours), 8)
         for dimensions in ours:
             self.assertEqual(["function_name"], [dimension["Name"] for dimension in dimensions])
         body = json.loads(found["Dashboard"]["Properties"]["DashboardBody"])
