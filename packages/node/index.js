@@ -1,6 +1,7 @@
 'use strict';
 
 const { isPlain, keyOf } = require('./key');
+const { checkName } = require('./shared-name');
 
 /** @import { Claim, Run, SqsRecord } from './index.js' */
 /** @import { Key } from './key.js' */
@@ -56,6 +57,7 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
     const isFifo = String(event.Records[0]?.eventSourceARN).endsWith('.fifo');
     // What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
     await settle(consumer, messages, query);
+    await checkName(consumer, event.Records[0]?.eventSourceARN, async (sql) => first(await query(sql)), schema(), literal);
     const lanes = split(messages.filter(({ done }) => !done), isFifo);
     let waiting = lanes.flat().length;
     let wasAnyStopped = false;

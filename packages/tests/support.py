@@ -49,13 +49,14 @@ class Database:
 class Consumer:
     """A process that takes events, as a function's environment does."""
 
-    def __init__(self, language, client, url, options=None):
+    def __init__(self, language, client, url, options=None, function=None):
         program = ["node", "consumer.js"] if language == "node" else [sys.executable, "consumer.py"]
         self.log = tempfile.TemporaryFile("w+")  # noqa: SIM115 - stop() closes it
+        variables = os.environ | ({"AWS_LAMBDA_FUNCTION_NAME": function} if function else {})
         self.process = subprocess.Popen(
             [*program, client, json.dumps(options or {})],
             cwd=HERE / language,
-            env=os.environ | {"DATABASE_URL": url, "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python")},
+            env=variables | {"DATABASE_URL": url, "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python")},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self.log,

@@ -53,6 +53,7 @@ async fn a_program_that_is_killed_again_and_again_books_each_payment_once() {
     queue.wait_until_empty().await;
     bank.assert_booked_once(0..60).await;
     queue.assert_dead_letters([]).await;
+    bank.wait_for_rows("lambda_inbox.inbox_reader", 1).await;
 }
 
 /// The queue itself would deliver them again after an hour.

@@ -126,7 +126,7 @@ table! {
         AWS_LAMBDA_LOG_LEVEL = "AWS_LAMBDA_LOG_LEVEL", Text("trace, debug, info, warn or error"), when: "that of `RUST_LOG`";
         /// The level of the log if Lambda sets none.
         RUST_LOG = "RUST_LOG", Text("a level, or tracing's filters"), default: "info";
-        /// Lambda sets it. It is the dimension of the metrics.
+        /// Lambda sets it. It is the dimension of the metrics, and tells functions apart that share a consumer name.
         AWS_LAMBDA_FUNCTION_NAME = "AWS_LAMBDA_FUNCTION_NAME", Exact("a name");
         /// Lambda sets it. Without it, the program knows that it runs outside of Lambda.
         AWS_LAMBDA_RUNTIME_API = "AWS_LAMBDA_RUNTIME_API", Exact("a host and a port");

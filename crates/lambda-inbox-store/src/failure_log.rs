@@ -6,9 +6,10 @@ use crate::key::{Consumer, Key};
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use crate::sql::statements::Template;
-use crate::tables::{Profile, Schema, Table};
+use crate::tables::{Profile, Schema};
 use lambda_inbox_connect::sqlstate;
 use sqlx::AssertSqlSafe;
+use sqlx::postgres::PgRow;
 use tokio::time::{Instant, timeout_at};
 
 /// The most characters of an error's text that are kept.
@@ -41,23 +42,30 @@ impl Connection {
     /// # Errors
     /// [`FailureLogError`], which may be ignored.
     pub async fn log_failures(
-        mut self,
+        self,
         consumer: &Consumer,
         failed: &[FailedMessage],
         until: Instant,
     ) -> (Option<Self>, Result<(), FailureLogError>) {
-        let Table {
-            schema, profile, ..
-        } = self.shared.table();
-        let insert = insert(schema, consumer, failed);
-        let sql = match profile {
+        let insert = insert(&self.shared.table().schema, consumer, failed);
+        let (connection, rows) = self.write_after_batch(insert, until).await;
+        (connection, rows.map(drop))
+    }
+
+    /// Runs a statement that no message depends on, in a transaction of its own.
+    pub(crate) async fn write_after_batch(
+        mut self,
+        sql: String,
+        until: Instant,
+    ) -> (Option<Self>, Result<Vec<PgRow>, FailureLogError>) {
+        let sql = match self.shared.table().profile {
             // A later message of the batch may have left a role that cannot write here.
-            Profile::Direct => format!("{OWN_ROLE}; {}; {insert}", settings(until)),
-            Profile::Pooled => insert,
+            Profile::Direct => format!("{OWN_ROLE}; {}; {sql}", settings(until)),
+            Profile::Pooled => sql,
         };
-        let sent = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut self.session.pg);
+        let sent = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(&mut self.session.pg);
         match timeout_at(until + ANSWER_WAIT, sent).await {
-            Ok(Ok(_)) => (Some(self), Ok(())),
+            Ok(Ok(rows)) => (Some(self), Ok(rows)),
             // The server refused the statement, so the connection is still usable.
             Ok(Err(error)) if sqlstate(&error).is_some_and(|code| !code.starts_with("57P")) => {
                 (Some(self), Err(FailureLogError::Refused(error)))

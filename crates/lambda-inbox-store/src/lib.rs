@@ -22,6 +22,7 @@ pub mod inspect;
 mod key;
 pub mod outbox;
 mod prune;
+mod readers;
 mod sql;
 mod tables;
 

@@ -7,8 +7,10 @@ use crate::outcome::Report;
 #[cfg(feature = "sqs")]
 use crate::redelivery::Redelivery;
 use lambda_inbox_store::{Consumer, Ignored, Store};
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 /// What an invocation does during a database outage: fail, or report each record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,6 +64,8 @@ pub(crate) struct Settings {
     pub(crate) mismatch: MismatchPolicy,
     pub(crate) hook: Option<OutcomeHook>,
     pub(crate) failure_log: bool,
+    /// For each queue, when we last asked whether another function uses the consumer's name.
+    pub(crate) name_checked: Mutex<BTreeMap<String, SystemTime>>,
     /// `None` if SQS alone decides when it delivers a message again.
     #[cfg(feature = "sqs")]
     pub(crate) redelivery: Option<Redelivery>,

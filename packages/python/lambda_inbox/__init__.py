@@ -18,7 +18,9 @@ from dataclasses import dataclass
 from functools import wraps
 from typing import Any
 
+from ._driver import _execute, _first
 from ._key import Key, Record, is_plain, key_of, system_attribute
+from ._shared_name import check_name
 from ._sql import claim_sql, committed_sql
 
 __all__ = ["Claim", "Duplicate", "exactly_once"]
@@ -142,6 +144,8 @@ async def _run(
     is_fifo = any(message.group is not None for message in messages)
     # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
     await _settle(consumer, messages, query)
+    if messages:
+        await check_name(consumer, messages[0].record.get("eventSourceARN"), query)
     was_any_stopped, least_part = False, total / TURNS_MAX
     ordered = messages if is_fifo else sorted(messages, key=_place)
     waiting = [message for message in ordered if not message.done]
@@ -354,29 +358,6 @@ def _count(consumer: str, outcomes: list[str]) -> None:
 def _check(run: Any, name: str) -> None:
     if not callable(run) and not hasattr(run, "execute"):
         raise TypeError(f"{name} takes a cursor, or a function that runs SQL and returns the result")
-
-
-async def _execute(run: Any, sql: str) -> Any:
-    """`run` is a function, or a cursor of the DB-API, or a connection of SQLAlchemy."""
-    run = getattr(run, "exec_driver_sql", run)
-    if not hasattr(run, "execute"):
-        return await _value(run(sql))
-    result = await _value(run.execute(sql))
-    return run if result is None else result
-
-
-async def _first(result: Any) -> Any:
-    """The first value of a result, which may be a cursor, rows, a row or the value itself."""
-    if hasattr(result, "fetchone"):
-        result = await _value(result.fetchone())
-    if result is None or isinstance(result, str):
-        return result
-    values = result.values() if hasattr(result, "values") else result
-    return await _first(next(iter(values), None))
-
-
-async def _value(result: Any) -> Any:
-    return await result if inspect.isawaitable(result) else result
 
 
 def _finish(steps: Any) -> Any:

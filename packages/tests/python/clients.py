@@ -30,6 +30,7 @@ class Psycopg:
 
 
 class Psycopg2:
+    autocommit = True
     connection = None
 
     def __init__(self, url):
@@ -40,7 +41,7 @@ class Psycopg2:
 
         if self.connection is None or self.connection.closed:
             self.connection = psycopg2.connect(self.url)
-            self.connection.autocommit = True
+            self.connection.autocommit = self.autocommit
         return self.connection
 
     def query(self, sql):
@@ -53,6 +54,12 @@ class Psycopg2:
         # Begins a transaction, also with autocommit.
         with self.connect() as connection, connection.cursor() as cursor:
             yield cursor
+
+
+class Careless(Psycopg2):
+    """The same by somebody who forgets autocommit."""
+
+    autocommit = False
 
 
 class SqlAlchemy:
@@ -135,6 +142,7 @@ class Asyncpg:
 CLIENTS = {
     "psycopg": Psycopg,
     "psycopg2": Psycopg2,
+    "careless": Careless,
     "sqlalchemy": SqlAlchemy,
     "django": Django,
     "asyncpg": Asyncpg,

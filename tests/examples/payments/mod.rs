@@ -10,5 +10,6 @@ mod emulator;
 mod kill;
 mod log;
 mod rotation;
+mod shared_name;
 mod size;
 mod start_up;

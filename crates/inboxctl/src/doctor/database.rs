@@ -55,6 +55,7 @@ pub(super) fn check(facts: &Facts, is_here: bool) -> Report {
         report.not_checked.push(NO_RETENTION.to_owned());
     }
     report.findings.extend(unsent(database));
+    report.add(super::shared_names::check(database));
     for rule in [unguarded, dead] {
         let found = database.tables.iter().filter_map(|it| rule(it, database));
         report.findings.extend(found);

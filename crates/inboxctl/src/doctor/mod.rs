@@ -16,6 +16,7 @@ mod pull_request;
 pub(crate) mod report;
 pub(crate) mod rules;
 mod shape;
+mod shared_names;
 mod source;
 mod terraform;
 mod yaml;

@@ -14,6 +14,7 @@ mod redrive;
 mod refusals;
 mod relay;
 mod reopen;
+mod shared_names;
 mod support;
 
 use support::{World, inboxctl};

@@ -10,6 +10,7 @@ use crate::tables::partitions::days_covered_sql;
 use crate::tables::{Difference, Duty, LATEST_VERSION, Schema, shape, time_ordered};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What we know about the database.
@@ -48,6 +49,9 @@ pub struct DatabaseFacts {
     pub unsent_seconds: Option<f64>,
     /// What database roles lack.
     pub lacking: Vec<Lacking>,
+    /// The consumer names that several functions use, each with a text that names them and their queues. `None` if the database
+    /// was not asked, or cannot say.
+    pub shared_names: Option<BTreeMap<String, String>>,
 }
 
 /// The connections that a server has for its clients.
@@ -154,6 +158,7 @@ pub async fn examine(
     if facts.tables.iter().any(|table| table.table == "outbox") {
         facts.unsent_seconds = look.value(unsent(schema)).await?;
     }
+    facts.shared_names = look.shared_names().await?;
     facts.lacking = look.lacking(&facts.role, consumer_roles).await?;
     Ok(facts)
 }
@@ -201,6 +206,21 @@ impl Look<'_> {
              ORDER BY xact_start LIMIT 1"
         );
         Ok(self.all(sql).await?.pop())
+    }
+
+    async fn shared_names(&mut self) -> sqlx::Result<Option<BTreeMap<String, String>>> {
+        let schema = self.schema.quoted();
+        let can_ask = format!(
+            "SELECT has_function_privilege(to_regproc('{schema}.shared_names'), 'EXECUTE') \
+             WHERE to_regclass('{schema}.inbox_reader') IS NOT NULL"
+        );
+        if self.value(can_ask).await? != Some(true) {
+            return Ok(None);
+        }
+        let sql = format!(
+            "SELECT coalesce(json_object_agg(consumer, readers), '{{}}') FROM {schema}.shared_names(NULL)"
+        );
+        self.value(sql).await
     }
 
     async fn oldest_keys(&mut self, retention: &Retention) -> sqlx::Result<Vec<KeyAge>> {

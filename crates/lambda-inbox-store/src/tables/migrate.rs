@@ -42,6 +42,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         "outbox places",
         include_str!("../../migrations/0007_outbox_places.sql"),
     ),
+    (
+        8,
+        "readers",
+        include_str!("../../migrations/0008_readers.sql"),
+    ),
 ];
 
 /// The version of the tables that this build makes.
@@ -55,7 +60,7 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
 
 /// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
 /// the latest definition of a function wins. A new migration that replaces a function belongs here.
-const REPEATED: &[i64] = &[3, 5, 6, 7];
+const REPEATED: &[i64] = &[3, 5, 6, 7, 8];
 
 /// What a migration did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

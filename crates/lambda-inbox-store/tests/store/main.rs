@@ -6,4 +6,5 @@ mod connecting;
 mod inspect;
 mod migrate;
 mod outbox;
+mod readers;
 mod retention;

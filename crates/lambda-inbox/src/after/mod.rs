@@ -6,10 +6,11 @@ mod outbox;
 mod pause;
 #[cfg(feature = "sqs")]
 mod redelivery;
+mod shared_name;
 
 use crate::batch::Batch;
 
-/// Writes the failure log, hides failed messages for their pause, and sends what handlers have published.
+/// Writes the failure log, hides failed messages for their pause, sends what handlers have published, and checks the consumer's name.
 pub(crate) async fn run(batch: &Batch) {
     if batch.settings.failure_log {
         failure_log::write(batch).await;
@@ -18,4 +19,5 @@ pub(crate) async fn run(batch: &Batch) {
     tokio::join!(redelivery::postpone(batch), outbox::send_own(batch));
     #[cfg(not(feature = "sqs"))]
     outbox::send_own(batch).await;
+    shared_name::check(batch).await;
 }

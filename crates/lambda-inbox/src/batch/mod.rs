@@ -141,7 +141,7 @@ impl Batch {
         Ok(())
     }
 
-    fn verdicts(&self) -> impl Iterator<Item = &Verdict> {
+    pub(crate) fn verdicts(&self) -> impl Iterator<Item = &Verdict> {
         self.records.iter().filter_map(|it| it.verdict.get())
     }
 

@@ -210,6 +210,7 @@ impl InboxBuilder {
             mismatch: self.mismatch,
             hook: self.hook,
             failure_log: self.failure_log,
+            name_checked: std::sync::Mutex::default(),
             #[cfg(feature = "sqs")]
             redelivery,
             #[cfg(feature = "sqs")]

@@ -1,0 +1,87 @@
+//! Which functions count as sharing a consumer name.
+
+use lambda_inbox_connect::sqlstate;
+use lambda_inbox_store::{Schema, migrate};
+use lambda_inbox_testkit::postgres::TestDatabase;
+use sqlx::{AssertSqlSafe, Executor, PgConnection};
+
+async fn migrated(database: &TestDatabase) -> PgConnection {
+    let mut connection = database.connect().await.unwrap();
+    migrate(&mut connection, &Schema::new("Other").unwrap())
+        .await
+        .unwrap();
+    connection
+        .execute("SET search_path = \"Other\"")
+        .await
+        .unwrap();
+    connection
+}
+
+/// `reader` is a consumer, a function and a queue, with spaces between them.
+async fn warns(connection: &mut PgConnection, reader: &str) -> sqlx::Result<bool> {
+    let query = sqlx::query_scalar("SELECT note_reader($1, $2, $3) IS NOT NULL");
+    let query = reader.split(' ').fold(query, |query, it| query.bind(it));
+    query.fetch_one(connection).await
+}
+
+#[tokio::test]
+async fn only_another_function_that_lately_read_another_queue_is_a_reason_to_warn() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = migrated(&database).await;
+    // Earlier readers, their age, whether they are accepted, the next reader, whether it warns, and the rows that are left.
+    for case @ (earlier, age, is_accepted, next, expected, rows) in [
+        ("c f q", "23 hours", false, "c g r", true, 2),
+        ("c f q", "25 hours", false, "c g r", false, 2),
+        ("c f q", "0", false, "d g r", false, 2),
+        ("c f q", "0", false, "c g q", false, 2),
+        ("c f q", "0", false, "c f r", false, 2),
+        ("c f q,c f r", "0", false, "c g r", false, 3),
+        ("c f q,c g r", "0", false, "c f q", true, 2),
+        ("c f q,c g r", "25 hours", false, "c g r", false, 2),
+        ("c f q,c g r", "8 days", false, "c h s", false, 3),
+        ("c f q,c g r", "1 hour", true, "c g r", false, 2),
+        ("c f q,c g r", "1 hour", true, "c h s", true, 3),
+        ("c f q", "91 days", false, "d g r", false, 1),
+        ("c f q", "91 days", true, "d g r", false, 2),
+    ] {
+        for reader in earlier.split(',') {
+            warns(&mut connection, reader).await.unwrap();
+        }
+        let sql = format!(
+            "UPDATE inbox_reader SET last_seen = now() - interval '{age}', is_accepted = {is_accepted}"
+        );
+        connection.execute(AssertSqlSafe(sql)).await.unwrap();
+        let warned = warns(&mut connection, next).await.unwrap();
+        let left = connection
+            .execute("DELETE FROM inbox_reader")
+            .await
+            .unwrap();
+        assert_eq!((warned, left.rows_affected()), (expected, rows), "{case:?}");
+    }
+    for malformed in ["c' f q", "c f\n q", &format!("c f {}", "q".repeat(512))] {
+        let error = warns(&mut connection, malformed).await.unwrap_err();
+        assert_eq!(sqlstate(&error).as_deref(), Some("22023"));
+    }
+}
+
+#[tokio::test]
+async fn a_function_waits_for_one_that_is_noted_at_the_same_instant_but_not_for_ever() {
+    let database = TestDatabase::create().await.unwrap();
+    let (mut first, mut second) = (migrated(&database).await, migrated(&database).await);
+    first.execute("BEGIN").await.unwrap();
+    assert!(!warns(&mut first, "c f q").await.unwrap());
+    let error = warns(&mut second, "c g r").await.unwrap_err();
+    assert_eq!(sqlstate(&error).as_deref(), Some("55P03"));
+
+    // So that a slow machine does not fail the rest.
+    second
+        .execute("ALTER FUNCTION note_reader SET lock_timeout = '1min'")
+        .await
+        .unwrap();
+    let commit = async {
+        let waits = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+        while first.fetch_all(waits).await.unwrap().is_empty() {}
+        first.execute("COMMIT").await.unwrap();
+    };
+    assert!(tokio::join!(warns(&mut second, "c g r"), commit).0.unwrap());
+}

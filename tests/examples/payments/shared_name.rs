@@ -1,0 +1,67 @@
+//! Two functions under one consumer name.
+
+use super::support::{assert_booked_once, payment};
+use lambda_inbox_testkit::event::event;
+use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
+use lambda_inbox_testkit::runtime::LocalRuntimeBuilder;
+use lambda_inbox_tests::bank::Bank;
+use lambda_inbox_tests::{NONE, failures, local_function, logged};
+
+/// Delivers two payments in a batch each, from a queue of the function's name. Returns the warnings.
+async fn warnings(function: LocalRuntimeBuilder, name: &str, payments: [usize; 2]) -> Vec<String> {
+    let (log, function) = logged(function.function_name(name));
+    let mut function = function.start().await.unwrap();
+    for number in payments {
+        let batch = event([payment(number).queue(name)]);
+        assert_eq!(failures(&function.invoke(&batch).await), NONE);
+    }
+    let log = std::fs::read_to_string(log).unwrap();
+    let lines = log.lines().filter(|line| line.contains("WARN"));
+    lines.map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn the_second_function_warns_once_and_needs_no_grant_for_it() {
+    let mut bank = Bank::open().await;
+    assert_eq!(
+        warnings(bank.local("payments"), "first", [1, 2]).await,
+        NONE
+    );
+    let role = bank.database.create_role(&[]).await.unwrap();
+    let grants = "GRANT USAGE ON SCHEMA lambda_inbox TO PUBLIC; GRANT SELECT, INSERT ON lambda_inbox.inbox TO PUBLIC";
+    bank.execute(grants).await;
+    let said = warnings(local_function("payments", &role), "second", [1, 2]).await;
+    assert_eq!(said.len(), 1, "{said:?}");
+    for part in ["payments: first reads arn:", ":first; second reads arn:"] {
+        assert!(said[0].contains(part), "{said:?}");
+    }
+}
+
+#[tokio::test]
+async fn it_warns_behind_a_pooler() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let bank = Bank::open().await;
+    let pooler = PgBouncer::start(&bank.database, 1).await.unwrap();
+    warnings(bank.local("payments"), "first", [1, 2]).await;
+    let pooled = local_function("payments", &pooler.options()).env("LAMBDA_INBOX_DB_POOLED", "on");
+    let said = warnings(pooled, "second", [1, 2]).await.concat();
+    assert!(said.contains("share the consumer name"), "{said}");
+}
+
+#[tokio::test]
+async fn payments_are_booked_if_the_name_cannot_be_checked() {
+    let mut bank = Bank::open().await;
+    let no_answer = bank.proxy.hold_before(b"note_reader");
+    assert_eq!(warnings(bank.local("payments"), "f", [1, 2]).await, NONE);
+    no_answer.held().await;
+    for (fault, payments) in [
+        ("BEGIN; LOCK lambda_inbox.inbox_reader", [3, 4]),
+        ("ROLLBACK; DROP FUNCTION lambda_inbox.note_reader", [5, 6]),
+    ] {
+        bank.execute(fault).await;
+        assert_eq!(warnings(bank.local("payments"), "f", payments).await, NONE);
+    }
+    assert_booked_once(&mut bank, 1..=6).await;
+}
