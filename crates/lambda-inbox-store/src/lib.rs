@@ -46,5 +46,5 @@ pub use tables::partitions::{ReopenError, reopen_day};
 pub use tables::{
     DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION, Layout, LayoutError,
     MigrateError, Migrated, PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table,
-    TimeOrdered, create_time_ordered, grant, migrate,
+    TimeOrdered, create_time_ordered, grant, migrate, migration_script,
 };

@@ -6,7 +6,7 @@ use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
 use crate::sql::statements::Template;
 use crate::sql::{fetch, has_table};
-use crate::tables::migrate::version_sql;
+use crate::tables::script::version_sql;
 use crate::tables::time_ordered::{self, table_name};
 use crate::tables::{Layout, Schema};
 use serde::{Deserialize, Serialize};

@@ -34,7 +34,12 @@ pub(crate) struct Patience {
 /// Not durable at once (`synchronous_commit = off`), so that claims do not wait for the disk behind it. If a crash
 /// undoes it, the next run does it again.
 pub(crate) async fn begin(connection: &mut PgConnection, patience: Patience) -> sqlx::Result<()> {
-    let sql = format!(
+    // A limit holds as soon as it is set. So a short one can end the very statements that open the transaction.
+    run_or_roll_back(connection, &begin_sql(patience)).await
+}
+
+fn begin_sql(patience: Patience) -> String {
+    format!(
         "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; \
          SET LOCAL lock_timeout = {}; SET LOCAL statement_timeout = {}; \
          SET LOCAL idle_in_transaction_session_timeout = {}; \
@@ -43,9 +48,7 @@ pub(crate) async fn begin(connection: &mut PgConnection, patience: Patience) -> 
         milliseconds(patience.lock),
         milliseconds(patience.statement),
         milliseconds(patience.statement + IDLE_MAX),
-    );
-    // A limit holds as soon as it is set. So a short one can end the very statements that open the transaction.
-    run_or_roll_back(connection, &sql).await
+    )
 }
 
 /// How long a transaction that changes tables may wait.
@@ -76,24 +79,27 @@ pub(crate) async fn begin_ddl(
     schema: &Schema,
     waits: DdlWaits,
 ) -> sqlx::Result<()> {
+    run_or_roll_back(connection, &begin_ddl_sql(schema, waits)).await
+}
+
+pub(super) fn begin_ddl_sql(schema: &Schema, waits: DdlWaits) -> String {
     // The statement's limit is longer than the lock's. Otherwise it would end the wait, with another SQLSTATE.
     let patience = Patience {
         lock: waits.others,
         statement: waits.others + DDL_STATEMENT,
     };
-    begin(connection, patience).await?;
     // Durable, because nobody runs a migration again that has reported success. The idle timeout frees the lock of a
     // process that died before others give up.
-    let sql = format!(
-        "SELECT pg_advisory_xact_lock({}); \
+    format!(
+        "{}; SELECT pg_advisory_xact_lock({}); \
          SET LOCAL lock_timeout = {}; SET LOCAL statement_timeout = {}; \
          SET LOCAL idle_in_transaction_session_timeout = {}; SET LOCAL synchronous_commit = on",
+        begin_sql(patience),
         lock_key(schema, "ddl"),
         milliseconds(waits.table),
         milliseconds(DDL_STATEMENT),
         milliseconds(IDLE_MAX),
-    );
-    run_or_roll_back(connection, &sql).await
+    )
 }
 
 /// Who keeps DDL waiting for a lock, as [`fix`] names them.

@@ -4,63 +4,13 @@
 //! All of it is one transaction of simple queries. So it works through a pooler too, and neither a lock
 //! nor half a schema can be left behind.
 
-use crate::sql::{execute, fetch, holds};
+use crate::sql::{execute, fetch};
 use crate::tables::Schema;
 use crate::tables::ddl::{DdlWaits, OTHERS, TABLE_USERS, begin_ddl, finish, fix, pauses};
+use crate::tables::script::{upgrade_sql, versions_sql};
 use lambda_inbox_connect::sqlstate;
 use sqlx::PgConnection;
 use tokio::time::sleep;
-
-/// Forward only. A number that has been released never changes.
-///
-/// A new file ends with the INSERT of its own row into the table `migration`. If it changes a table, change `shape.txt` too.
-const MIGRATIONS: &[(i64, &str, &str)] = &[
-    (1, "inbox", include_str!("../../migrations/0001_inbox.sql")),
-    (
-        2,
-        "inbox failure",
-        include_str!("../../migrations/0002_inbox_failure.sql"),
-    ),
-    (
-        3,
-        "only the inbox commits",
-        include_str!("../../migrations/0003_only_the_inbox_commits.sql"),
-    ),
-    (
-        4,
-        "outbox",
-        include_str!("../../migrations/0004_outbox.sql"),
-    ),
-    (5, "claim", include_str!("../../migrations/0005_claim.sql")),
-    (
-        6,
-        "one shape",
-        include_str!("../../migrations/0006_one_shape.sql"),
-    ),
-    (
-        7,
-        "outbox places",
-        include_str!("../../migrations/0007_outbox_places.sql"),
-    ),
-    (
-        8,
-        "readers",
-        include_str!("../../migrations/0008_readers.sql"),
-    ),
-];
-
-/// The version of the tables that this build makes.
-pub const LATEST_VERSION: i64 = MIGRATIONS[MIGRATIONS.len() - 1].0;
-
-/// The migrations that a schema of this version lacks: their numbers and names.
-pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
-    let missing = MIGRATIONS.iter().filter(move |it| it.0 > version);
-    missing.map(|(number, name, _)| format!("{number} {name}"))
-}
-
-/// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
-/// the latest definition of a function wins. A new migration that replaces a function belongs here.
-const REPEATED: &[i64] = &[3, 5, 6, 7, 8];
 
 /// What a migration did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,83 +65,10 @@ fn is_in_the_way(error: &sqlx::Error) -> bool {
     matches!(sqlstate(error).as_deref(), Some("55P03" | "40P01"))
 }
 
-/// Runs the migrations that are newer than the schema, and those that are repeated, as one simple query.
 async fn upgrade(connection: &mut PgConnection, schema: &Schema) -> sqlx::Result<Migrated> {
-    let found = version(connection, schema).await?;
-    let before = found.unwrap_or(0);
-    let after = before.max(LATEST_VERSION);
-    // A version from a later release stays: every migration leaves a schema that the release before can still use.
-    if before > LATEST_VERSION {
-        return Ok(Migrated { before, after });
-    }
-    let mut script = match found {
-        // Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
-        None => format!("CREATE SCHEMA {};\n", schema.quoted()),
-        Some(_) => String::new(),
-    };
-    for (version, _, sql) in MIGRATIONS {
-        // Consumers work without these two tables, so people leave them out or drop them.
-        let is_due = match version {
-            2 => holds(connection, &lacks(schema, FAILURES)).await?,
-            4 => holds(connection, &lacks(schema, OUTBOX)).await?,
-            _ => *version > before || REPEATED.contains(version),
-        };
-        if is_due && *version == 4 && before >= 4 {
-            // It outlives its table.
-            let sequence = schema.table("outbox_position");
-            script += &format!("DROP SEQUENCE IF EXISTS {sequence};\n");
-        }
-        if is_due {
-            script += &schema.in_script(sql);
-        }
-    }
-    execute(connection, &script).await?;
+    execute(connection, &upgrade_sql(schema)).await?;
+    let (before, after) = fetch(connection, &versions_sql()).await?;
     Ok(Migrated { before, after })
-}
-
-/// `None` if there is no schema.
-async fn version(connection: &mut PgConnection, schema: &Schema) -> sqlx::Result<Option<i64>> {
-    let table = schema.table("migration");
-    let sql = format!(
-        "SELECT to_regnamespace('{}') IS NOT NULL, to_regclass('{table}') IS NOT NULL",
-        schema.quoted()
-    );
-    let (has_schema, is_noted): (bool, bool) = fetch(connection, &sql).await?;
-    if !has_schema {
-        return Ok(None);
-    }
-    let (version,): (Option<i64>,) = fetch(connection, &version_sql(schema, is_noted)).await?;
-    Ok(Some(version.unwrap_or(0)))
-}
-
-/// SQL for `version`, which is null if there are no tables. `is_noted` says whether the table `migration` exists.
-///
-/// Files 1 to 5 note no version if another tool runs them, so we also look at what they make. A table must have a column of
-/// ours: one of the user's may have the same name.
-pub(crate) fn version_sql(schema: &Schema, is_noted: bool) -> String {
-    let noted = match is_noted {
-        true => format!("(SELECT max(version) FROM {})", schema.table("migration")),
-        false => "NULL".to_owned(),
-    };
-    format!(
-        "SELECT greatest({noted}, CASE WHEN {} THEN NULL WHEN {} THEN 1 WHEN {} THEN 2 \
-           WHEN to_regproc('{schema}.has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version",
-        lacks(schema, INBOX),
-        lacks(schema, FAILURES),
-        lacks(schema, OUTBOX),
-        schema = schema.quoted(),
-    )
-}
-
-const INBOX: [&str; 2] = ["inbox", "transport_message_id"];
-const FAILURES: [&str; 2] = ["inbox_failure", "transport_message_id"];
-const OUTBOX: [&str; 2] = ["outbox", "refusals"];
-
-fn lacks(schema: &Schema, [table, column]: [&str; 2]) -> String {
-    let schema = schema.quoted();
-    format!(
-        "NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('{schema}.{table}') AND attname = '{column}')"
-    )
 }
 
 /// The schema could not be brought up to date. Its source is the server's answer.
@@ -214,16 +91,6 @@ mod tests {
     use sqlx::AssertSqlSafe;
     use std::time::Duration;
     use tokio::time::Instant;
-
-    #[test]
-    fn every_table_moves_to_the_configured_schema() {
-        let schema = Schema::new("Other").unwrap();
-        for (_, name, sql) in MIGRATIONS {
-            let moved = schema.in_script(sql);
-            assert!(moved.contains("\"Other\"."), "{name}");
-            assert!(!moved.contains(Schema::DEFAULT), "{name}");
-        }
-    }
 
     #[tokio::test]
     async fn a_lock_that_somebody_else_holds_is_named_in_bounded_time() {

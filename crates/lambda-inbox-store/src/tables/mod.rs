@@ -1,17 +1,19 @@
 //! Which table a consumer's keys are in, and whether there is a pooler in front of the server.
 
 pub(crate) mod ddl;
-pub(crate) mod migrate;
+mod migrate;
 pub(crate) mod partitions;
 mod roles;
 mod schema;
+pub(crate) mod script;
 pub(crate) mod shape;
 pub(crate) mod time_ordered;
 
-pub use migrate::{LATEST_VERSION, MigrateError, Migrated, migrate};
+pub use migrate::{MigrateError, Migrated, migrate};
 pub use partitions::{DAYS_AHEAD, DAYS_BACK, PartitionsError};
 pub use roles::{Duty, GrantError, Role, RoleError, grant};
 pub use schema::{Schema, SchemaError};
+pub use script::{LATEST_VERSION, migration_script};
 pub use shape::Difference;
 pub use time_ordered::{LayoutError, TimeOrdered, create_time_ordered};
 

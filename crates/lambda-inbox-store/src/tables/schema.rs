@@ -28,12 +28,10 @@ impl Schema {
         &self.0
     }
 
-    /// Moves a script for the default schema to this one. Names may have dollar signs in them, but none is as long as the
-    /// quote that then takes the place of `$$`.
+    /// Moves a script for the default schema to this one.
     pub(crate) fn in_script(&self, sql: &str) -> String {
-        let quote = format!("${}$", "_".repeat(NAME_BYTES_MAX));
         let default = format!("{}.", Self::DEFAULT);
-        sql.replace("$$", &quote)
+        sql.replace("$$", &dollar_quote(""))
             .replace(&default, &format!("{}.", self.quoted()))
     }
 
@@ -66,6 +64,11 @@ impl fmt::Display for Schema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
+}
+
+/// A quote in the place of `$tag$`. Names may have dollar signs in them, but none is as long as this.
+pub(super) fn dollar_quote(tag: &str) -> String {
+    format!("${tag:_<NAME_BYTES_MAX$}$")
 }
 
 /// A schema name that is not an ordinary identifier.

@@ -1,0 +1,187 @@
+//! The migrations as one script. The server decides which of them are due, so Rust, the packages and `psql` all run the
+//! same text, and each can go on from any other.
+
+use crate::tables::Schema;
+use crate::tables::ddl::{DdlWaits, begin_ddl_sql};
+use crate::tables::schema::dollar_quote;
+
+/// Forward only. A number that has been released never changes.
+///
+/// A new file ends with the INSERT of its own row into the table `migration`. If it changes a table, change `shape.txt` too.
+const MIGRATIONS: &[(i64, &str, &str)] = &[
+    (1, "inbox", include_str!("../../migrations/0001_inbox.sql")),
+    (
+        2,
+        "inbox failure",
+        include_str!("../../migrations/0002_inbox_failure.sql"),
+    ),
+    (
+        3,
+        "only the inbox commits",
+        include_str!("../../migrations/0003_only_the_inbox_commits.sql"),
+    ),
+    (
+        4,
+        "outbox",
+        include_str!("../../migrations/0004_outbox.sql"),
+    ),
+    (5, "claim", include_str!("../../migrations/0005_claim.sql")),
+    (
+        6,
+        "one shape",
+        include_str!("../../migrations/0006_one_shape.sql"),
+    ),
+    (
+        7,
+        "outbox places",
+        include_str!("../../migrations/0007_outbox_places.sql"),
+    ),
+    (
+        8,
+        "readers",
+        include_str!("../../migrations/0008_readers.sql"),
+    ),
+];
+
+/// The version of the tables that this build makes.
+pub const LATEST_VERSION: i64 = MIGRATIONS[MIGRATIONS.len() - 1].0;
+
+/// The migrations that a schema of this version lacks: their numbers and names.
+pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
+    let missing = MIGRATIONS.iter().filter(move |it| it.0 > version);
+    missing.map(|(number, name, _)| format!("{number} {name}"))
+}
+
+/// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
+/// the latest definition of a function wins. A new migration that replaces a function belongs here.
+const REPEATED: &[i64] = &[3, 5, 6, 7, 8];
+
+/// What [`migrate`](crate::migrate()) runs, as a script for `psql`. It is one transaction, and right for tables of any version.
+pub fn migration_script(schema: &Schema) -> String {
+    // The packages run the last two lines one by one.
+    format!(
+        "-- Creates or upgrades the tables of lambda-inbox, to version {LATEST_VERSION}. You can run it again at any time.\n\
+         -- Generated from the migrations: do not edit.\n\n{};\nSET LOCAL client_min_messages = warning;\n\n{};\n\n{};\nCOMMIT;\n",
+        begin_ddl_sql(schema, DdlWaits::USUAL).replace("; ", ";\n"),
+        upgrade_sql(schema),
+        versions_sql(),
+    )
+}
+
+/// Runs the migrations that are newer than the schema, and those that are repeated.
+pub(super) fn upgrade_sql(schema: &Schema) -> String {
+    let (all, file) = (dollar_quote("all"), dollar_quote("file"));
+    let steps = MIGRATIONS.iter().map(|(version, name, sql)| {
+        // Consumers work without these two tables, so people leave them out or drop them.
+        let is_due = match version {
+            2 => lacks(schema, FAILURES),
+            4 => lacks(schema, OUTBOX),
+            _ if REPEATED.contains(version) => "true".to_owned(),
+            _ => format!("found_version < {version}"),
+        };
+        let sql = schema.in_script(sql);
+        format!("\n-- {version}: {name}\nIF {is_due} THEN EXECUTE {file}\n{sql}{file}; END IF;\n")
+    });
+    format!(
+        "DO {all}
+DECLARE
+    found_version bigint;
+BEGIN
+-- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
+IF to_regnamespace('{name}') IS NULL THEN
+    CREATE SCHEMA {name};
+END IF;
+IF to_regclass('{name}.migration') IS NOT NULL THEN
+    found_version := (SELECT max(version) FROM {name}.migration);
+END IF;
+found_version := greatest(0, found_version, ({by_tables}));
+PERFORM set_config('inbox.found_version', found_version::text, true);
+-- A version from a later release stays: every migration leaves a schema that the release before can still use.
+IF found_version > {LATEST_VERSION} THEN
+    RETURN;
+END IF;
+-- The sequence outlives its table.
+IF found_version >= 4 AND {lacks_outbox} THEN
+    DROP SEQUENCE IF EXISTS {name}.outbox_position;
+END IF;
+{steps}END {all}",
+        name = schema.quoted(),
+        by_tables = version_sql(schema, false),
+        lacks_outbox = lacks(schema, OUTBOX),
+        steps = String::from_iter(steps),
+    )
+}
+
+/// The versions before and after [`upgrade_sql`], in its transaction.
+pub(super) fn versions_sql() -> String {
+    let found = "current_setting('inbox.found_version')::int8";
+    format!(
+        "SELECT {found} AS version_before, greatest({found}, {LATEST_VERSION}) AS version_after"
+    )
+}
+
+/// SQL for `version`, which is null if there are no tables. `is_noted` says whether the table `migration` exists.
+///
+/// Files 1 to 5 note no version if another tool runs them, so we also look at what they make. A table must have a column of
+/// ours: one of the user's may have the same name.
+pub(crate) fn version_sql(schema: &Schema, is_noted: bool) -> String {
+    let noted = match is_noted {
+        true => format!("(SELECT max(version) FROM {})", schema.table("migration")),
+        false => "NULL".to_owned(),
+    };
+    format!(
+        "SELECT greatest({noted}, CASE WHEN {} THEN NULL WHEN {} THEN 1 WHEN {} THEN 2 \
+           WHEN to_regproc('{schema}.has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version",
+        lacks(schema, INBOX),
+        lacks(schema, FAILURES),
+        lacks(schema, OUTBOX),
+        schema = schema.quoted(),
+    )
+}
+
+const INBOX: [&str; 2] = ["inbox", "transport_message_id"];
+const FAILURES: [&str; 2] = ["inbox_failure", "transport_message_id"];
+const OUTBOX: [&str; 2] = ["outbox", "refusals"];
+
+fn lacks(schema: &Schema, [table, column]: [&str; 2]) -> String {
+    let schema = schema.quoted();
+    format!(
+        "NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('{schema}.{table}') AND attname = '{column}')"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+    use std::{env, fs};
+
+    #[test]
+    fn every_table_moves_to_the_configured_schema() {
+        let schema = Schema::new("Other").unwrap();
+        for (_, name, sql) in MIGRATIONS {
+            let moved = schema.in_script(sql);
+            assert!(moved.contains("\"Other\"."), "{name}");
+            assert!(!moved.contains(Schema::DEFAULT), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_packages_bring_this_script() {
+        let script = migration_script(&Schema::default());
+        let packages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packages");
+        for file in [
+            "node/cli/migrate.sql",
+            "python/lambda_inbox/_cli/migrate.sql",
+        ] {
+            if env::var_os("REWRITE_SCRIPT").is_some() {
+                fs::write(packages.join(file), &script).unwrap();
+            }
+            assert!(
+                fs::read_to_string(packages.join(file)).unwrap() == script,
+                "packages/{file} is stale; rewrite it with\n\
+                 REWRITE_SCRIPT=1 cargo test --workspace --all-features --lib the_packages_bring_this_script"
+            );
+        }
+    }
+}

@@ -1,0 +1,757 @@
+-- Creates or upgrades the tables of lambda-inbox, to version 8. You can run it again at any time.
+-- Generated from the migrations: do not edit.
+
+BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
+SET LOCAL lock_timeout = 60000;
+SET LOCAL statement_timeout = 90000;
+SET LOCAL idle_in_transaction_session_timeout = 100000;
+SET LOCAL timezone = 'UTC';
+SET LOCAL datestyle = 'ISO, YMD';
+SET LOCAL synchronous_commit = off;
+SELECT pg_advisory_xact_lock(hashtextextended('lambda_inbox/ddl/lambda_inbox', 0));
+SET LOCAL lock_timeout = 2000;
+SET LOCAL statement_timeout = 30000;
+SET LOCAL idle_in_transaction_session_timeout = 10000;
+SET LOCAL synchronous_commit = on;
+SET LOCAL client_min_messages = warning;
+
+DO $all____________________________________________________________$
+DECLARE
+    found_version bigint;
+BEGIN
+-- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
+IF to_regnamespace('"lambda_inbox"') IS NULL THEN
+    CREATE SCHEMA "lambda_inbox";
+END IF;
+IF to_regclass('"lambda_inbox".migration') IS NOT NULL THEN
+    found_version := (SELECT max(version) FROM "lambda_inbox".migration);
+END IF;
+found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
+PERFORM set_config('inbox.found_version', found_version::text, true);
+-- A version from a later release stays: every migration leaves a schema that the release before can still use.
+IF found_version > 8 THEN
+    RETURN;
+END IF;
+-- The sequence outlives its table.
+IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN
+    DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
+END IF;
+
+-- 1: inbox
+IF found_version < 1 THEN EXECUTE $file___________________________________________________________$
+-- The inbox: one row for each message whose effect has committed. A row's presence is the whole
+-- protocol: it is written in the transaction of the effect, so there is no "in progress" state, no
+-- attempt counter and no body here.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier.
+
+CREATE TABLE "lambda_inbox".inbox (
+    -- Byte order (COLLATE "C"): a C library upgrade must never change what the unique index
+    -- considers equal, and ids that differ in one byte are different ids.
+    consumer             text        COLLATE "C" NOT NULL,
+    source               text        COLLATE "C" NOT NULL,
+    message_id           text        COLLATE "C" NOT NULL,
+    -- SQS SentTimestamp; null where the record carried none.
+    sent_at              timestamptz,
+    -- The database's clock, which is also the one that prunes.
+    processed_at         timestamptz NOT NULL DEFAULT now(),
+    -- A committed verdict, never a state of progress.
+    status               text        COLLATE "C" NOT NULL DEFAULT 'processed',
+    -- One version byte, then a hash of the body.
+    fingerprint          bytea       NOT NULL,
+    -- The SQS MessageId of the delivery that won; null where that is message_id itself.
+    transport_message_id text        COLLATE "C",
+
+    -- The column that differs most comes first, so that the index compares one text and not three. No CHECK constraints:
+    -- Postgres parses each of them again for every statement.
+    CONSTRAINT inbox_pkey PRIMARY KEY (message_id, source, consumer)
+) WITH (
+    -- Inserts all day, deletes in one prune: the defaults, which wait for a fifth of the table to
+    -- change, would let a large inbox bloat for weeks and freeze late.
+    autovacuum_vacuum_scale_factor        = 0.02,
+    autovacuum_vacuum_insert_scale_factor = 0.05,
+    autovacuum_analyze_scale_factor       = 0.02
+);
+
+-- Serves the prune, which deletes one consumer's oldest keys at a time.
+CREATE INDEX inbox_processed_at ON "lambda_inbox".inbox (consumer, processed_at);
+$file___________________________________________________________$; END IF;
+
+-- 2: inbox failure
+IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN EXECUTE $file___________________________________________________________$
+-- The failure log: what went wrong with a message, written after its roll-back in a transaction of its
+-- own. It is off unless asked for, holds no body and no DETAIL of the server's (both may quote personal
+-- data), and nothing ever reads it to decide anything.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier.
+
+CREATE TABLE "lambda_inbox".inbox_failure (
+    -- The database's clock, which is also the one that prunes.
+    failed_at            timestamptz NOT NULL DEFAULT clock_timestamp(),
+    -- Not a sequence: a sequence's state is one of the things that pin a session behind RDS Proxy.
+    id                   uuid        NOT NULL DEFAULT gen_random_uuid(),
+    consumer             text        COLLATE "C" NOT NULL,
+    -- The key; both null where the record has none.
+    source               text        COLLATE "C",
+    message_id           text        COLLATE "C",
+    -- The SQS MessageId of the delivery that failed; null where the record has none.
+    transport_message_id text        COLLATE "C",
+    -- The outcome's word: failed, poison, mismatch and so on.
+    outcome              text        COLLATE "C" NOT NULL,
+    -- The server's code, where a statement failed.
+    sqlstate             text        COLLATE "C",
+    error                text        NOT NULL,
+    -- How often SQS had handed the message out.
+    receive_count        integer     NOT NULL,
+
+    -- Led by the time, so that the prune has its index; an identity, so that logical replication works.
+    CONSTRAINT inbox_failure_pkey PRIMARY KEY (failed_at, id)
+) WITH (
+    autovacuum_vacuum_scale_factor        = 0.02,
+    autovacuum_vacuum_insert_scale_factor = 0.05,
+    autovacuum_analyze_scale_factor       = 0.02
+);
+$file___________________________________________________________$; END IF;
+
+-- 3: only the inbox commits
+IF true THEN EXECUTE $file___________________________________________________________$
+-- A key and its effect commit together or not at all. So only the inbox may commit a claim: its COMMIT has the
+-- transaction's id in its text. Any other COMMIT, such as a handler's own, fails here, and nothing is stored.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier.
+--
+-- Each run of the migrator runs it again, because a restore of the tables alone leaves functions and triggers out. Adding
+-- a trigger waits until no transaction writes to the table, and claims wait meanwhile.
+
+CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
+LANGUAGE plpgsql AS $_______________________________________________________________$
+BEGIN
+    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()) > 0 THEN
+        RETURN NULL;
+    ELSIF octet_length(NEW.fingerprint) <> 1 THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            CONSTRAINT = 'only_the_inbox_commits',
+            MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
+                'CONSTRAINTS name your constraints instead of ALL';
+    -- The others are rows of the function claim(), which stores one byte instead of a hash.
+    ELSIF NEW.status = 'duplicate' THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
+    -- Without BEGIN, a statement commits by itself: while its text is still the current one, or after it, when there is
+    -- none. Otherwise this runs in a COMMIT, END, PREPARE TRANSACTION, SET CONSTRAINTS or a procedure.
+    ELSIF coalesce(current_query(), '') !~* '[[:<:]](commit|end|prepare|set|call)[[:>:]]'
+        OR current_query() ~* '[[:<:]]claim"?[[:space:]]*[(]'
+    THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'no_active_sql_transaction',
+            MESSAGE = 'claim() was called outside of a transaction, so the key would be stored without the effect: call it '
+                'after BEGIN, on the same connection';
+    END IF;
+    RETURN NULL;
+END $_______________________________________________________________$;
+
+-- The trigger is only for claims: those of the Rust library have a comment in their text, and the function claim() has a
+-- setting. Rows that you insert yourself commit as usual. The comment is in two parts here, so that this text is not taken
+-- for a claim. The first row of a transaction speaks for the
+-- others.
+--
+-- A function, because Postgres parses the trigger's condition again for every statement: a call is short. STABLE saves a
+-- snapshot for each row.
+CREATE OR REPLACE FUNCTION "lambda_inbox".is_first_row_of_a_claim() RETURNS boolean
+LANGUAGE plpgsql STABLE AS $_______________________________________________________________$
+BEGIN
+    IF pg_catalog.current_setting('inbox.has_rows', true) = 'yes' THEN
+        RETURN false;
+    END IF;
+    RETURN pg_catalog.set_config('inbox.has_rows', 'yes', true) = 'yes'
+        AND (pg_catalog.strpos(pg_catalog.current_query(), '/*inbox ' || 'claim*/') > 0
+            OR pg_catalog.current_setting('inbox.claimed', true) <> '');
+END $_______________________________________________________________$;
+
+-- The prune makes partitions, and each gets the trigger.
+GRANT EXECUTE ON FUNCTION "lambda_inbox".refuse_other_commits() TO PUBLIC;
+GRANT EXECUTE ON FUNCTION "lambda_inbox".is_first_row_of_a_claim() TO PUBLIC;
+
+-- Gives a table the trigger, unless it has it.
+CREATE OR REPLACE FUNCTION "lambda_inbox".let_only_the_inbox_commit(inbox regclass) RETURNS void
+LANGUAGE plpgsql AS $_______________________________________________________________$
+DECLARE
+    name text := (SELECT relname FROM pg_class WHERE oid = inbox) || '_commit';
+    schema text := (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = inbox);
+    enabled text := (SELECT tgenabled FROM pg_trigger WHERE tgrelid = inbox AND tgname = name);
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = inbox AND contype = 'p') THEN
+        RAISE EXCEPTION '% has no primary key, so duplicates would pass: see "A table that was restored alone" in the '
+            'guide to deploying', inbox;
+    END IF;
+    IF enabled IS NULL THEN
+        EXECUTE format(
+            'CREATE CONSTRAINT TRIGGER %I AFTER INSERT ON %s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW '
+            'WHEN (%s.is_first_row_of_a_claim()) EXECUTE FUNCTION %s.refuse_other_commits()',
+            name, inbox, schema, schema
+        );
+    END IF;
+    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    IF enabled IS DISTINCT FROM 'A' THEN
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', inbox, name);
+    END IF;
+END $_______________________________________________________________$;
+
+SELECT "lambda_inbox".let_only_the_inbox_commit('"lambda_inbox".inbox');
+SELECT "lambda_inbox".let_only_the_inbox_commit(to_regclass('"lambda_inbox".inbox_by_time'))
+WHERE to_regclass('"lambda_inbox".inbox_by_time') IS NOT NULL;
+$file___________________________________________________________$; END IF;
+
+-- 4: outbox
+IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN EXECUTE $file___________________________________________________________$
+-- The outbox: messages for other services, written in the transaction that they belong to. They are sent after it has
+-- committed, and again if it is not known whether they were sent.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier.
+
+CREATE SEQUENCE "lambda_inbox".outbox_position;
+
+CREATE TABLE "lambda_inbox".outbox (
+    -- The message's identity for whoever receives it. A UUIDv7, so that new rows are neighbours in the index.
+    id            uuid        NOT NULL,
+    -- The ARN of a queue or a topic.
+    destination   text        COLLATE "C" NOT NULL,
+    group_id      text        COLLATE "C",
+    -- The place in its group, if the destination keeps an order; else null. A publisher holds a lock on the group until it
+    -- has committed, so a later place is never visible before an earlier one.
+    position      bigint      DEFAULT nextval('"lambda_inbox".outbox_position'),
+    body          text        NOT NULL,
+    attributes    jsonb       NOT NULL,
+    delay_seconds integer     NOT NULL,
+    -- X-Ray's trace header.
+    trace         text,
+    published_at  timestamptz NOT NULL DEFAULT now(),
+    -- waiting, parked, sent or skipped. A parked row was refused again and again, and waits for a person.
+    status        text        COLLATE "C" NOT NULL DEFAULT 'waiting',
+    -- When to try next.
+    due_at        timestamptz NOT NULL DEFAULT now(),
+    -- How often it was refused.
+    refusals      integer     NOT NULL DEFAULT 0,
+    error         text,
+    -- When it was sent or skipped.
+    done_at       timestamptz,
+
+    CONSTRAINT outbox_pkey PRIMARY KEY (id)
+) WITH (
+    -- Each row is written, updated once and deleted days later.
+    autovacuum_vacuum_scale_factor        = 0.02,
+    autovacuum_vacuum_insert_scale_factor = 0.05,
+    autovacuum_analyze_scale_factor       = 0.02
+);
+
+-- What is to be sent, the longest due first.
+CREATE INDEX outbox_due ON "lambda_inbox".outbox (due_at) WHERE done_at IS NULL;
+-- Whether something of the same group must go first.
+CREATE INDEX outbox_group ON "lambda_inbox".outbox (destination, group_id, position)
+WHERE done_at IS NULL AND position IS NOT NULL;
+-- For the prune.
+CREATE INDEX outbox_done ON "lambda_inbox".outbox (done_at) WHERE done_at IS NOT NULL;
+$file___________________________________________________________$; END IF;
+
+-- 5: claim
+IF true THEN EXECUTE $file___________________________________________________________$
+-- The inbox for a program in any language: claim() writes a message's key in the caller's own transaction, and
+-- has_committed() tells afterwards whether it is there. See docs/guide/node-and-python.md.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
+--
+-- No text has a backslash, because the caller's standard_conforming_strings decides what that means.
+
+-- An id as the inbox stores it: producers write one UUID in several ways.
+CREATE OR REPLACE FUNCTION "lambda_inbox".stored_id(id text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $_______________________________________________________________$
+    SELECT coalesce(
+        lower(substring(id FROM
+        '^[[:space:]]*([0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12})[[:space:]]*$')), id)
+$_______________________________________________________________$;
+
+-- Claims a message. Call it first in the transaction that has the message's effect:
+--
+--     BEGIN;
+--     SELECT "lambda_inbox".claim('payments', '059f36b4-87a3-44ab-83d2-661975830a7d');
+--     UPDATE account SET balance = balance + 10 WHERE id = 7;
+--     COMMIT;
+--
+-- True: the message is new. False: it was processed before, so roll back and count it as done; a COMMIT fails. If another
+-- delivery of it is running, this waits for that one, and fails after 250 ms (lock_not_available). Then try again later.
+--
+-- Outside of a transaction it fails, because the key would be stored without the effect.
+CREATE OR REPLACE FUNCTION "lambda_inbox".claim(
+    -- The name of what processes the message. Two consumers of one message each have their own effect.
+    consumer text,
+    -- What is the same for each delivery of the message, and different for each message: the SQS MessageId, or an id that the
+    -- producer sets.
+    message_id text,
+    -- Whose ids these are: sqs for a MessageId, else a name of yours.
+    source text DEFAULT 'sqs',
+    -- When the message was sent.
+    sent_at timestamptz DEFAULT NULL,
+    -- The SQS MessageId, if message_id is something else.
+    delivery text DEFAULT NULL,
+    -- When the server ends the transaction, should the program hang or be frozen in the middle of it.
+    time_left interval DEFAULT '15 minutes'
+) RETURNS boolean
+LANGUAGE plpgsql AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    id text := "lambda_inbox".stored_id(claim.message_id);
+    this text := concat_ws(' ', claim.consumer, claim.source, id);
+    claimed text := coalesce(current_setting('inbox.claimed', true), '');
+    lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
+    is_new boolean;
+BEGIN
+    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    IF claimed <> '' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
+            MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
+                'error, and if several run at once, give each a connection of its own';
+    ELSIF claim.consumer !~ '^[A-Za-z0-9_.:/-]{1,128}$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'the consumer''s name must be 1 to 128 letters, digits and - _ . : /';
+    ELSIF least(length(btrim(id)), length(btrim(claim.source))) = 0
+        OR greatest(octet_length(id), octet_length(claim.source)) > 512
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
+    END IF;
+
+    -- The second makes the trigger look at our row, whatever the transaction has written before.
+    PERFORM set_config('inbox.claimed', this, true), set_config('inbox.has_rows', '', true),
+        set_config('lock_timeout', '250ms', true);
+    -- Without a hash of the body, which the caller would have to compute as the Rust library does.
+    INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, sent_at, fingerprint, transport_message_id)
+    VALUES (claim.consumer, claim.source, id, claim.sent_at, decode('00', 'hex'), nullif(claim.delivery, id))
+    ON CONFLICT (message_id, source, consumer) DO NOTHING;
+    is_new := FOUND;
+    IF NOT is_new THEN
+        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, status, fingerprint)
+        VALUES (claim.consumer, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
+    END IF;
+
+    PERFORM set_config('lock_timeout', lock_timeout, true),
+        set_config('inbox.claimed', CASE WHEN is_new THEN this ELSE '' END, true);
+    PERFORM set_config(name, (1000 * extract(epoch FROM greatest(
+            least(nullif(current_setting(name)::interval, '0'), claim.time_left), '1 ms')))::int::text, true)
+    FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    RETURN is_new;
+END $_______________________________________________________________$;
+
+-- Whether a message has been processed: its key is there, and so is its effect. Ask this before you tell SQS that a message
+-- is done. Then an ignored error or a forgotten COMMIT costs nothing, because SQS delivers the message again.
+--
+-- A transaction sees its own keys before they are committed, so this fails in one that has written something.
+CREATE OR REPLACE FUNCTION "lambda_inbox".has_committed(consumer text, message_id text, source text DEFAULT 'sqs')
+RETURNS boolean
+LANGUAGE plpgsql STABLE AS $_______________________________________________________________$
+#variable_conflict use_column
+BEGIN
+    IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction',
+            MESSAGE = 'has_committed() was asked in a transaction that is still open, and cannot know whether it will '
+                'commit: ask outside of it. If there should be none, a COMMIT is missing';
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM "lambda_inbox".inbox AS i
+        WHERE i.message_id = "lambda_inbox".stored_id(has_committed.message_id)
+            AND i.source = has_committed.source AND i.consumer = has_committed.consumer
+    );
+END $_______________________________________________________________$;
+$file___________________________________________________________$; END IF;
+
+-- 6: one shape
+IF true THEN EXECUTE $file___________________________________________________________$
+-- Gives the tables one shape, whichever release or tool has made them, and replaces three functions of files 3 and 5.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier.
+--
+-- Each run of the migrator runs it again, after files 3 and 5. It locks a table of keys only if it has to change it.
+--
+-- No text has a backslash, because the caller's standard_conforming_strings decides what that means.
+
+-- Tables that version 2 made have CHECK constraints. One of them refuses the row that claim() writes for a duplicate.
+DO $_______________________________________________________________$
+DECLARE
+    old record;
+BEGIN
+    FOR old IN
+        SELECT conrelid::regclass AS inbox, conname FROM pg_constraint
+        WHERE conrelid IN (to_regclass('"lambda_inbox".inbox'), to_regclass('"lambda_inbox".inbox_by_time')) AND contype = 'c'
+            AND conname IN ('inbox_key_not_empty', 'inbox_status', 'inbox_by_time_key_not_empty', 'inbox_by_time_status')
+    LOOP
+        EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', old.inbox, old.conname);
+    END LOOP;
+END $_______________________________________________________________$;
+
+-- Version 2 could make the time-ordered table without partitions, and the prune needs them. That table becomes the first
+-- partition of a new one. Postgres reads it once for this, and copies nothing.
+DO $_______________________________________________________________$
+DECLARE
+    old regclass := (SELECT oid FROM pg_class WHERE oid = to_regclass('"lambda_inbox".inbox_by_time') AND relkind = 'r');
+    statement text;
+BEGIN
+    IF old IS NULL THEN
+        RETURN;
+    END IF;
+    ALTER TABLE "lambda_inbox".inbox_by_time RENAME TO inbox_by_time_first;
+    ALTER INDEX IF EXISTS "lambda_inbox".inbox_by_time_pkey RENAME TO inbox_by_time_first_pkey;
+    DROP TRIGGER IF EXISTS inbox_by_time_commit ON "lambda_inbox".inbox_by_time_first;
+    CREATE TABLE "lambda_inbox".inbox_by_time (LIKE "lambda_inbox".inbox_by_time_first INCLUDING ALL) PARTITION BY RANGE (sent_at);
+    PERFORM "lambda_inbox".let_only_the_inbox_commit(to_regclass('"lambda_inbox".inbox_by_time'));
+    -- It takes each message that SQS may still deliver, and those of the next week, as daily partitions would.
+    EXECUTE (
+        SELECT format('ALTER TABLE "lambda_inbox".inbox_by_time ATTACH PARTITION %s FOR VALUES FROM (%L) TO (%L)', old,
+            date_trunc('day', least(min(sent_at), now() - interval '15 days'), 'UTC'),
+            date_trunc('day', greatest(max(sent_at), now() + interval '7 days'), 'UTC') + interval '24 hours')
+        FROM "lambda_inbox".inbox_by_time_first
+    );
+    EXECUTE (SELECT format('ALTER TABLE "lambda_inbox".inbox_by_time OWNER TO %s', relowner::regrole) FROM pg_class WHERE oid = old);
+    FOR statement IN
+        SELECT format('GRANT %s %s ON "lambda_inbox".inbox_by_time TO %s', privilege_type, part,
+            coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+        FROM (
+            SELECT '', relacl FROM pg_class WHERE oid = old
+            UNION ALL SELECT format('(%I)', attname), attacl FROM pg_attribute WHERE attrelid = old AND NOT attisdropped
+        ) AS rights (part, acl), aclexplode(acl)
+    LOOP
+        EXECUTE statement;
+    END LOOP;
+END $_______________________________________________________________$;
+
+-- Runs when a transaction with a claim commits: see file 3.
+CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
+LANGUAGE plpgsql AS $_______________________________________________________________$
+BEGIN
+    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()) > 0 THEN
+        RETURN NULL;
+    ELSIF octet_length(NEW.fingerprint) <> 1 THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            CONSTRAINT = 'only_the_inbox_commits',
+            MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
+                'CONSTRAINTS name your constraints instead of ALL';
+    -- The others are rows of the function claim(), which stores one byte instead of a hash.
+    ELSIF NEW.status = 'duplicate' THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
+    END IF;
+
+    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
+    -- a later query commits, the caller has had a transaction.
+    IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
+        nullif(current_setting('inbox.claimed_at', true), '')::numeric,
+        -- A claim that began before this migration.
+        extract(epoch FROM transaction_timestamp())
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
+    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
+    -- work, so what it has written, such as a line of a log, is not the work.
+    --
+    -- Only the first and the last word count. Between them may be values from the message.
+    IF (current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
+        OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
+    ) AND EXISTS (
+        SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+        WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+            AND relkind IN ('r', 'p', 'f', 'm') AND relpersistence <> 't' AND relation <> TG_RELID
+    ) THEN
+        RETURN NULL;
+    END IF;
+    RAISE EXCEPTION USING
+        ERRCODE = 'no_active_sql_transaction',
+        MESSAGE = 'claim() was called outside of a transaction, so the key would be stored without the effect: call it '
+            'after BEGIN, on the same connection';
+END $_______________________________________________________________$;
+
+-- Claims a message: see file 5. It also notes for the trigger which query has claimed.
+CREATE OR REPLACE FUNCTION "lambda_inbox".claim(
+    -- The name of what processes the message. Two consumers of one message each have their own effect.
+    consumer text,
+    -- What is the same for each delivery of the message, and different for each message: the SQS MessageId, or an id that the
+    -- producer sets.
+    message_id text,
+    -- Whose ids these are: sqs for a MessageId, else a name of yours.
+    source text DEFAULT 'sqs',
+    -- When the message was sent.
+    sent_at timestamptz DEFAULT NULL,
+    -- The SQS MessageId, if message_id is something else.
+    delivery text DEFAULT NULL,
+    -- When the server ends the transaction, should the program hang or be frozen in the middle of it.
+    time_left interval DEFAULT '15 minutes'
+) RETURNS boolean
+LANGUAGE plpgsql AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    id text := "lambda_inbox".stored_id(claim.message_id);
+    this text := concat_ws(' ', claim.consumer, claim.source, id);
+    claimed text := coalesce(current_setting('inbox.claimed', true), '');
+    lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
+    is_new boolean;
+BEGIN
+    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    IF claimed <> '' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
+            MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
+                'error, and if several run at once, give each a connection of its own';
+    ELSIF claim.consumer !~ '^[A-Za-z0-9_.:/-]{1,128}$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'the consumer''s name must be 1 to 128 letters, digits and - _ . : /';
+    ELSIF least(length(btrim(id)), length(btrim(claim.source))) = 0
+        OR greatest(octet_length(id), octet_length(claim.source)) > 512
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id and source must each have 1 to 512 bytes, and not only spaces';
+    -- We cannot take `delivery` instead, because the caller asks has_committed() for this id. A MessageId is all zeros only in
+    -- events that were written by hand.
+    ELSIF claim.source <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
+                'each event, and claim this message by its MessageId, as the latest packages for Node and Python do';
+    END IF;
+
+    -- The second makes the trigger look at our row, whatever the transaction has written before.
+    PERFORM set_config('inbox.claimed', this, true), set_config('inbox.has_rows', '', true),
+        set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
+        set_config('lock_timeout', '250ms', true);
+    -- Without a hash of the body, which the caller would have to compute as the Rust library does.
+    INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, sent_at, fingerprint, transport_message_id)
+    VALUES (claim.consumer, claim.source, id, claim.sent_at, decode('00', 'hex'), nullif(claim.delivery, id))
+    ON CONFLICT (message_id, source, consumer) DO NOTHING;
+    is_new := FOUND;
+    IF NOT is_new THEN
+        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, status, fingerprint)
+        VALUES (claim.consumer, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
+    END IF;
+
+    PERFORM set_config('lock_timeout', lock_timeout, true),
+        set_config('inbox.claimed', CASE WHEN is_new THEN this ELSE '' END, true);
+    PERFORM set_config(name, (1000 * extract(epoch FROM greatest(
+            least(nullif(current_setting(name)::interval, '0'), claim.time_left), '1 ms')))::int::text, true)
+    FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    RETURN is_new;
+END $_______________________________________________________________$;
+
+-- Whether a message has been processed: see file 5. A stored all-zero UUID proves nothing, because it may be another message's.
+CREATE OR REPLACE FUNCTION "lambda_inbox".has_committed(consumer text, message_id text, source text DEFAULT 'sqs')
+RETURNS boolean
+LANGUAGE plpgsql STABLE AS $_______________________________________________________________$
+#variable_conflict use_column
+BEGIN
+    IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction',
+            MESSAGE = 'has_committed() was asked in a transaction that is still open, and cannot know whether it will '
+                'commit: ask outside of it. If there should be none, a COMMIT is missing';
+    -- The same test as in claim(). A function for it would need a grant that roles may lack.
+    ELSIF has_committed.source <> 'sqs'
+        AND has_committed.message_id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$'
+    THEN
+        RETURN false;
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM "lambda_inbox".inbox AS i
+        WHERE i.message_id = "lambda_inbox".stored_id(has_committed.message_id)
+            AND i.source = has_committed.source
+            -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
+            AND i.consumer = (SELECT has_committed.consumer)
+    );
+END $_______________________________________________________________$;
+
+-- From here on each file notes its own version, so that the tables have one whichever tool runs the files.
+DO $_______________________________________________________________$
+BEGIN
+    IF to_regclass('"lambda_inbox".migration') IS NULL THEN
+        CREATE TABLE "lambda_inbox".migration (
+            version      bigint      PRIMARY KEY,
+            description  text        NOT NULL,
+            installed_on timestamptz NOT NULL DEFAULT now()
+        );
+    ELSIF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".migration') AND attname = 'checksum') THEN
+        -- Version 2 made these, and they require values.
+        ALTER TABLE "lambda_inbox".migration DROP success, DROP checksum, DROP execution_time;
+    END IF;
+END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description)
+VALUES (1, 'inbox'), (2, 'inbox failure'), (3, 'only the inbox commits'), (4, 'outbox'), (5, 'claim'), (6, 'one shape')
+ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+
+-- 7: outbox places
+IF true THEN EXECUTE $file___________________________________________________________$
+-- Publishers do not stop each other, and no look at the outbox grows with what waits in it.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again. If all
+-- is there, that locks no table.
+
+-- A message for a FIFO destination is stored with a negative position, and gets its place in its group during the COMMIT.
+-- Places must be given in the order of the commits, so this locks the groups. All transactions lock them in the same order,
+-- so they never deadlock.
+--
+-- It has the owner's rights, because publishers may not change places, and may have taken another role since.
+CREATE OR REPLACE FUNCTION "lambda_inbox".place_published() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $_______________________________________________________________$
+DECLARE
+    mine uuid;
+BEGIN
+    -- The first row of a transaction places the others too.
+    IF coalesce((SELECT position FROM "lambda_inbox".outbox WHERE id = NEW.id), 0) >= 0 THEN
+        RETURN NULL;
+    END IF;
+    -- Negative positions are never committed, so those that we see are our own.
+    PERFORM pg_advisory_xact_lock(lock) FROM (
+        SELECT DISTINCT hashtextextended(concat_ws(' ', 'lambda' || '_inbox/outbox', destination, group_id), 0) AS lock
+        FROM "lambda_inbox".outbox WHERE position < 0 AND position <= NEW.position ORDER BY lock
+    ) AS locks;
+    FOR mine IN
+        SELECT id FROM "lambda_inbox".outbox WHERE position < 0 AND position <= NEW.position ORDER BY position DESC
+    LOOP
+        UPDATE "lambda_inbox".outbox SET position = nextval('"lambda_inbox".outbox_position') WHERE id = mine;
+    END LOOP;
+    RETURN NULL;
+END $_______________________________________________________________$;
+
+REVOKE ALL ON FUNCTION "lambda_inbox".place_published() FROM PUBLIC;
+
+DO $_______________________________________________________________$
+DECLARE
+    enabled text := (
+        SELECT tgenabled FROM pg_trigger WHERE tgrelid = '"lambda_inbox".outbox'::regclass AND tgname = 'outbox_place');
+BEGIN
+    IF enabled IS NULL THEN
+        CREATE CONSTRAINT TRIGGER outbox_place AFTER INSERT ON "lambda_inbox".outbox DEFERRABLE INITIALLY DEFERRED
+        FOR EACH ROW WHEN (NEW.position < 0) EXECUTE FUNCTION "lambda_inbox".place_published();
+    END IF;
+    -- Also if session_replication_role is 'replica', which switches other triggers off.
+    IF enabled IS DISTINCT FROM 'A' THEN
+        ALTER TABLE "lambda_inbox".outbox ENABLE ALWAYS TRIGGER outbox_place;
+    END IF;
+
+    -- Not with IF NOT EXISTS, which locks the table first.
+    IF to_regclass('"lambda_inbox".outbox_unplaced') IS NULL THEN
+        CREATE INDEX outbox_unplaced ON "lambda_inbox".outbox (position) WHERE position < 0;
+    END IF;
+    -- For `inboxctl failures --consumer`, which would otherwise read the failures of all other consumers.
+    IF to_regclass('"lambda_inbox".inbox_failure_consumer') IS NULL THEN
+        CREATE INDEX inbox_failure_consumer ON "lambda_inbox".inbox_failure (consumer, failed_at);
+    END IF;
+    -- What is to be sent to each destination that keeps no order.
+    IF to_regclass('"lambda_inbox".outbox_unordered') IS NULL THEN
+        CREATE INDEX outbox_unordered ON "lambda_inbox".outbox (destination, due_at)
+        WHERE done_at IS NULL AND status = 'waiting' AND position IS NULL;
+    END IF;
+    -- The oldest message, those that are parked, and those that could not be sent.
+    IF to_regclass('"lambda_inbox".outbox_unsent') IS NULL THEN
+        CREATE INDEX outbox_unsent ON "lambda_inbox".outbox (status, (error IS NOT NULL), published_at) WHERE done_at IS NULL;
+    END IF;
+END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (7, 'outbox places') ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+
+-- 8: readers
+IF true THEN EXECUTE $file___________________________________________________________$
+-- Two functions under one consumer name skip each other's messages. So each function notes which queue it reads, and is told of
+-- the others. No message depends on this. See "Two functions under one name" in docs/guide/operating.md.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
+--
+-- Both functions have the owner's rights, so a role that may use the schema needs no further grant.
+
+CREATE TABLE IF NOT EXISTS "lambda_inbox".inbox_reader (
+    consumer text COLLATE "C",
+    function_name text COLLATE "C",
+    queue text COLLATE "C",
+    first_seen timestamptz NOT NULL DEFAULT now(),
+    last_seen timestamptz NOT NULL DEFAULT now(),
+    -- A person sets it. Two readers that both have it may share their name.
+    is_accepted boolean NOT NULL DEFAULT false,
+    PRIMARY KEY (consumer, function_name, queue)
+);
+
+-- The names that several functions have used in the last week, with these functions and their queues. Null asks for all names.
+CREATE OR REPLACE FUNCTION "lambda_inbox".shared_names(only_consumer text) RETURNS TABLE (consumer text, readers text)
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $_______________________________________________________________$
+    WITH reader AS (
+        SELECT consumer, function_name, array_agg(queue ORDER BY queue) AS queues, max(last_seen) AS last_seen,
+            bool_or(is_accepted) AS is_accepted
+        FROM "lambda_inbox".inbox_reader
+        WHERE consumer = coalesce(only_consumer, consumer) AND last_seen > now() - interval '7 days'
+        GROUP BY consumer, function_name
+    )
+    SELECT consumer,
+        left(string_agg(function_name || ' reads ' || array_to_string(queues, ' and '), '; ' ORDER BY function_name), 2000)
+    FROM reader AS one
+    WHERE EXISTS (
+        SELECT FROM reader AS other
+        WHERE other.consumer = one.consumer AND NOT (other.is_accepted AND one.is_accepted)
+            -- Functions on the same queue do the same work: one was renamed, or is the next release.
+            AND NOT other.queues && one.queues
+            -- If one has gone on for a day without the other, it has replaced it.
+            AND other.last_seen BETWEEN one.last_seen - interval '1 day' AND one.last_seen + interval '1 day')
+    GROUP BY consumer ORDER BY consumer
+$_______________________________________________________________$;
+
+-- Notes that a function reads a queue under a consumer name. Returns a warning for its log, or null if all is well.
+-- Call it outside of any transaction, at the first batch and then every ten minutes, and ignore its errors.
+CREATE OR REPLACE FUNCTION "lambda_inbox".note_reader(consumer text, function_name text, queue text) RETURNS text
+LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '250ms' AS $_______________________________________________________________$
+#variable_conflict use_column
+BEGIN
+    -- People read these texts in a terminal, and paste the name into SQL.
+    IF $1 !~ '^[A-Za-z0-9_.:/-]{1,128}$' OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'give a consumer''s name as claim() takes it, and at most 512 bytes of printable text for function and queue';
+    END IF;
+    -- If many environments of a function start at once, most of them only read.
+    IF NOT EXISTS (
+        SELECT FROM "lambda_inbox".inbox_reader
+        WHERE (consumer, function_name, queue) = ($1, $2, $3) AND last_seen > now() - interval '1 minute'
+    ) THEN
+        -- SNS starts two functions at the same instant. Without the lock, neither would see the other's row.
+        PERFORM pg_advisory_xact_lock(hashtextextended('"lambda_inbox".inbox_reader ' || $1, 0));
+        INSERT INTO "lambda_inbox".inbox_reader (consumer, function_name, queue) VALUES ($1, $2, $3)
+        ON CONFLICT (consumer, function_name, queue) DO UPDATE SET last_seen = now();
+        DELETE FROM "lambda_inbox".inbox_reader WHERE last_seen < now() - interval '90 days' AND NOT is_accepted;
+    END IF;
+    RETURN (
+        SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second skips '
+            'it as a duplicate, and ITS WORK NEVER HAPPENS. Give each function a name of its own. A new name has no keys, so '
+            'follow "Two functions under one name" in the guide "Operating", which also says how to accept a shared name',
+            consumer, readers)
+        FROM "lambda_inbox".shared_names($1));
+END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (8, 'readers') ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+END $all____________________________________________________________$;
+
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 8) AS version_after;
+COMMIT;
