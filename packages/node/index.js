@@ -1,6 +1,7 @@
 'use strict';
 
 const { isPlain, keyOf } = require('./key');
+const { withFix } = require('./setup');
 const { checkName } = require('./shared-name');
 
 /** @import { Claim, Run, SqsRecord } from './index.js' */
@@ -97,7 +98,12 @@ function exactlyOnce(consumer, query, handler, { attribute, concurrency = 1, ...
     for (const worker of workers) if (worker.status === 'rejected') throw worker.reason;
     if (!isFifo) await settle(consumer, messages, query);
 
-    for (const message of messages) explain(consumer, message);
+    // The command `invoke` has it.
+    const printOutcome = /** @type {any} */ (context)?.printOutcome;
+    for (const message of messages) {
+      explain(consumer, message, !printOutcome);
+      printOutcome?.(message.record.messageId, message.outcome);
+    }
     count(consumer, messages.flatMap(({ outcome, key }) => (key?.nil ? [outcome, 'weak_ids'] : outcome)));
     const failed = messages.filter(({ done }) => !done).map(({ record }) => record.messageId);
     return { batchItemFailures: [...new Set(failed)].map((itemIdentifier) => ({ itemIdentifier })) };
@@ -172,7 +178,7 @@ async function attempt(consumer, message, key, handler, limit) {
   };
   /** @param {Run} run */
   const claim = (run) => {
-    const asked = ask(run);
+    const asked = ask(run).catch((error) => Promise.reject(withFix(error)));
     // If nobody awaits it, a failure must not end the process. The transaction cannot commit then.
     asked.catch(() => {});
     return asked;
@@ -219,7 +225,7 @@ async function settle(consumer, messages, query) {
     try {
       answer = await query(sql);
     } catch (error) {
-      giveUp(consumer, error);
+      giveUp(consumer, withFix(error));
     }
   }
   const digits = String(first(answer));
@@ -268,9 +274,9 @@ async function rollBack(query) {
 
 /**
  * Names the outcome of a message, and logs what a person should know.
- * @type {(consumer: string, message: Message) => void}
+ * @type {(consumer: string, message: Message, logsDuplicates: boolean) => void}
  */
-function explain(consumer, message) {
+function explain(consumer, message, logsDuplicates) {
   const { record, done, claimed, error, outcome } = message;
   /** @param {string} text */
   const log = (text) => console.error(`lambda-inbox: ${consumer}, message ${record.messageId} ${text}`);
@@ -280,7 +286,7 @@ function explain(consumer, message) {
     if (!isDuplicate) {
       if (error) log(`has committed, and failed afterwards: ${reason(error)}`);
     } else if (outcome === 'not_started' || error instanceof Duplicate) {
-      console.info(`lambda-inbox: ${consumer}, message ${record.messageId} was processed before, and is skipped`);
+      if (logsDuplicates) console.info(`lambda-inbox: ${consumer}, message ${record.messageId} was processed before, and is skipped`);
     } else {
       log('was processed before, and is skipped, but the handler went on after claim: await it, and do not catch its error');
     }

@@ -2,6 +2,7 @@
 
 use crate::call::{Common, Error};
 use crate::commands::key::KeyCommand;
+use crate::commands::sandbox::Sandbox;
 use crate::commands::{explain, failures, forget, migrate, outbox, prune, redrive, reopen, status};
 use crate::doctor::Doctor;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -104,6 +105,9 @@ pub(crate) enum Command {
     Migrate {
         #[command(flatten)]
         command: Migrate,
+        /// Change nothing, and print a script for psql
+        #[arg(long, conflicts_with = "layout")]
+        print: bool,
         /// Do not ask
         #[arg(long)]
         yes: bool,
@@ -121,6 +125,7 @@ pub(crate) enum Command {
         yes: bool,
     },
     Key(KeyCommand),
+    Sandbox(Sandbox),
     /// Print a script that completes commands in your shell
     #[command(after_help = "Examples:
   inboxctl completions bash >~/.local/share/bash-completion/completions/inboxctl
@@ -151,10 +156,12 @@ impl Command {
             } => redrive::run(common, command, only, skip, yes).await,
             Self::Reopen { command, yes } => reopen::run(common, command, yes).await,
             Self::Prune { command, yes } => prune::run(common, command, yes).await,
-            Self::Migrate { command, yes } => migrate::run(common, command, yes).await,
+            Self::Migrate { print: true, .. } => migrate::print_script(common),
+            Self::Migrate { command, yes, .. } => migrate::run(common, command, yes).await,
             Self::Relay => outbox::relay(common).await,
             Self::Outbox { command, yes } => outbox::run(common, command, yes).await,
             Self::Key(command) => command.run(common).await,
+            Self::Sandbox(command) => command.run(common),
             Self::Completions { shell } => {
                 clap_complete::generate(shell, &mut Cli::command(), "inboxctl", &mut stdout());
                 Ok(ExitCode::SUCCESS)

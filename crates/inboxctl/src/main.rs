@@ -7,7 +7,6 @@ mod commands;
 mod doctor;
 mod print;
 mod progress;
-mod text;
 
 use clap::Parser;
 use std::io::{IsTerminal, stderr};

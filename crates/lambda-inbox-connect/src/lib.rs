@@ -39,6 +39,7 @@ mod secrets_manager;
 pub mod setting;
 mod settings;
 pub mod table;
+pub mod text;
 mod tls;
 
 pub use chain::{chain, sources};

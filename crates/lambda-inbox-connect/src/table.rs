@@ -75,6 +75,8 @@ table! {
         TIME_LIMIT_S = "LAMBDA_INBOX_TIME_LIMIT_S", NUMBER, default: "30";
         /// The queue that the program polls [outside of Lambda](outside-of-lambda.md).
         QUEUE_URL = "LAMBDA_INBOX_QUEUE_URL", Text("a queue's URL"), feature: "poll";
+        /// Outside of Lambda, the program [runs the event in this file](installing.md#try-your-own-function) and ends.
+        EVENT_FILE = "LAMBDA_INBOX_EVENT_FILE", Text("a file's path");
         /// Failed messages [come back later and later](#when-a-failed-message-comes-back), up to so many seconds. A handler may
         /// ask for more. Eleven hours at most.
         RETRY_PAUSE_MAX_S = "LAMBDA_INBOX_RETRY_PAUSE_MAX_S", NUMBER,

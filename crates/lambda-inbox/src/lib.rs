@@ -45,6 +45,7 @@ mod deadline;
 pub mod emf;
 pub mod envelope;
 mod error;
+mod event_file;
 mod handler;
 mod inbox;
 pub mod key;

@@ -6,6 +6,7 @@ use crate::log::install_log;
 use crate::snapstart::Inboxes;
 use crate::source::event::InboxEvent;
 use aws_lambda_events::sqs::SqsBatchResponse;
+use lambda_inbox_connect::table::{AWS_LAMBDA_RUNTIME_API, EVENT_FILE};
 use lambda_runtime::layers::TracingLayer;
 use lambda_runtime::{Diagnostic, LambdaEvent, Runtime};
 use std::fmt::Debug;
@@ -16,7 +17,7 @@ use tower::Service;
 /// layers. Returns only if the Runtime API is gone.
 ///
 /// Outside of Lambda, with the feature `poll`, it polls the queue of `LAMBDA_INBOX_QUEUE_URL` instead. It returns after
-/// SIGTERM or Ctrl-C.
+/// SIGTERM or Ctrl-C. If `LAMBDA_INBOX_EVENT_FILE` names a file, it runs only the event in it, and prints each outcome.
 ///
 /// With SnapStart, every inbox's connections are closed before the snapshot and opened again after it.
 ///
@@ -25,13 +26,18 @@ use tower::Service;
 ///
 /// # Errors
 /// If the program does not run on Lambda and there is no queue to poll, or if the Runtime API or the queue cannot be reached.
+/// With an event from a file, also if a message would go back to the queue.
 pub async fn run<S>(service: S) -> Result<(), lambda_runtime::Error>
 where
     S: Service<LambdaEvent<InboxEvent>, Response = SqsBatchResponse> + Clone + Send + 'static,
     S::Error: Into<Diagnostic> + Debug + Send,
     S::Future: Send + 'static,
 {
-    if std::env::var_os(lambda_inbox_connect::table::AWS_LAMBDA_RUNTIME_API.name).is_none() {
+    if std::env::var_os(AWS_LAMBDA_RUNTIME_API.name).is_none() {
+        if let Some(path) = EVENT_FILE.in_env() {
+            install_log();
+            return Ok(crate::event_file::run(&path, service).await?);
+        }
         #[cfg(feature = "poll")]
         if let Some(url) = crate::poll::queue_url() {
             install_log();
@@ -61,14 +67,15 @@ where
     feature = "poll",
     error(
         "this program is not on Lambda and does not know its queue; set LAMBDA_INBOX_QUEUE_URL to the queue's URL, and \
-         AWS_ENDPOINT_URL too if it is an emulator's; or run it as a function with `cargo lambda watch`"
+         AWS_ENDPOINT_URL too if it is an emulator's; or run it as a function, with LAMBDA_INBOX_EVENT_FILE=event.json or \
+         `cargo lambda watch`"
     )
 )]
 #[cfg_attr(
     not(feature = "poll"),
     error(
-        "this program is a Lambda function, and Lambda did not start it; run it here with `cargo lambda watch`, or have it poll \
-         a queue: build it with the feature `poll` of lambda-inbox, and set LAMBDA_INBOX_QUEUE_URL"
+        "this program is a Lambda function, and Lambda did not start it; run it here with LAMBDA_INBOX_EVENT_FILE=event.json or \
+         `cargo lambda watch`, or have it poll a queue: build it with the feature `poll` of lambda-inbox, and set LAMBDA_INBOX_QUEUE_URL"
     )
 )]
 struct NotOnLambda;

@@ -20,6 +20,7 @@ from typing import Any
 
 from ._driver import _execute, _first
 from ._key import Key, Record, is_plain, key_of, system_attribute
+from ._setup import name_the_fix
 from ._shared_name import check_name
 from ._sql import claim_sql, committed_sql
 
@@ -120,7 +121,11 @@ class Claim:
         message.claimed = "asked"
         assert message.key, "no handler runs for a message without a key"
         sql = claim_sql(self._consumer, message.key, str(message.record["messageId"]), self._until - time.monotonic())
-        is_new = await _first(await _execute(run, sql))
+        try:
+            is_new = await _first(await _execute(run, sql))
+        except Exception as error:
+            name_the_fix(error)
+            raise
         message.claimed = "yes"
         message.is_duplicate = is_new == "false"
         if message.is_duplicate:
@@ -180,6 +185,9 @@ async def _run(
 
     for message in messages:
         _explain(consumer, message)
+        # The command `invoke` has it.
+        if hasattr(context, "print_outcome"):
+            context.print_outcome(message.record["messageId"], message.outcome)
     weak = ["weak_ids" for message in messages if message.key and message.key.nil]
     _count(consumer, [message.outcome for message in messages] + weak)
     failed = dict.fromkeys(message.record["messageId"] for message in messages if not message.done)
@@ -272,6 +280,7 @@ async def _settle(consumer: str, messages: list[Message], query: Any) -> None:
         try:
             answer = await _first(await _execute(query, sql))
         except Exception as error:
+            name_the_fix(error)
             _give_up(consumer, error)
             raise
     if len(str(answer)) != len(asked):

@@ -3,6 +3,7 @@
 mod deadline;
 mod demo;
 mod deployed;
+mod event_file;
 mod support;
 // Where it is used most.
 #[path = "../../../crates/lambda-inbox-connect/tests/connecting/emulator.rs"]

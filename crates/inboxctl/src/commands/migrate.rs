@@ -3,14 +3,17 @@
 use crate::ask::ask;
 use crate::call::{Common, Error, database};
 use crate::print;
+use lambda_inbox_connect::table::SCHEMA;
 use lambda_inbox_functions::Migrate;
+use lambda_inbox_store::{Schema, migration_script};
 use std::process::ExitCode;
 
 pub(crate) const HELP: &str =
     "With --function, name the function that migrates. It may have tables of your own too.
 
-Example:
-  DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate";
+Examples:
+  DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate
+  inboxctl migrate --print | psql -q -v ON_ERROR_STOP=1 shop";
 
 pub(crate) async fn run(common: &Common, command: Migrate, yes: bool) -> Result<ExitCode, Error> {
     let place = match &common.function {
@@ -27,6 +30,20 @@ pub(crate) async fn run(common: &Common, command: Migrate, yes: bool) -> Result<
         (true, _) => print::json(&answer)?,
         (false, true) => println!("The tables in {schema} were up to date: version {after}."),
         (false, false) => println!("The tables in {schema} went from version {before} to {after}."),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(crate) fn print_script(common: &Common) -> Result<ExitCode, Error> {
+    if common.function.is_some() {
+        return Err("--print asks no function: leave out --function, and set LAMBDA_INBOX_SCHEMA if yours has another name".into());
+    }
+    lambda_inbox_connect::check_environment()?;
+    let schema = SCHEMA.in_env().map(Schema::new).transpose()?;
+    let script = migration_script(&schema.unwrap_or_default());
+    match common.json {
+        true => print::json(&serde_json::json!({ "script": script }))?,
+        false => print!("{script}"),
     }
     Ok(ExitCode::SUCCESS)
 }

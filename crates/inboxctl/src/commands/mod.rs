@@ -9,4 +9,5 @@ pub(crate) mod outbox;
 pub(crate) mod prune;
 pub(crate) mod redrive;
 pub(crate) mod reopen;
+pub(crate) mod sandbox;
 pub(crate) mod status;

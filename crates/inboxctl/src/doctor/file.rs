@@ -26,7 +26,7 @@ impl File {
     pub(super) fn read(path: &Path) -> Result<Arc<Self>, String> {
         let shown = path.display();
         let bytes = bytes(path).map_err(|error| format!("{shown} cannot be read: {error}"))?;
-        let text = crate::text::decode(&bytes, &shown.to_string())?;
+        let text = lambda_inbox_connect::text::decode(&bytes, &shown.to_string())?;
         let (root, has_more) = match serde_json::from_str(&text) {
             Ok(root) => (root, false),
             Err(_) => {

@@ -1,5 +1,6 @@
 //! Tells people about a verdict: the log, and the outcome hook.
 
+use crate::event_file;
 use crate::outcome::{Mark, Outcome, Report, Verdict};
 use crate::record::Record;
 use crate::settings::Settings;
@@ -7,7 +8,10 @@ use lambda_inbox_store::Consumer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub(super) fn report(settings: &Settings, position: usize, record: &Record, verdict: &Verdict) {
-    log(&settings.consumer, record, verdict);
+    match event_file::is_running() {
+        true => event_file::print(record, verdict),
+        false => log(&settings.consumer, record, verdict),
+    }
     if let Some(hook) = &settings.hook {
         let report = Report {
             consumer: settings.consumer.clone(),

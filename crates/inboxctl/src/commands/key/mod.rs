@@ -71,7 +71,7 @@ impl KeyCommand {
         let mut input = Vec::new();
         stdin().read_to_end(&mut input)?;
         let mut code = ExitCode::SUCCESS;
-        let text = crate::text::decode(&input, "standard input")?;
+        let text = lambda_inbox_connect::text::decode(&input, "standard input")?;
         if text.trim().is_empty() {
             return Err("standard input is empty; give it an event, a message or a body".into());
         }

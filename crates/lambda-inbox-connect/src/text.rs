@@ -1,7 +1,7 @@
 //! Turns a file into text. Windows PowerShell saves UTF-16, and EDI files and those of older editors are often Latin-1.
 
 /// The text, without the file's byte order mark. Says on standard error if it has to assume an encoding.
-pub(crate) fn decode(bytes: &[u8], name: &str) -> Result<String, String> {
+pub fn decode(bytes: &[u8], name: &str) -> Result<String, String> {
     // JSON, YAML and EDI begin with ASCII, so the zeros tell the encoding even without a mark.
     let text = match bytes {
         [_, _, 0, 0, ..] | [0, 0, ..] | [0x1F, 0x8B, ..] | [b'P', b'K', 3, 4, ..] => {

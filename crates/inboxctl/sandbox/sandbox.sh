@@ -1,0 +1,1 @@
+../../../packages/node/cli/sandbox.sh

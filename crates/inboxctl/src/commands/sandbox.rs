@@ -1,0 +1,49 @@
+//! `inboxctl sandbox`. A script does the work, because the packages for Node and Python have this command too.
+
+use crate::call::{Common, Error, FAILED};
+use crate::print;
+use clap::Args;
+use std::process::{Command, ExitCode, Stdio};
+
+const SCRIPT: &str = include_str!("../../sandbox/sandbox.sh");
+
+/// Write a sample function here, start a throwaway Postgres, and print its URL
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Files that exist are kept. If PostgreSQL is not installed, it is fetched.
+
+Examples:
+  export DATABASE_URL=$(inboxctl sandbox)
+  inboxctl sandbox --stop"
+)]
+pub(crate) struct Sandbox {
+    /// Stop this folder's Postgres, and delete its data
+    #[arg(long)]
+    stop: bool,
+}
+
+impl Sandbox {
+    pub(crate) fn run(self, common: &Common) -> Result<ExitCode, Error> {
+        let output = Command::new("bash")
+            .args(["-c", SCRIPT, "inboxctl sandbox"])
+            .arg(if self.stop { "stop" } else { "start" })
+            .args(["Cargo.toml", include_str!("../../sandbox/manifest.toml")])
+            .args(["src/main.rs", include_str!("../../sandbox/main.rs")])
+            .stdout(if common.json {
+                Stdio::piped()
+            } else {
+                Stdio::inherit()
+            })
+            .stderr(Stdio::inherit())
+            .output()
+            .map_err(|error| format!("the sandbox needs bash (on Windows, use WSL): {error}"))?;
+        if !output.status.success() {
+            return Ok(ExitCode::from(FAILED));
+        }
+        if common.json {
+            let printed = String::from_utf8_lossy(&output.stdout);
+            print::json(&serde_json::json!({ "database_url": printed.lines().next() }))?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

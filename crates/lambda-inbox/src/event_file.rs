@@ -1,0 +1,62 @@
+//! Runs one event from a file, so that people can try their function without a queue.
+
+use crate::outcome::{Outcome, Verdict};
+use crate::record::Record;
+use crate::source::event::InboxEvent;
+use aws_lambda_events::sqs::SqsBatchResponse;
+use lambda_inbox_connect::text::decode;
+use lambda_runtime::{Context, LambdaEvent};
+use std::fmt::Debug;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tower::{Service, ServiceExt};
+
+/// For the whole process, because the user's own layers may hide the inbox from us.
+static IS_RUNNING: AtomicBool = AtomicBool::new(false);
+
+pub(crate) async fn run<S>(path: &str, service: S) -> Result<(), NotDone>
+where
+    S: Service<LambdaEvent<InboxEvent>, Response = SqsBatchResponse>,
+    S::Error: Debug,
+{
+    let event = LambdaEvent::new(read(path).map_err(NotDone)?, Context::default());
+    IS_RUNNING.store(true, Ordering::Relaxed);
+    match service.oneshot(event).await {
+        Ok(response) if response.batch_item_failures.is_empty() => Ok(()),
+        Ok(response) => {
+            let failed = response.batch_item_failures.len();
+            Err(NotDone(format!(
+                "SQS would deliver {failed} of these messages again"
+            )))
+        }
+        Err(error) => Err(NotDone(format!("{error:?}"))),
+    }
+}
+
+/// Whether outcomes are printed for a person, instead of logged.
+pub(crate) fn is_running() -> bool {
+    IS_RUNNING.load(Ordering::Relaxed)
+}
+
+pub(crate) fn print(record: &Record, verdict: &Verdict) {
+    let (id, outcome) = (record.id().unwrap_or("(none)"), verdict.outcome.as_str());
+    match (verdict.outcome, &verdict.reason) {
+        (Outcome::Duplicate, _) => println!("{id}: duplicate skipped"),
+        (_, Some(reason)) => println!("{id}: {outcome}: {reason}"),
+        (_, None) => println!("{id}: {outcome}"),
+    }
+}
+
+fn read(path: &str) -> Result<InboxEvent, String> {
+    let bytes = std::fs::read(path)
+        .map_err(|error| format!("LAMBDA_INBOX_EVENT_FILE: {path} cannot be read: {error}"))?;
+    InboxEvent::from_json(decode(&bytes, path)?).map_err(|error| {
+        format!(r#"{path} is not JSON: {error}; an event looks like {{"Records": [{{"messageId": "m-1", "body": "..."}}]}}"#)
+    })
+}
+
+/// The file cannot be read, or one of its messages is not done.
+#[derive(thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct NotDone(String);
+
+lambda_inbox_connect::debug_is_text!(NotDone);

@@ -1,0 +1,64 @@
+'use strict';
+
+// Runs one event from a file, so that people can try their function without a queue.
+
+const { existsSync, readFileSync } = require('node:fs');
+const { extname } = require('node:path');
+const { pathToFileURL } = require('node:url');
+
+const TIMEOUT_MS = 30_000;
+
+/**
+ * Outcomes are named after their metrics. These read better in other words.
+ * @type {Record<string, string>}
+ */
+const WORDS = { duplicates: 'duplicate skipped', boundary_violations: 'failed' };
+
+/**
+ * Returns the exit code.
+ * @type {(file: string, name: string) => Promise<number>}
+ */
+async function invoke(file, name) {
+  const event = read(file);
+  const handler = await load(name);
+  const ends = Date.now() + TIMEOUT_MS;
+  const response = await handler(event, {
+    getRemainingTimeInMillis: () => ends - Date.now(),
+    /** @type {(id: string, outcome: string) => void} */
+    printOutcome: (id, outcome) => console.log(`${id}: ${WORDS[outcome] ?? outcome}`),
+  });
+  const failed = response?.batchItemFailures?.length;
+  if (failed === undefined) {
+    throw new Error(`${name} returned no batchItemFailures, so SQS would delete failed messages: return what exactlyOnce answers`);
+  }
+  if (failed) console.error(`error: SQS would deliver ${failed} of these messages again`);
+  return failed ? 1 : 0;
+}
+
+/** @type {(file: string) => unknown} */
+function read(file) {
+  const bytes = readFileSync(file);
+  // Windows PowerShell saves UTF-16. JSON begins with ASCII, so the first zero tells the order of the bytes.
+  const encoding = ['utf-16be', 'utf-16le'][bytes.subarray(0, 4).indexOf(0) % 2] ?? 'utf-8';
+  try {
+    return JSON.parse(new TextDecoder(encoding, { fatal: true }).decode(bytes));
+  } catch {
+    throw new Error(`${file} is not JSON in UTF-8 or UTF-16; an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}`);
+  }
+}
+
+/** @type {(name: string) => Promise<Function>} */
+async function load(name) {
+  const exported = extname(name).slice(1);
+  const file = ['js', 'mjs', 'cjs', 'ts'].map((end) => name.slice(0, name.length - exported.length) + end).find(existsSync);
+  const module =
+    file &&
+    (await import(pathToFileURL(file).href).catch((error) => {
+      throw new Error(`${file} cannot be loaded: ${String(error?.stack ?? error).replace(/\n +at .*node:.*/g, '')}`);
+    }));
+  const handler = module?.[exported] ?? module?.default?.[exported];
+  if (typeof handler === 'function') return handler;
+  throw new Error(`there is no function ${name} here: name yours as Lambda does, such as --handler src/app.handler`);
+}
+
+module.exports = { invoke };

@@ -1,0 +1,69 @@
+#!/usr/bin/env node
+'use strict';
+
+// The command line: `npx lambda-inbox`.
+
+const { spawnSync } = require('node:child_process');
+const { readFileSync } = require('node:fs');
+const { parseArgs } = require('node:util');
+const { invoke } = require('./invoke');
+const { migrate, script } = require('./migrate');
+
+const HELP = `Usage: npx lambda-inbox COMMAND
+
+  migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
+    --print             change nothing, and print a script for psql
+  invoke FILE           run your function with the SQS event in FILE, and print each outcome
+    --handler NAME      the function, as Lambda names it (default: index.handler)
+  sandbox               write a sample function here, start a throwaway Postgres, and print its URL
+    --stop              stop this folder's Postgres, and delete its data
+
+LAMBDA_INBOX_SCHEMA names another schema than lambda_inbox.
+Exit codes: 0 done, 1 SQS would deliver a message again, 2 wrong arguments, 3 it failed`;
+
+/** @type {(command: string, args: string[]) => Promise<number>} */
+async function run(command, args) {
+  if (command === 'help' || [command, ...args].some((word) => word === '--help' || word === '-h')) {
+    console.log(HELP);
+    return 0;
+  }
+  if (command === 'migrate') {
+    const { values } = parseArgs({ args, options: { print: { type: 'boolean' } } });
+    process.stdout.write(values.print ? script() : `${await migrate()}\n`);
+    return 0;
+  }
+  if (command === 'invoke') {
+    const { values, positionals } = parseArgs({ args, options: { handler: { type: 'string' } }, allowPositionals: true });
+    return positionals.length === 1 ? invoke(positionals[0], values.handler ?? 'index.handler') : usage('invoke takes one file');
+  }
+  if (command === 'sandbox') return sandbox(parseArgs({ args, options: { stop: { type: 'boolean' } } }).values.stop);
+  return usage(command ? `there is no command "${command}"` : 'name a command');
+}
+
+/** @type {(stop?: boolean) => number} */
+function sandbox(stop) {
+  const [script, sample] = ['sandbox.sh', 'sample.js'].map((name) => readFileSync(`${__dirname}/${name}`, 'utf8'));
+  const args = ['-c', script, 'npx lambda-inbox sandbox', stop ? 'stop' : 'start', 'index.js', sample];
+  const { error, status } = spawnSync('bash', args, { stdio: 'inherit' });
+  if (error) throw new Error('the sandbox needs bash (on Windows, use WSL)');
+  return status === 0 ? 0 : 3;
+}
+
+/** @type {(problem: string) => number} */
+function usage(problem) {
+  console.error(`error: ${problem}\n\n${HELP}`);
+  return 2;
+}
+
+/** @type {(error: any) => number} */
+function fail(error) {
+  if (String(error?.code).startsWith('ERR_PARSE_ARGS')) return usage(error.message);
+  // If a host has several addresses, Node's error has no text of its own.
+  console.error(`error: ${error?.message || error?.errors?.[0]?.message || error}`);
+  return 3;
+}
+
+run(process.argv[2], process.argv.slice(3))
+  .catch(fail)
+  // Open connections would keep the process alive.
+  .then((code) => process.stdout.write('', () => process.exit(code)));

@@ -1,0 +1,58 @@
+"""The command line: `python -m lambda_inbox`."""
+
+import argparse
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from .invoke import invoke
+from .migrate import migrate, script
+
+PROGRAM = "python -m lambda_inbox"
+
+
+def main() -> int:
+    arguments = _parser().parse_args()
+    try:
+        if arguments.command == "invoke":
+            return invoke(arguments.file, arguments.handler)
+        if arguments.command == "sandbox":
+            return _sandbox(arguments.stop)
+        sys.stdout.write(script() if arguments.print else migrate() + "\n")
+        return 0
+    except Exception as error:  # noqa: BLE001 - each driver has its own errors
+        kind = "" if type(error) is RuntimeError else f"{type(error).__name__}: "
+        print(f"error: {kind}{error}", file=sys.stderr)
+        return 3
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        PROGRAM,
+        epilog="LAMBDA_INBOX_SCHEMA names another schema than lambda_inbox. "
+        "Exit codes: 0 done, 1 SQS would deliver a message again, 2 wrong arguments, 3 it failed",
+    )
+    commands = parser.add_subparsers(title="commands", dest="command", required=True)
+
+    def command(name: str, text: str) -> argparse.ArgumentParser:
+        return commands.add_parser(name, help=text, description=text)
+
+    one = command("migrate", "create or upgrade the tables in DATABASE_URL, with your psycopg, psycopg2 or asyncpg")
+    one.add_argument("--print", action="store_true", help="change nothing, and print a script for psql")
+    one = command("invoke", "run your function with the SQS event in FILE, and print each outcome")
+    one.add_argument("file", metavar="FILE", type=Path)
+    one.add_argument(
+        "--handler", metavar="NAME", default="index.handler", help="the function, as Lambda names it (default: %(default)s)"
+    )
+    one = command("sandbox", "write a sample function here, start a throwaway Postgres, and print its URL")
+    one.add_argument("--stop", action="store_true", help="stop this folder's Postgres, and delete its data")
+    return parser
+
+
+def _sandbox(stop: bool) -> int:
+    if not shutil.which("bash"):
+        raise RuntimeError("the sandbox needs bash (on Windows, use WSL)")
+    text, sample = (Path(__file__).with_name(name).read_text("utf-8") for name in ("sandbox.sh", "sample.py"))
+    failed = subprocess.call(["bash", "-c", text, f"{PROGRAM} sandbox", "stop" if stop else "start", "index.py", sample])
+    return 3 if failed else 0

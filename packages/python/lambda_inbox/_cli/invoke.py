@@ -1,0 +1,64 @@
+"""Runs one event from a file, so that people can try their function without a queue."""
+
+import importlib
+import json
+import sys
+import time
+import traceback
+from pathlib import Path
+from typing import Any
+
+TIMEOUT = 30
+
+# Outcomes are named after their metrics. These read better in other words.
+WORDS = {"duplicates": "duplicate skipped", "boundary_violations": "failed"}
+
+
+class Context:
+    """As much of Lambda's context as the inbox and the usual loggers read."""
+
+    function_name = function_version = invoked_function_arn = aws_request_id = "local"
+    memory_limit_in_mb = 128
+
+    def __init__(self) -> None:
+        self._ends = time.monotonic() + TIMEOUT
+
+    def get_remaining_time_in_millis(self) -> int:
+        return round(1000 * (self._ends - time.monotonic()))
+
+    def print_outcome(self, id: str, outcome: str) -> None:
+        print(f"{id}: {WORDS.get(outcome, outcome)}", flush=True)
+
+
+def invoke(file: Path, name: str) -> int:
+    """Returns the exit code."""
+    event = _read(file)
+    response = _load(name)(event, Context())
+    if not isinstance(response, dict) or "batchItemFailures" not in response:
+        raise RuntimeError(
+            f"{name} returned no batchItemFailures, so SQS would delete failed messages: return what exactly_once answers"
+        )
+    if failed := len(response["batchItemFailures"]):
+        print(f"error: SQS would deliver {failed} of these messages again", file=sys.stderr)
+    return 1 if failed else 0
+
+
+def _read(file: Path) -> object:
+    try:
+        return json.loads(file.read_bytes())
+    except ValueError as error:
+        example = '{"Records": [{"messageId": "m-1", "body": "..."}]}'
+        raise RuntimeError(f"{file} is not JSON in UTF-8 or UTF-16: {error}; an event looks like {example}") from None
+
+
+def _load(name: str) -> Any:
+    module, _, function = name.replace("/", ".").lstrip(".").rpartition(".")
+    handler = None
+    try:
+        handler = module and getattr(importlib.import_module(module), function, None)
+    except Exception as error:  # noqa: BLE001 - the user's code may raise anything
+        if not isinstance(error, ModuleNotFoundError) or not f"{module}.".startswith(f"{error.name}."):
+            raise RuntimeError(f"{module} cannot be loaded: {traceback.format_exc(-2).rstrip()}") from None
+    if not callable(handler):
+        raise RuntimeError(f"there is no function {name} here: name yours as Lambda does, such as --handler src/app.handler")  # noqa: TRY004
+    return handler

@@ -1,0 +1,1 @@
+../../../node/cli/sandbox.sh

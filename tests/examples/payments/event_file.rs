@@ -1,0 +1,49 @@
+//! The program by hand, with an event from a file.
+
+use super::support::{assert_booked_once, payment};
+use lambda_inbox_testkit::event::{Record, event};
+use lambda_inbox_tests::bank::{Bank, id};
+use lambda_inbox_tests::binary;
+use std::process::Command;
+
+/// Whether it succeeded, and what it printed.
+fn run(bank: &Bank, event: impl AsRef<[u8]>) -> (bool, String) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, event).unwrap();
+    let output = Command::new(binary("payments"))
+        .env_clear()
+        .env("DATABASE_URL", bank.database.url())
+        .env("LAMBDA_INBOX_EVENT_FILE", file.path())
+        .output()
+        .unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    (output.status.success(), said)
+}
+
+#[tokio::test]
+async fn an_event_is_booked_once_however_it_was_saved() {
+    let mut bank = Bank::open().await;
+    let text = format!("\u{feff}{}\r\n", event([payment(1)]));
+    let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    assert_eq!(run(&bank, text), (true, id(1) + ": processed\n"));
+    assert_eq!(run(&bank, utf16), (true, id(1) + ": duplicate skipped\n"));
+    assert_booked_once(&mut bank, [1]).await;
+}
+
+#[tokio::test]
+async fn the_program_fails_if_a_message_would_come_back_or_the_file_is_no_event() {
+    let mut bank = Bank::open().await;
+    let mixed = event([Record::new("secret").message_id("bad"), payment(1)]).to_string();
+    for (text, expected) in [
+        (&*mixed, "bad: poison: "),
+        ("secret", "an event looks like"),
+        ("{}", "Records"),
+    ] {
+        let (is_done, said) = run(&bank, text);
+        assert!(
+            !is_done && said.contains(expected) && !said.contains("secret"),
+            "{said}"
+        );
+    }
+    assert_booked_once(&mut bank, [1]).await;
+}
