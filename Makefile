@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-postgres hostile test-localstack test-packages localstack deploy package bench docs lint audit
+.PHONY: help demo test test-postgres hostile test-localstack test-packages test-install torture dist localstack deploy package bench docs lint audit
 
 demo: ## A thousand payments through crashes and duplicates, each booked once (ARGS=--no-inbox shows it without)
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
@@ -26,13 +26,19 @@ test-localstack: ## The real binaries on LocalStack: queues, mappings, the templ
 	@scripts/with-postgres scripts/localstack test $(ARGS)
 
 test-packages: ## The packages for Node and Python with each database client, and consumers that are killed (needs npm)
-	@cargo build --quiet --workspace --all-features --example with_postgres
+	@cargo build --quiet --workspace --all-features --example with_postgres --bin inboxctl
 	@scripts/with-postgres --pgbouncer "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/test-packages $(ARGS)
+
+test-install: ## The quickstart and each install line, outside of the checkout, from a bare clone of the last commit (needs npm)
+	@scripts/with-postgres python3 -B -m unittest discover --start-directory tests/install $(ARGS)
+
+dist: ## The packages for npm, pip and cargo, and a wheel with inboxctl, in target/dist (needs npm)
+	@scripts/dist $(ARGS)
 
 localstack: ## The examples on a LocalStack of your own, until Ctrl-C (no Docker; LOCALSTACK_PORT=4566 chooses the port)
 	@env -u DATABASE_URL scripts/with-postgres scripts/localstack up
 
-deploy: ## The template's two stacks, into your AWS account (ARGS="SourceQueue=fifo"; see docs/guide/deploying.md)
+deploy: ## The template's two stacks, into your AWS account; never tried on AWS itself (ARGS="SourceQueue=fifo"; see docs/guide/deploying.md)
 	@scripts/deploy $(ARGS)
 
 package: ## Release builds as zips for `sam deploy`, checked against the template (ARGS="--arch arm64")

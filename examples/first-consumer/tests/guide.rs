@@ -56,7 +56,8 @@ fn the_first_page_names_each_dependency_and_the_table() {
     for section in manifest.split("dependencies]\n").skip(1) {
         for line in section.split("\n\n").next().unwrap().lines() {
             let name = line.split(['.', ' ']).next().unwrap();
-            assert!(page.contains(&format!("\n{name} = ")), "{name}");
+            let ways = [format!("\n{name} = "), format!("\ncargo add {name} ")];
+            assert!(ways.iter().any(|way| page.contains(way)), "{name}");
         }
     }
 }

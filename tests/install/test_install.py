@@ -1,0 +1,107 @@
+"""Types the README's quickstart into a shell, in an empty folder, with each install line of the guide.
+
+The repository is a bare clone of the last commit. Only cargo's target folder is shared with the checkout, to compile less."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+README = (ROOT / "README.md").read_text()
+GUIDE = (ROOT / "docs/guide/installing.md").read_text()
+COMMANDS = {"Node": "npx lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
+SAMPLES = {"Node": "index.js", "Python": "index.py", "Rust": "src/main.rs"}
+PYTHON = TARGET / "packages/python/bin/python"
+BALANCE = "import os, psycopg; print('balance', *psycopg.connect(os.environ['DATABASE_URL']).execute('TABLE account').fetchone())"
+
+
+def quickstart(language):
+    return re.search(rf"\*\*{language}\*\*\n\n```bash\n(.*?)```", README, re.DOTALL)[1]
+
+
+def install_lines(what):
+    """From git, and from a package."""
+    tables = GUIDE.partition("## The tables")[0]
+    return re.findall(rf"^\| \[?{what}\b.*`(.*)` \|$", tables, re.MULTILINE)
+
+
+class Install(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = Path(tempfile.mkdtemp())
+        cls.addClassCleanup(shutil.rmtree, cls.folder)
+        subprocess.run(["git", "clone", "--quiet", "--bare", ROOT, cls.folder / "repository.git"], check=True)
+        subprocess.run([ROOT / "scripts/test-packages", "--install"], check=True)
+        subprocess.run([ROOT / "scripts/dist", "--profile", "dev", "--quiet"], check=True, stdout=subprocess.DEVNULL)
+
+    def books_once(self, language, *replacements):
+        typed = quickstart(language)
+        for old, new in replacements:
+            self.assertIn(old, typed)
+            typed = typed.replace(old, new)
+        project = Path(tempfile.mkdtemp(prefix="project", dir=self.folder))
+        (project / "dist").symlink_to(TARGET / "dist")
+        script = f"""
+            trap '{COMMANDS[language]} sandbox --stop' EXIT
+            {typed}
+            cp event.json first.json
+            sed 's/m-1/m-2/; s/7/8/' first.json >event.json
+            {typed.splitlines()[-1]} || echo "exit code $?"
+            '{PYTHON}' -c "{BALANCE}"
+        """
+        variables = {name: value for name, value in os.environ.items() if name != "DATABASE_URL"} | {
+            "INBOX_REPO": (self.folder / "repository.git").as_uri(),
+            "CARGO_TARGET_DIR": str(TARGET),
+            "CARGO_INSTALL_ROOT": str(project),
+            "PATH": f"{project}/bin:{os.environ['PATH']}",
+        }
+        ran = subprocess.run(["bash", "-ec", script], cwd=project, env=variables, capture_output=True, text=True, check=False)
+        said = ran.stdout + ran.stderr
+        self.assertEqual(ran.returncode, 0, said)
+        self.assertRegex(ran.stdout, r"m-1: processed\nm-1: duplicate skipped\nm-2: failed.*\nexit code 1\nbalance 7 90\n$", said)
+        self.assertIn("there is no such account", said)
+        self.assertIn((project / "first.json").read_text().strip(), README)
+        self.assertIn((project / SAMPLES[language]).read_text(), README + (ROOT / "docs/guide/node-and-python.md").read_text())
+
+    def test_node_from_git(self):
+        self.books_once("Node")
+
+    def test_node_from_a_package(self):
+        self.books_once("Node", install_lines("Node"))
+
+    def test_python_from_git(self):
+        self.books_once("Python")
+
+    def test_python_from_a_package(self):
+        self.books_once("Python", install_lines("Python"))
+
+    def test_rust_from_git(self):
+        self.books_once("Rust")
+
+    def test_rust_from_packages_with_inboxctl_from_its_wheel(self):
+        compiled, wheel = install_lines("inboxctl")
+        self.books_once(
+            "Rust",
+            (f"{compiled} --debug", f"python3 -m venv .venv && . .venv/bin/activate && {wheel}"),
+            (install_lines("Rust")[0], re.search(r"mkdir -p vendor[^`]*", GUIDE)[0]),
+        )
+
+
+class Pages(unittest.TestCase):
+    def test_the_address_is_set_in_one_place_and_no_page_installs_from_a_checkout(self):
+        pages = "".join(page.read_text() for page in [*ROOT.glob("docs/guide/*.md"), *ROOT.glob("packages/*/README.md")]) + README
+        self.assertEqual(pages.count("INBOX_REPO="), 1)
+        self.assertEqual(re.findall(r".*(?:install --path|\.\./lambda-inbox/).*", pages), [])
+
+    def test_npm_gets_the_same_package_from_git(self):
+        top, package = (json.loads((ROOT / folder / "package.json").read_text()) for folder in (".", "packages/node"))
+        for field in "name", "version", "license", "engines", "dependencies":
+            self.assertEqual(top.get(field), package.get(field), field)
+        for field in "main", "types", "bin":
+            self.assertEqual(top[field], f"packages/node/{package[field]}")
