@@ -70,4 +70,6 @@ BEGIN
         FROM lambda_inbox.shared_names($1));
 END $$;
 
+GRANT EXECUTE ON FUNCTION lambda_inbox.shared_names, lambda_inbox.note_reader TO PUBLIC;
+
 INSERT INTO lambda_inbox.migration (version, description) VALUES (8, 'readers') ON CONFLICT DO NOTHING;

@@ -31,8 +31,6 @@ BEGIN
     -- For functions in other languages.
     GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
         TO "lambda_inbox_consumer";
-    -- For the warning that two functions share a name.
-    GRANT EXECUTE ON FUNCTION lambda_inbox.note_reader TO "lambda_inbox_consumer";
     GRANT INSERT ON lambda_inbox.inbox_failure TO "lambda_inbox_consumer";
     -- It adds messages, sends them, and notes that.
     GRANT SELECT, INSERT, UPDATE (status, due_at, refusals, error, done_at) ON lambda_inbox.outbox

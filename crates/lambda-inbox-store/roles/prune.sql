@@ -28,8 +28,6 @@ BEGIN
     GRANT USAGE ON SCHEMA lambda_inbox TO "lambda_inbox_prune";
     -- People ask for the version.
     GRANT SELECT ON lambda_inbox.migration TO "lambda_inbox_prune";
-    -- The doctor asks whether two functions share a name.
-    GRANT EXECUTE ON FUNCTION lambda_inbox.shared_names TO "lambda_inbox_prune";
     -- FOR UPDATE asks for UPDATE on one column at least; nothing is ever changed.
     GRANT SELECT, UPDATE (processed_at), DELETE ON lambda_inbox.inbox TO "lambda_inbox_prune";
     GRANT SELECT, UPDATE (failed_at), DELETE ON lambda_inbox.inbox_failure TO "lambda_inbox_prune";

@@ -4,8 +4,8 @@ use super::finding::{Finding, Severity, Spot};
 use super::report::Report;
 use lambda_inbox_functions::examine::DatabaseFacts;
 
-const NOT_CHECKED: &str = "whether functions share a consumer name: upgrade lambda-inbox-operate, migrate, and let the role \
-                           execute shared_names()";
+const NOT_CHECKED: &str =
+    "whether functions share a consumer name: migrate, and upgrade lambda-inbox-operate";
 
 pub(super) fn check(database: &DatabaseFacts) -> Report {
     let mut report = Report::default();
