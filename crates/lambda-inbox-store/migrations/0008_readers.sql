@@ -6,16 +6,22 @@
 --
 -- Both functions have the owner's rights, so a role that may use the schema needs no further grant.
 
-CREATE TABLE IF NOT EXISTS lambda_inbox.inbox_reader (
-    consumer text COLLATE "C",
-    function_name text COLLATE "C",
-    queue text COLLATE "C",
-    first_seen timestamptz NOT NULL DEFAULT now(),
-    last_seen timestamptz NOT NULL DEFAULT now(),
-    -- A person sets it. Two readers that both have it may share their name.
-    is_accepted boolean NOT NULL DEFAULT false,
-    PRIMARY KEY (consumer, function_name, queue)
-);
+DO $$
+BEGIN
+    -- Not with IF NOT EXISTS, which prints a notice in each run.
+    IF to_regclass('lambda_inbox.inbox_reader') IS NULL THEN
+        CREATE TABLE lambda_inbox.inbox_reader (
+            consumer text COLLATE "C",
+            function_name text COLLATE "C",
+            queue text COLLATE "C",
+            first_seen timestamptz NOT NULL DEFAULT now(),
+            last_seen timestamptz NOT NULL DEFAULT now(),
+            -- A person sets it. Two readers that both have it may share their name.
+            is_accepted boolean NOT NULL DEFAULT false,
+            PRIMARY KEY (consumer, function_name, queue)
+        );
+    END IF;
+END $$;
 
 -- The names that several functions have used in the last week, with these functions and their queues. Null asks for all names.
 CREATE OR REPLACE FUNCTION lambda_inbox.shared_names(only_consumer text) RETURNS TABLE (consumer text, readers text)
