@@ -67,7 +67,7 @@ class Migrate(unittest.TestCase):
         psql = shutil.which("psql") or f"{os.environ['POSTGRES_BIN']}/psql"
         for before in 0, LATEST:
             said = subprocess.check_output([psql, "-XqAt", "-v", "ON_ERROR_STOP=1", database.url], input=script, text=True)
-            self.assertEqual(said.strip(), f"{before}|{LATEST}")
+            self.assertEqual(said.split()[-1], f"{before}|{LATEST}")
 
     def test_of_all_at_once_one_creates_the_tables_also_behind_a_pooler(self):
         database = self.database()
@@ -86,6 +86,13 @@ class Migrate(unittest.TestCase):
         for way in "pg", "psycopg":
             self.says(migrate(way, database.url), "up to date: version 999")
         self.assertIsNone(database.one("SELECT to_regclass('lambda_inbox.outbox')"))
+
+    def test_the_owner_can_go_on_after_an_administrator(self):
+        owned = "CREATE SCHEMA lambda_inbox AUTHORIZATION pg_monitor; SET ROLE pg_monitor;"
+        database = self.database(owned + "".join(file.read_text() for file in FILES[:7]) + "RESET ROLE")
+        self.says(migrate("pg", database.url), "went from version 7")
+        database.connection.execute(f"ALTER DATABASE {database.name} SET role = pg_monitor")
+        self.says(migrate("pg", database.url), "up to date")
 
     def test_it_tries_again_if_a_table_is_locked(self):
         database = self.database()

@@ -44,7 +44,10 @@ class EachLanguage:
         self.assertEqual(outcomes, ["m-é: processed\n"] + 4 * ["m-é: duplicate skipped\n"])
 
     def test_mistakes_name_their_fix(self):
-        self.assertIn("an event looks like", self.type("invoke", self.sample, code=3).stderr)
+        for text in "{", "null", '{"account": 7}', '{"Records": []}', '{"Records": [{"messageId": "m-1", "body": {}}]}':
+            (self.folder / "wrong.json").write_text(text)
+            self.assertIn("an event looks like", self.type("invoke", "wrong.json", code=3).stderr)
+        self.assertIn("export DATABASE_URL=", command(self.driver, "invoke", "event.json", cwd=self.folder).stderr)
         self.assertIn("other.json", self.type("invoke", "other.json", code=3).stderr)
         self.type("invoke", code=2)
         (self.folder / "src").mkdir()
@@ -55,6 +58,12 @@ class EachLanguage:
 
 class Node(EachLanguage, unittest.TestCase):
     driver, sample = "pg", "index.js"
+
+    def test_the_sample_runs_among_es_modules(self):
+        (self.folder / self.sample).unlink()
+        (self.folder / "package.json").write_text('{"type": "module"}')
+        self.type("sandbox")
+        self.assertEqual(self.type("invoke", "event.json").stdout, "m-1: processed\n")
 
 
 class Python(EachLanguage, unittest.TestCase):

@@ -150,6 +150,28 @@ class Package(unittest.TestCase):
         self.assertIn("    Default: python3.15\n", (self.packed() / "template.yaml").read_text())
         self.assertIn("one of python3.13, python3.14, python3.15", self.package(*arguments, "nodejs26.x").stderr)
 
+    def test_a_consumer_keeps_the_lambda_inbox_that_it_has_pinned(self):
+        pinned = self.folder / "pinned"
+        (pinned / "lambda_inbox").mkdir(parents=True)
+        (pinned / "lambda_inbox/pinned.py").touch()
+        (pinned / "package.json").write_text('{"name": "lambda-inbox", "version": "0.0.1"}')
+        (pinned / "pyproject.toml").write_text('[project]\nname = "lambda-inbox"\nversion = "0.0.1"')
+        commit = "git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm test"
+        subprocess.run(commit, shell=True, cwd=pinned, check=True)
+        url = f"git+{pinned.as_uri()}"
+        for program, file, text in (
+            ("index.py", "requirements.txt", f"lambda-inbox @ {url}"),
+            ("index.js", "package.json", f'{{"dependencies": {{"lambda-inbox": "{url}"}}}}'),
+        ):
+            own = self.folder / program.replace(".", "-")
+            own.mkdir()
+            (own / program).touch()
+            (own / file).write_text(text)
+            result = self.package(elf(HOST), "--arch", HOST, "--consumer", str(own))
+            self.assertEqual(result.returncode, 0, result.stderr)
+            with zipfile.ZipFile(self.packed() / f"{own.name}.zip") as archive:
+                self.assertIn("lambda_inbox/pinned.py", " ".join(archive.namelist()))
+
     def test_a_consumer_that_is_neither_is_refused(self):
         result = self.package(elf(HOST), "--arch", HOST, "--consumer", str(self.folder))
         self.assertEqual(result.returncode, 1)

@@ -39,8 +39,8 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
     WHERE EXISTS (
         SELECT FROM reader AS other
         WHERE other.consumer = one.consumer AND NOT (other.is_accepted AND one.is_accepted)
-            -- Functions on the same queue do the same work: one was renamed, or is the next release.
-            AND NOT other.queues && one.queues
+            -- Functions do the same work if one reads all queues of the other: one was renamed, or is the next release.
+            AND NOT (other.queues @> one.queues OR one.queues @> other.queues)
             -- If one has gone on for a day without the other, it has replaced it.
             AND other.last_seen BETWEEN one.last_seen - interval '1 day' AND one.last_seen + interval '1 day')
     GROUP BY consumer ORDER BY consumer
@@ -77,5 +77,19 @@ BEGIN
 END $$;
 
 GRANT EXECUTE ON FUNCTION lambda_inbox.shared_names, lambda_inbox.note_reader TO PUBLIC;
+
+-- If an administrator migrates, the functions must not get that role's rights, and the tables' owner must be able to migrate next.
+DO $$
+DECLARE
+    owner regrole := (SELECT relowner FROM pg_class WHERE oid = 'lambda_inbox.inbox'::regclass);
+BEGIN
+    IF owner <> (SELECT relowner FROM pg_class WHERE oid = 'lambda_inbox.inbox_reader'::regclass) THEN
+        EXECUTE format('ALTER TABLE lambda_inbox.inbox_reader OWNER TO %s', owner);
+    END IF;
+    EXECUTE format('ALTER FUNCTION lambda_inbox.shared_names OWNER TO %s', owner);
+    EXECUTE format('ALTER FUNCTION lambda_inbox.note_reader OWNER TO %s', owner);
+EXCEPTION WHEN insufficient_privilege THEN
+    -- That owner cannot migrate, or we may not act for it. All three then stay ours.
+END $$;
 
 INSERT INTO lambda_inbox.migration (version, description) VALUES (8, 'readers') ON CONFLICT DO NOTHING;

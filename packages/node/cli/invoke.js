@@ -7,6 +7,7 @@ const { extname } = require('node:path');
 const { pathToFileURL } = require('node:url');
 
 const TIMEOUT_MS = 30_000;
+const EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}';
 
 /**
  * Outcomes are named after their metrics. These read better in other words.
@@ -20,6 +21,7 @@ const WORDS = { duplicates: 'duplicate skipped', boundary_violations: 'failed' }
  */
 async function invoke(file, name) {
   const event = read(file);
+  if (!process.env.DATABASE_URL) console.error('note: DATABASE_URL is not set; for the sandbox: export DATABASE_URL=$(npx lambda-inbox sandbox)');
   const handler = await load(name);
   const ends = Date.now() + TIMEOUT_MS;
   const response = await handler(event, {
@@ -40,17 +42,20 @@ function read(file) {
   const bytes = readFileSync(file);
   // Windows PowerShell saves UTF-16. JSON begins with ASCII, so the first zero tells the order of the bytes.
   const encoding = ['utf-16be', 'utf-16le'][bytes.subarray(0, 4).indexOf(0) % 2] ?? 'utf-8';
+  let event;
   try {
-    return JSON.parse(new TextDecoder(encoding, { fatal: true }).decode(bytes));
+    event = JSON.parse(new TextDecoder(encoding, { fatal: true }).decode(bytes));
   } catch {
-    throw new Error(`${file} is not JSON in UTF-8 or UTF-16; an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}`);
+    throw new Error(`${file} is not JSON in UTF-8 or UTF-16; ${EXAMPLE}`);
   }
+  if (event?.Records?.length && event.Records.every?.((record) => typeof record?.body === 'string')) return event;
+  throw new Error(`${file} needs Records, each with a string as its body; ${EXAMPLE}`);
 }
 
 /** @type {(name: string) => Promise<Function>} */
 async function load(name) {
   const exported = extname(name).slice(1);
-  const file = ['js', 'mjs', 'cjs', 'ts'].map((end) => name.slice(0, name.length - exported.length) + end).find(existsSync);
+  const file = ['js', 'mjs', 'cjs'].map((end) => name.slice(0, name.length - exported.length) + end).find(existsSync);
   const module =
     file &&
     (await import(pathToFileURL(file).href).catch((error) => {
@@ -58,7 +63,7 @@ async function load(name) {
     }));
   const handler = module?.[exported] ?? module?.default?.[exported];
   if (typeof handler === 'function') return handler;
-  throw new Error(`there is no function ${name} here: name yours as Lambda does, such as --handler src/app.handler`);
+  throw new Error(`there is no function ${name} here: name it as Lambda does, with --handler FILE.FUNCTION; compile TypeScript first`);
 }
 
 module.exports = { invoke };

@@ -4,7 +4,7 @@
 // The command line: `npx lambda-inbox`.
 
 const { spawnSync } = require('node:child_process');
-const { readFileSync } = require('node:fs');
+const { existsSync, readFileSync } = require('node:fs');
 const { parseArgs } = require('node:util');
 const { invoke } = require('./invoke');
 const { migrate, script } = require('./migrate');
@@ -43,7 +43,8 @@ async function run(command, args) {
 /** @type {(stop?: boolean) => number} */
 function sandbox(stop) {
   const [script, sample] = ['sandbox.sh', 'sample.js'].map((name) => readFileSync(`${__dirname}/${name}`, 'utf8'));
-  const args = ['-c', script, 'npx lambda-inbox sandbox', stop ? 'stop' : 'start', 'index.js', sample];
+  const isModule = existsSync('package.json') && /"type"\s*:\s*"module"/.test(readFileSync('package.json', 'utf8'));
+  const args = ['-c', script, 'npx lambda-inbox sandbox', stop ? 'stop' : 'start', isModule ? 'index.cjs' : 'index.js', sample];
   const { error, status } = spawnSync('bash', args, { stdio: 'inherit' });
   if (error) throw new Error('the sandbox needs bash (on Windows, use WSL)');
   return status === 0 ? 0 : 3;

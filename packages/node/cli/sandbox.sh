@@ -118,7 +118,7 @@ if [ -L "$home" ] || { [ -e "$home" ] && [ ! -O "$home" ]; }; then
     say "error: $home belongs to somebody else: run this in another folder"
     exit 3
 elif [ "$1" = stop ] && [ ! -e "$home" ]; then
-    say "This folder has no sandbox."
+    say "This folder has no sandbox. To stop one, run this in the folder in which you started it."
 elif [ "$1" = stop ]; then
     remove
     say "Postgres has stopped, and its data is deleted. Now run: unset DATABASE_URL"

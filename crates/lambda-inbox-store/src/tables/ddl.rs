@@ -91,7 +91,7 @@ pub(super) fn begin_ddl_sql(schema: &Schema, waits: DdlWaits) -> String {
     // Durable, because nobody runs a migration again that has reported success. The idle timeout frees the lock of a
     // process that died before others give up.
     format!(
-        "{}; SELECT pg_advisory_xact_lock({}); \
+        "{}; SELECT pg_advisory_xact_lock({}) IS NOT NULL AS locked; \
          SET LOCAL lock_timeout = {}; SET LOCAL statement_timeout = {}; \
          SET LOCAL idle_in_transaction_session_timeout = {}; SET LOCAL synchronous_commit = on",
         begin_sql(patience),

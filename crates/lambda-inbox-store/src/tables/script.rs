@@ -61,7 +61,7 @@ pub fn migration_script(schema: &Schema) -> String {
     // The packages run the last two lines one by one.
     format!(
         "-- Creates or upgrades the tables of lambda-inbox, to version {LATEST_VERSION}. You can run it again at any time.\n\
-         -- Generated from the migrations: do not edit.\n\n{};\nSET LOCAL client_min_messages = warning;\n\n{};\n\n{};\nCOMMIT;\n",
+         -- Generated from the migrations: do not edit.\n\n{};\n\n{};\n\n{};\nCOMMIT;\n",
         begin_ddl_sql(schema, DdlWaits::USUAL).replace("; ", ";\n"),
         upgrade_sql(schema),
         versions_sql(),

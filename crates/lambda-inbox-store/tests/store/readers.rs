@@ -36,6 +36,7 @@ async fn only_another_function_that_lately_read_another_queue_is_a_reason_to_war
         ("c f q", "0", false, "c g q", false, 2),
         ("c f q", "0", false, "c f r", false, 2),
         ("c f q,c f r", "0", false, "c g r", false, 3),
+        ("c f q,c f s,c g s", "0", false, "c g r", true, 4),
         ("c f q,c g r", "0", false, "c f q", true, 2),
         ("c f q,c g r", "25 hours", false, "c g r", false, 2),
         ("c f q,c g r", "8 days", false, "c h s", false, 3),

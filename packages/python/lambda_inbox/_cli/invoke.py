@@ -2,13 +2,16 @@
 
 import importlib
 import json
+import os
 import sys
 import time
 import traceback
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 TIMEOUT = 30
+EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'
 
 # Outcomes are named after their metrics. These read better in other words.
 WORDS = {"duplicates": "duplicate skipped", "boundary_violations": "failed"}
@@ -33,6 +36,8 @@ class Context:
 def invoke(file: Path, name: str) -> int:
     """Returns the exit code."""
     event = _read(file)
+    if not os.environ.get("DATABASE_URL"):
+        print("note: DATABASE_URL is not set; for the sandbox: export DATABASE_URL=$(python -m lambda_inbox sandbox)", file=sys.stderr)
     response = _load(name)(event, Context())
     if not isinstance(response, dict) or "batchItemFailures" not in response:
         raise RuntimeError(
@@ -45,10 +50,13 @@ def invoke(file: Path, name: str) -> int:
 
 def _read(file: Path) -> object:
     try:
-        return json.loads(file.read_bytes())
+        event = json.loads(file.read_bytes())
     except ValueError as error:
-        example = '{"Records": [{"messageId": "m-1", "body": "..."}]}'
-        raise RuntimeError(f"{file} is not JSON in UTF-8 or UTF-16: {error}; an event looks like {example}") from None
+        raise RuntimeError(f"{file} is not JSON in UTF-8 or UTF-16: {error}; {EXAMPLE}") from None
+    with suppress(KeyError, TypeError):
+        if {type(record["body"]) for record in event["Records"]} == {str}:
+            return event
+    raise RuntimeError(f"{file} needs Records, each with a string as its body; {EXAMPLE}")
 
 
 def _load(name: str) -> Any:
@@ -60,5 +68,5 @@ def _load(name: str) -> Any:
         if not isinstance(error, ModuleNotFoundError) or not f"{module}.".startswith(f"{error.name}."):
             raise RuntimeError(f"{module} cannot be loaded: {traceback.format_exc(-2).rstrip()}") from None
     if not callable(handler):
-        raise RuntimeError(f"there is no function {name} here: name yours as Lambda does, such as --handler src/app.handler")  # noqa: TRY004
+        raise RuntimeError(f"there is no function {name} here: name it as Lambda does, with --handler MODULE.FUNCTION")  # noqa: TRY004
     return handler

@@ -20,10 +20,10 @@ def connect() -> psycopg.Connection:
 
 @exactly_once("payments", lambda sql: connect().execute(sql))
 def handler(record: dict[str, Any], claim: Claim) -> None:
-    payment = json.loads(record["body"])
     connection = connect()
     with connection.transaction():
         claim(connection)  # the added line
+        payment = json.loads(record["body"])
         charged = connection.execute("UPDATE account SET balance = balance - %(amount)s WHERE id = %(account)s", payment)
         if charged.rowcount == 0:
             raise LookupError("there is no such account")  # or the payment would count as done
