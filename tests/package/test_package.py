@@ -160,7 +160,7 @@ class Package(unittest.TestCase):
         subprocess.run(commit, shell=True, cwd=pinned, check=True)
         url = f"git+{pinned.as_uri()}"
         for program, file, text in (
-            ("index.py", "requirements.txt", f"lambda-inbox @ {url}"),
+            ("index.py", "requirements.txt", url),
             ("index.js", "package.json", f'{{"dependencies": {{"lambda-inbox": "{url}"}}}}'),
         ):
             own = self.folder / program.replace(".", "-")
