@@ -5,6 +5,7 @@ CREATE FUNCTION decrement_stock() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     -- Locked in one order by everyone, so that batches that overlap cannot deadlock.
     PERFORM FROM stock WHERE item IN (SELECT item FROM new_sale) ORDER BY item FOR NO KEY UPDATE;
+    -- The foreign key of sale refuses an unknown item. Without it, this UPDATE would skip that sale silently.
     -- Summed first: an UPDATE touches each row once, however many sales name it.
     UPDATE stock SET quantity = stock.quantity - sold.quantity
     FROM (SELECT item, sum(quantity) AS quantity FROM new_sale GROUP BY item) AS sold

@@ -8,3 +8,4 @@ mod bulk;
 mod edi;
 mod fifo;
 mod payments;
+mod saga;

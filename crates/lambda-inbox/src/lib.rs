@@ -12,11 +12,15 @@
 //! struct Payment { account: i64, amount: i64 }
 //!
 //! async fn charge(payment: &Message<Payment>, conn: &mut PgConnection) -> Result<(), HandlerError> {
-//!     sqlx::query("UPDATE account SET balance = balance - $1 WHERE id = $2")
+//!     let charged = sqlx::query("UPDATE account SET balance = balance - $1 WHERE id = $2")
 //!         .bind(payment.body.amount)
 //!         .bind(payment.body.account)
 //!         .execute(&mut *conn)
 //!         .await?;
+//!     // An UPDATE that finds no row is no error to Postgres, and the payment would count as done.
+//!     if charged.rows_affected() == 0 {
+//!         return Err(HandlerError::retry("the account does not exist"));
+//!     }
 //!     Ok(())
 //! }
 //!
@@ -26,6 +30,10 @@
 //!     lambda_inbox::run(inbox.handler(charge)).await
 //! }
 //! ```
+//!
+//! - **Give each function a name of its own**, here `payments`: two functions under one name skip each other's messages.
+//! - **Work only on the connection that you are given**: nothing else commits together with the message's key.
+//! - **Remote calls can happen twice**: send [`Message::idempotency_key`] along.
 //!
 //! # The promise
 //!

@@ -34,7 +34,7 @@ impl Handler<Reserve> for Stock {
         .await?;
         let next = match taken.rows_affected() {
             1 => Outgoing::json(&self.0.order, &OrderMessage::Confirmed { id: order.id }),
-            // Not an error: the message has done its work, and the way back begins.
+            // Sold out, or no such item. Not an error: the customer has paid, and must get the money back.
             _ => Outgoing::json(&self.0.payment, &PaymentMessage::Refund(order)),
         };
         outbox::publish(connection, next).await?;

@@ -1,14 +1,19 @@
 //! Queries that are checked when the program is compiled.
 
-use crate::nested::Sale;
 use lambda_inbox::Message;
 use sqlx::PgConnection;
+
+/// Something was sold to a customer.
+#[derive(Debug, serde::Deserialize)]
+pub struct Sale {
+    customer: i64,
+}
 
 struct Customer {
     points: i64,
 }
 
-/// Gives the customer a point for the sale, but no more than ten in all.
+/// Gives the customer a point for the sale, if fewer than ten have committed.
 ///
 /// # Errors
 /// If the point cannot be booked.

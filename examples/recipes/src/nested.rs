@@ -7,8 +7,8 @@ use serde::Deserialize;
 /// Something was sold to a customer, perhaps one who collects points.
 #[derive(Debug, Deserialize)]
 pub struct Sale {
-    pub(crate) item: i64,
-    pub(crate) customer: i64,
+    item: i64,
+    customer: i64,
 }
 
 /// Books the sale, with or without points.

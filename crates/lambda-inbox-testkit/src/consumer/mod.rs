@@ -85,7 +85,7 @@ impl<C: Consumer + Send> Consumer for &mut C {
 /// Turns an async closure into a [`Consumer`].
 ///
 /// ```
-/// # use lambda_inbox_testkit::consumer::{from_fn, Invocation};
+/// use lambda_inbox_testkit::consumer::{from_fn, Invocation};
 /// let mut invocations = 0;
 /// let mut consumer = from_fn(|_event, _time_left| {
 ///     invocations += 1;

@@ -6,11 +6,13 @@
 //! bytes, not statements. It looks for patterns in what the client sends, so that must not be encrypted.
 //!
 //! ```no_run
-//! # use sqlx::postgres::PgConnectOptions;
-//! # async fn test(options: PgConnectOptions) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn test() -> Result<(), Box<dyn std::error::Error>> {
+//! use lambda_inbox_testkit::postgres::TestDatabase;
 //! use lambda_inbox_testkit::proxy::Proxy;
 //! use sqlx::Connection;
 //!
+//! let database = TestDatabase::create().await?;
+//! let options = database.options();
 //! let proxy = Proxy::start(options.get_host(), options.get_port()).await?;
 //! let mut connection = sqlx::PgConnection::connect_with(&proxy.options(&options)).await?;
 //! let lost = proxy.lose_reply_to(b"COMMIT");

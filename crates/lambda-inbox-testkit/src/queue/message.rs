@@ -12,7 +12,7 @@ use crate::event::{Attribute, Record, milliseconds, queue_arn};
 /// A message to send: its body, and what a producer may add to it.
 ///
 /// ```
-/// # use lambda_inbox_testkit::queue::Outgoing;
+/// use lambda_inbox_testkit::queue::Outgoing;
 /// Outgoing::new(r#"{"order": 1}"#).group("customer-7").attribute("trace", "String", "42");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@
 //! same history.
 //!
 //! ```
-//! # use lambda_inbox_testkit::consumer::{from_fn, Invocation};
-//! # use lambda_inbox_testkit::queue::{QueueConfig, Simulator};
+//! use lambda_inbox_testkit::consumer::{from_fn, Invocation};
+//! use lambda_inbox_testkit::queue::{QueueConfig, Simulator};
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let config = QueueConfig::builder().max_receive_count(3).build()?;

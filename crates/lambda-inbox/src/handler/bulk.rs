@@ -11,7 +11,8 @@ use std::future::Future;
 /// Implemented by plain `async fn`s with this signature, and by your own structs:
 ///
 /// ```
-/// use lambda_inbox::{BulkError, Message, sqlx::{self, PgConnection}};
+/// use lambda_inbox::{BulkError, HandlerError, Message, sqlx::{self, PgConnection}};
+/// use std::collections::HashSet;
 ///
 /// #[derive(serde::Deserialize)]
 /// struct Sale { item: i64, quantity: i64 }
@@ -23,16 +24,26 @@ use std::future::Future;
 ///     let items: Vec<i64> = sales.iter().map(|sale| sale.body.item).collect();
 ///     let quantities: Vec<i64> = sales.iter().map(|sale| sale.body.quantity).collect();
 ///     // Summed first: an UPDATE touches each row once, however many sales name it.
-///     sqlx::query(
+///     let found: Vec<i64> = sqlx::query_scalar(
 ///         "UPDATE stock SET quantity = stock.quantity - sold.quantity \
 ///          FROM (SELECT item, sum(quantity) AS quantity \
 ///                FROM unnest($1::bigint[], $2::bigint[]) AS s (item, quantity) GROUP BY item) AS sold \
-///          WHERE stock.item = sold.item",
+///          WHERE stock.item = sold.item RETURNING stock.item",
 ///     )
 ///     .bind(items)
 ///     .bind(quantities)
-///     .execute(connection)
+///     .fetch_all(connection)
 ///     .await?;
+///     // A sale whose item has no row has changed nothing, and must not count as done.
+///     let found: HashSet<i64> = found.into_iter().collect();
+///     let unknown: Vec<_> = sales
+///         .iter()
+///         .filter(|sale| !found.contains(&sale.body.item))
+///         .map(|sale| (sale, HandlerError::retry("the item does not exist")))
+///         .collect();
+///     if !unknown.is_empty() {
+///         return Err(BulkError::messages(unknown)); // the others run again without them
+///     }
 ///     Ok(())
 /// }
 /// ```

@@ -84,27 +84,22 @@ impl Inbox {
     /// | `receive_count` | `integer` | how often SQS has delivered it |
     /// | `group_id` | `text` | its message group |
     ///
-    /// ```
-    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let options = lambda_inbox::sqlx::postgres::PgConnectOptions::new();
+    /// ```no_run
     /// use lambda_inbox::Inbox;
     ///
-    /// let inbox = || Inbox::builder("orders", options.clone()).build();
-    /// // A row for each message:
-    /// inbox()?.statement(
-    ///     "INSERT INTO orders (id, customer)
-    ///      SELECT (body ->> 'id')::bigint, body ->> 'customer' FROM fresh",
-    /// )?;
-    /// // An UPDATE touches each row once, so what goes to one row is summed first:
-    /// inbox()?.statement(
-    ///     "UPDATE account SET balance = balance + paid.amount
-    ///      FROM (SELECT (body ->> 'account')::bigint AS id, sum((body ->> 'amount')::bigint) AS amount
-    ///            FROM fresh GROUP BY 1) AS paid
-    ///      WHERE account.id = paid.id",
-    /// )?;
-    /// # Ok(())
-    /// # }
+    /// const BOOK: &str = "
+    ///     INSERT INTO payment (account, amount)
+    ///     SELECT (body ->> 'account')::bigint, (body ->> 'amount')::bigint FROM fresh";
+    ///
+    /// #[tokio::main]
+    /// async fn main() -> Result<(), lambda_runtime::Error> {
+    ///     lambda_inbox::run(Inbox::from_env("payments")?.statement(BOOK)?).await
+    /// }
     /// ```
+    ///
+    /// **If the statement succeeds, every message counts as done**, also one for which an UPDATE or a join found no row.
+    /// So insert a row for each message, let `NOT NULL` and a foreign key refuse what is wrong, and change other rows in a
+    /// trigger. The guide "How a batch runs" has the table and the trigger for this example.
     ///
     /// If the statement fails, the batch is halved and runs again, down to single messages.
     ///

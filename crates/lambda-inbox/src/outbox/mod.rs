@@ -12,10 +12,13 @@
 //! struct Order { id: i64 }
 //!
 //! async fn ship(order: &Message<Order>, connection: &mut PgConnection) -> Result<(), HandlerError> {
-//!     sqlx::query("UPDATE orders SET state = 'shipped' WHERE id = $1")
+//!     let shipped = sqlx::query("UPDATE orders SET state = 'shipped' WHERE id = $1")
 //!         .bind(order.body.id)
 //!         .execute(&mut *connection)
 //!         .await?;
+//!     if shipped.rows_affected() == 0 {
+//!         return Err(HandlerError::retry("the order does not exist"));
+//!     }
 //!     let invoice = serde_json::json!({ "order": order.body.id });
 //!     let invoice = Outgoing::json("arn:aws:sqs:eu-central-1:111122223333:invoices", &invoice);
 //!     outbox::publish(connection, invoice).await?;

@@ -62,6 +62,7 @@ async fn book(sales: &[Message<Sale>], conn: &mut PgConnection) -> Result<(), Bu
     .execute(&mut *conn)
     .await?;
 
+    // Each item has a row: we hold its lock.
     // Sums first, because an UPDATE touches each row once, however many sales name it.
     sqlx::query(
         "UPDATE stock SET quantity = stock.quantity - sold.quantity \

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod snippets;
+
 use lambda_inbox::sqlx;
 use lambda_inbox::tables::{Schema, migrate};
 use lambda_inbox::{Inbox, InboxEvent, InboxService};
@@ -15,8 +17,7 @@ async fn deliver(service: impl FnOnce(Inbox) -> InboxService, bodies: [&str; 2])
     let database = TestDatabase::create().await.unwrap();
     let mut connection = database.connect().await.unwrap();
     migrate(&mut connection, &Schema::default()).await.unwrap();
-    let tables = "CREATE TABLE sale (id bigserial PRIMARY KEY, item bigint NOT NULL); \
-                  CREATE TABLE point (customer bigint NOT NULL CHECK (customer > 0))";
+    let tables = include_str!(concat!(env!("OUT_DIR"), "/recipes.sql"));
     let tables = sqlx::raw_sql(tables).execute(&mut connection).await;
     tables.unwrap();
     let inbox = Inbox::builder("sales", database.options()).build().unwrap();

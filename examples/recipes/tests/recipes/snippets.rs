@@ -1,0 +1,150 @@
+//! The handlers that guides and API documentation show, as `build.rs` has cut them out.
+
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::tables::{Schema, migrate};
+use lambda_inbox::{Inbox, InboxEvent, InboxService};
+use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
+use lambda_inbox_testkit::event::{Record, event};
+use lambda_inbox_testkit::postgres::TestDatabase;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// A module for each snippet, so that it sees no imports but its own.
+macro_rules! snippet {
+    ($name:ident, |$inbox:ident $(, $more:ident: $type:ty)?| $service:expr) => {
+        #[allow(dead_code, unused_imports, reason = "some snippets have a `main`")]
+        mod $name {
+            use lambda_inbox::lambda_runtime;
+            include!(concat!(env!("OUT_DIR"), "/", stringify!($name), ".rs"));
+            pub(super) fn service($inbox: super::Inbox $(, $more: $type)?) -> super::InboxService {
+                $service
+            }
+        }
+    };
+}
+
+snippet!(first, |inbox| inbox.handler(charge));
+snippet!(outbox, |inbox| inbox.handler(ship));
+snippet!(ship, |inbox| inbox.handler(ship));
+snippet!(card, |inbox, notes: PgPool| inbox.handler(Charge { notes }));
+snippet!(bulk, |inbox| inbox.bulk_handler(decrement));
+snippet!(sales, |inbox| inbox.bulk_handler(book));
+snippet!(statement, |inbox| inbox.statement(BOOK).unwrap());
+
+mod testing {
+    include!(concat!(env!("OUT_DIR"), "/testing.rs"));
+}
+
+const STATEMENT: &str = include_str!(concat!(env!("OUT_DIR"), "/statement.sql"));
+const TABLES: &str = concat!(
+    include_str!(concat!(env!("OUT_DIR"), "/accounts.sql")),
+    include_str!(concat!(env!("OUT_DIR"), "/card.sql")),
+    include_str!(concat!(env!("OUT_DIR"), "/recipes.sql")),
+    "INSERT INTO account VALUES (1, 100);
+     CREATE TABLE orders AS SELECT 1::bigint AS id, 'placed' AS state;
+     CREATE TABLE stock AS SELECT 1::bigint AS item, 100::bigint AS quantity"
+);
+
+/// Account, order and item 1 exist, and no others.
+struct Shop {
+    connection: PgConnection,
+    database: TestDatabase,
+}
+
+impl Shop {
+    async fn open() -> Self {
+        let database = TestDatabase::create().await.unwrap();
+        let mut connection = database.connect().await.unwrap();
+        migrate(&mut connection, &Schema::default()).await.unwrap();
+        let tables = sqlx::raw_sql(TABLES).execute(&mut connection);
+        tables.await.unwrap();
+        Self {
+            connection,
+            database,
+        }
+    }
+
+    /// Delivers all in one batch, twice, and asserts that only `bad` is reported.
+    async fn deliver(
+        &self,
+        service: impl FnOnce(Inbox) -> InboxService,
+        good: &[Value],
+        bad: Value,
+    ) {
+        let inbox = Inbox::builder("shop", self.database.options()).build();
+        let mut consumer = InProcess::<_, InboxEvent>::new(service(inbox.unwrap()));
+        let good = good.iter().map(|body| Record::new(body.to_string()));
+        let batch = event(good.chain([Record::new(bad.to_string()).message_id("bad")]));
+        for _ in 0..2 {
+            let answer = consumer.invoke(batch.clone(), Duration::from_secs(60));
+            assert_eq!(answer.await, Invocation::failures(["bad"]));
+        }
+    }
+
+    async fn numbers(&mut self, sql: &'static str) -> Vec<i64> {
+        let rows = sqlx::query_scalar(sql).fetch_all(&mut self.connection);
+        rows.await.unwrap()
+    }
+}
+
+fn payment(account: i64) -> Value {
+    json!({ "account": account, "amount": 10 })
+}
+
+fn order(id: i64) -> Value {
+    json!({ "id": id, "amount": 10 })
+}
+
+fn sale(item: i64, quantity: i64) -> Value {
+    json!({ "item": item, "quantity": quantity })
+}
+
+#[tokio::test]
+async fn the_first_example_fails_a_payment_without_its_account() {
+    let mut shop = Shop::open().await;
+    shop.deliver(first::service, &[payment(1)], payment(2))
+        .await;
+    assert_eq!(shop.numbers("SELECT balance FROM account").await, [90]);
+}
+
+#[tokio::test]
+async fn the_statement_fails_a_payment_without_its_account_or_its_amount() {
+    let of_the_guide = |inbox: Inbox| inbox.statement(STATEMENT).unwrap();
+    for service in [statement::service, of_the_guide] {
+        let mut shop = Shop::open().await;
+        for bad in [payment(2), json!({ "account": 1 }), json!({ "amount": 1 })] {
+            shop.deliver(service, &[payment(1), payment(1)], bad).await;
+        }
+        assert_eq!(shop.numbers("SELECT balance FROM account").await, [160]);
+    }
+}
+
+#[tokio::test]
+async fn no_invoice_is_published_for_an_order_that_does_not_exist() {
+    for service in [outbox::service, ship::service] {
+        let mut shop = Shop::open().await;
+        shop.deliver(service, &[order(1)], order(2)).await;
+        let invoiced = "SELECT (body::jsonb ->> 'order')::bigint FROM lambda_inbox.outbox";
+        assert_eq!(shop.numbers(invoiced).await, [1]);
+    }
+}
+
+#[tokio::test]
+async fn no_card_is_charged_for_an_order_that_does_not_exist_or_has_a_note() {
+    let mut shop = Shop::open().await;
+    let notes = sqlx::PgPool::connect_lazy_with(shop.database.options());
+    let service = |inbox| card::service(inbox, notes.clone());
+    shop.deliver(service, &[order(1)], order(2)).await;
+    shop.deliver(service, &[], order(1)).await;
+    assert_eq!(shop.numbers("SELECT order_id FROM charge_begun").await, [1]);
+}
+
+#[tokio::test]
+async fn the_bulk_handlers_fail_the_bad_sale_and_book_the_others() {
+    let mut shop = Shop::open().await;
+    let good = [sale(1, 3), sale(1, 4)];
+    shop.deliver(bulk::service, &good, sale(2, 5)).await;
+    assert_eq!(shop.numbers("SELECT quantity FROM stock").await, [93]);
+    shop.deliver(sales::service, &good, sale(1, 0)).await;
+    assert_eq!(shop.numbers("SELECT item FROM sale").await, [1, 1]);
+}
