@@ -7,5 +7,6 @@
 mod bulk;
 mod edi;
 mod fifo;
+mod first_consumer;
 mod payments;
 mod saga;
