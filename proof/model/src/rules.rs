@@ -1,0 +1,215 @@
+//! When each step can happen, and what it changes.
+
+use crate::state::{Age, Claim, Row, State, Work};
+use crate::step::{Copies, Step};
+
+/// A fault that is put into the rules, to see that the model finds it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mutant {
+    /// A delivery counts as a success once it has the proof.
+    AcknowledgeBeforeCommit,
+    /// The handler's `Ok` is believed.
+    NoProofBeforeCommit,
+    /// The prune does not wait for the grace.
+    KeysPrunedTooEarly,
+    /// The relay marks a row as soon as it has the lock.
+    OutboxRowMarkedBeforeSent,
+    /// The redrive makes its two calls in the other order.
+    RedriveDeletesBeforeSending,
+}
+
+impl State {
+    /// The state after `step`; `None` if the step cannot happen now.
+    pub fn after(mut self, step: Step, mutant: Option<Mutant>) -> Option<Self> {
+        match (mutant, step) {
+            (Some(Mutant::AcknowledgeBeforeCommit), Step::Prove) => {
+                self.apply(step)?;
+                self.apply(Step::CrashInClaim)?;
+                self.succeeded += 1;
+            }
+            (Some(Mutant::NoProofBeforeCommit), Step::Prove) => {
+                let claim = self.claim.as_mut()?;
+                claim.is_proven = claim.work != Work::Nothing;
+            }
+            (Some(Mutant::KeysPrunedTooEarly), Step::Prune) => {
+                self.key.take_if(|age| *age != Age::Young)?;
+            }
+            (Some(Mutant::OutboxRowMarkedBeforeSent), Step::Mark) => {
+                self.move_row(&[Row::Locked], Row::Marked)?;
+            }
+            (Some(Mutant::RedriveDeletesBeforeSending), Step::DeleteLetter) => {
+                take(&mut self.is_dead, Copies::Last)?;
+                self.half_redriven += 1;
+            }
+            (Some(Mutant::RedriveDeletesBeforeSending), Step::SendBack(_) | Step::RedriveDies) => {
+                one_less(&mut self.half_redriven)?;
+                self.is_visible |= step != Step::RedriveDies;
+            }
+            _ => self.apply(step)?,
+        }
+        Some(self)
+    }
+
+    fn apply(&mut self, step: Step) -> Option<()> {
+        match step {
+            Step::Send => (self.is_visible, self.was_sent) = (true, true),
+            Step::Receive(copies) => {
+                shift(&mut self.is_visible, &mut self.is_hidden, copies)?;
+                self.running += 1;
+                self.is_protected &= self.key == Some(Age::Young);
+            }
+            Step::Show(copies) => shift(&mut self.is_hidden, &mut self.is_visible, copies)?,
+            Step::Delete(copies) => {
+                only_if(self.was_reported)?;
+                take(&mut self.is_hidden, copies)?;
+            }
+            Step::DeadLetter(copies) => shift(&mut self.is_visible, &mut self.is_dead, copies)?,
+
+            Step::Claim => {
+                one_less(&mut self.running)?;
+                self.begin(false)?;
+            }
+            Step::ClaimAsStray => {
+                only_if(self.has_strays)?;
+                self.begin(true)?;
+            }
+            Step::FindKey => {
+                only_if(self.key.is_some())?;
+                one_less(&mut self.running)?;
+                self.succeeded += 1;
+            }
+            Step::Handle => self.work(&[Work::Nothing], Work::Effect)?,
+            Step::Publish => self.work(&[Work::Effect], Work::EffectAndOutbox)?,
+            Step::Break => self.work(&[Work::Effect, Work::EffectAndOutbox], Work::Broken)?,
+            Step::Prove => {
+                let claim = self.claim.as_mut()?;
+                only_if(matches!(claim.work, Work::Effect | Work::EffectAndOutbox))?;
+                claim.is_proven = true;
+            }
+            Step::Commit => self.succeeded += u32::from(!self.commit()?.is_stray),
+            Step::CommitWithoutReply => self.running += u32::from(!self.commit()?.is_stray),
+            Step::RollBack => self.running += u32::from(!self.claim.take()?.is_stray),
+
+            Step::ReportDone => {
+                one_less(&mut self.succeeded)?;
+                self.was_reported = true;
+            }
+            Step::ReportFailed => {
+                one_less(&mut self.running)?;
+                self.has_strays = true;
+            }
+            Step::CrashInClaim => {
+                self.claim.as_mut().filter(|it| !it.is_stray)?.is_stray = true;
+                self.has_strays = true;
+            }
+            Step::CrashAfterSuccess => one_less(&mut self.succeeded)?,
+            Step::StraysEnd => {
+                only_if(self.claim.is_none_or(|it| !it.is_stray))?;
+                self.has_strays = false;
+            }
+
+            Step::RetentionEnds => {
+                only_if(self.effects > 0)?;
+                if self.key == Some(Age::Young) {
+                    self.key = Some(Age::InGrace);
+                }
+            }
+            Step::GraceEnds => {
+                // What began within the retention has ended.
+                only_if(!self.is_protected || (self.running == 0 && !self.has_strays))?;
+                only_if(self.key == Some(Age::InGrace))?;
+                self.key = Some(Age::Old);
+            }
+            Step::Prune => {
+                self.key.take_if(|age| *age == Age::Old)?;
+            }
+
+            Step::LookUp => {
+                only_if(self.is_dead && self.key.is_some())?;
+                self.was_found = true;
+            }
+            Step::DeleteBooked(copies) => {
+                only_if(self.was_found)?;
+                take(&mut self.is_dead, copies)?;
+            }
+            Step::SendBack(copies) => {
+                shift(&mut self.is_dead, &mut self.is_visible, copies)?;
+                self.half_redriven += 1;
+            }
+            Step::DeleteLetter => one_less(&mut self.half_redriven)?,
+            Step::RedriveDies => {
+                one_less(&mut self.half_redriven)?;
+                self.is_dead = true;
+            }
+
+            Step::Lock => {
+                self.move_row(&[Row::Waiting], Row::Locked)?;
+                self.was_read = true;
+            }
+            Step::Relay => {
+                self.move_row(&[Row::Locked], Row::Accepted)?;
+                self.was_published = true;
+            }
+            Step::RelayWithoutReply => {
+                only_if(self.was_read)?;
+                self.was_published = true;
+            }
+            Step::Mark => self.move_row(&[Row::Accepted], Row::Marked)?,
+            Step::Unlock => self.move_row(&[Row::Locked, Row::Accepted], Row::Waiting)?,
+            Step::Park => self.move_row(&[Row::Locked], Row::Parked)?,
+            Step::Unpark => self.move_row(&[Row::Parked], Row::Waiting)?,
+        }
+        Some(())
+    }
+
+    fn begin(&mut self, is_stray: bool) -> Option<()> {
+        only_if(self.key.is_none() && self.claim.is_none())?;
+        self.claim = Some(Claim {
+            work: Work::Nothing,
+            is_proven: false,
+            is_stray,
+        });
+        Some(())
+    }
+
+    /// Proof and COMMIT are one query, so the handler can do nothing between them.
+    fn work(&mut self, from: &[Work], to: Work) -> Option<()> {
+        let claim = self.claim.as_mut()?;
+        (!claim.is_proven && from.contains(&claim.work)).then(|| claim.work = to)
+    }
+
+    /// The COMMIT of a broken transaction stores nothing, and is no error.
+    fn commit(&mut self) -> Option<Claim> {
+        let claim = self.claim.take_if(|it| it.is_proven)?;
+        if claim.work != Work::Broken {
+            self.key = Some(Age::Young);
+            self.effects += 1;
+            self.was_doubled |= self.is_protected;
+            self.is_protected = true;
+        }
+        if claim.work == Work::EffectAndOutbox {
+            self.outbox = Some(Row::Waiting);
+        }
+        Some(claim)
+    }
+
+    fn move_row(&mut self, from: &[Row], to: Row) -> Option<()> {
+        from.contains(&self.outbox?).then(|| self.outbox = Some(to))
+    }
+}
+
+fn only_if(condition: bool) -> Option<()> {
+    condition.then_some(())
+}
+
+fn one_less(count: &mut u32) -> Option<()> {
+    (*count > 0).then(|| *count -= 1)
+}
+
+fn take(place: &mut bool, copies: Copies) -> Option<()> {
+    place.then(|| *place = copies == Copies::More)
+}
+
+fn shift(from: &mut bool, to: &mut bool, copies: Copies) -> Option<()> {
+    take(from, copies).map(|()| *to = true)
+}
