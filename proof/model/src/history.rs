@@ -92,12 +92,13 @@ impl Step {
                 Some(Event::Failed)
             }
             Self::DeadLetter(_) => Some(Event::DeadLettered),
-            Self::SendBack(_) => Some(Event::SentBack),
+            Self::SendBack(_) | Self::SendBackLate => Some(Event::SentBack),
             Self::DeleteLetter | Self::DeleteBooked(_) => Some(Event::LetterDeleted),
             Self::Relay | Self::RelayWithoutReply => Some(Event::Published),
             Self::RetentionEnds => Some(Event::Aged),
             Self::Show(_)
             | Self::Delete(_)
+            | Self::DropCopy
             | Self::Claim
             | Self::ClaimAsStray
             | Self::FindKey

@@ -63,7 +63,14 @@ impl State {
                 only_if(self.was_reported)?;
                 take(&mut self.is_hidden, copies)?;
             }
-            Step::DeadLetter(copies) => shift(&mut self.is_visible, &mut self.is_dead, copies)?,
+            Step::DeadLetter(copies) => {
+                shift(&mut self.is_visible, &mut self.is_dead, copies)?;
+                self.was_dead = true;
+            }
+            Step::DropCopy => {
+                only_if(self.was_reported || self.was_found)?;
+                take(&mut self.is_visible, Copies::Last)?;
+            }
 
             Step::Claim => {
                 one_less(&mut self.running)?;
@@ -135,6 +142,10 @@ impl State {
             Step::SendBack(copies) => {
                 shift(&mut self.is_dead, &mut self.is_visible, copies)?;
                 self.half_redriven += 1;
+            }
+            Step::SendBackLate => {
+                only_if(self.was_dead)?;
+                self.is_visible = true;
             }
             Step::DeleteLetter => one_less(&mut self.half_redriven)?,
             Step::RedriveDies => {

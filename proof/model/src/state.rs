@@ -30,6 +30,7 @@ pub struct State {
     pub(crate) was_read: bool,
 
     pub(crate) was_sent: bool,
+    pub(crate) was_dead: bool,
     pub(crate) was_reported: bool,
     pub(crate) was_published: bool,
     /// The message has had its effect, and each delivery since then began within the key's retention.

@@ -16,6 +16,8 @@ pub enum Step {
     Delete(Copies),
     /// SQS moves a copy to the dead-letter queue.
     DeadLetter(Copies),
+    /// A FIFO queue drops a second copy of a message that has been dealt with.
+    DropCopy,
     /// A delivery writes the key in an open transaction.
     Claim,
     /// So does one that SQS has given up on: it was frozen, or its query was on the wire.
@@ -58,6 +60,8 @@ pub enum Step {
     DeleteBooked(Copies),
     /// The queue takes a letter's copy, which has the same key.
     SendBack(Copies),
+    /// The copy arrives after the redrive has lost the letter to another one.
+    SendBackLate,
     /// The redrive deletes the letter that it has sent back.
     DeleteLetter,
     /// The redrive dies between its two calls, or gets no reply to the first.
@@ -108,6 +112,7 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::Delete(More), Code("lambda-inbox/src/poll/source.rs", "delete")),
     (Step::DeadLetter(Last), World),
     (Step::DeadLetter(More), World),
+    (Step::DropCopy, World),
     (Step::Claim, Code("lambda-inbox-store/src/claim/mod.rs", "claim")),
     (Step::ClaimAsStray, Code("lambda-inbox-store/src/claim/mod.rs", "claim")),
     (Step::FindKey, Code("lambda-inbox-store/src/claim/not_won.rs", "read_existing")),
@@ -131,6 +136,7 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::DeleteBooked(More), Code("lambda-inbox-functions/src/redrive/letter.rs", "fate")),
     (Step::SendBack(Last), Code("lambda-inbox-functions/src/redrive/letter.rs", "send_back")),
     (Step::SendBack(More), Code("lambda-inbox-functions/src/redrive/letter.rs", "send_back")),
+    (Step::SendBackLate, Code("lambda-inbox-functions/src/redrive/letter.rs", "send_back")),
     (Step::DeleteLetter, Code("lambda-inbox-functions/src/redrive/run.rs", "one")),
     (Step::RedriveDies, World),
     (Step::Lock, Code("lambda-inbox-store/src/outbox/due.rs", "due")),

@@ -12,6 +12,8 @@ const POSSIBLE: &[(&str, &[Event])] = &[
     ("a COMMIT after the timeout", &[Failed, Effects(0), Effects(1)]),
     ("a redrive", &[Failed, DeadLettered, SentBack, LetterDeleted, Delivered, Done, Drained]),
     ("two redrives at once", &[Failed, SentBack, SentBack, LetterDeleted, LetterDeleted, Effects(0)]),
+    ("a redrive that was frozen", &[Failed, SentBack, LetterDeleted, SentBack, Delivered, Done, Drained]),
+    ("a copy that a FIFO queue drops", &[Done, Sent, Drained]),
     ("a letter that was booked", &[Failed, LetterDeleted, Effects(1), Drained]),
     ("a relay that was frozen", &[Done, Published, Marked, Published]),
     ("a copy after the retention", &[Done, Aged, KeyGone, Sent, Delivered, Done, Effects(2)]),
@@ -63,6 +65,6 @@ fn one_doubled_message_is_found_among_a_hundred_thousand() {
     }
     let events = history.len();
     assert_eq!(check(history.clone()), Ok(Checked { keys, events }));
-    history.push((9, Effects(2)));
-    assert_eq!(check(history).unwrap_err().key, 9);
+    history.push((0, Effects(2)));
+    assert_eq!(check(history).unwrap_err().key, 0);
 }
