@@ -45,6 +45,7 @@ impl Cluster {
         ClusterBuilder {
             fsync: false,
             settings: Vec::new(),
+            variables: Vec::new(),
             tls: None,
             primary: None,
         }
@@ -77,6 +78,12 @@ impl Cluster {
         self.supervisor.folder()
     }
 
+    /// From now on, a server that ends starts again. For this project's own tests, and not stable.
+    #[doc(hidden)]
+    pub fn keep_running(&self) -> std::io::Result<()> {
+        std::fs::write(self.folder().join("restart"), "")
+    }
+
     /// Stops the server and returns when its files are gone. Blocks the thread.
     pub fn stop(self) {
         drop(self);
@@ -89,6 +96,7 @@ impl Cluster {
 pub struct ClusterBuilder {
     fsync: bool,
     settings: Vec<String>,
+    variables: Vec<(String, String)>,
     tls: Option<Identity>,
     primary: Option<PgConnectOptions>,
 }
@@ -104,6 +112,13 @@ impl ClusterBuilder {
     pub fn setting(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let (name, value) = (name.into(), value.into());
         self.settings.push(format!("{name}={value}"));
+        self
+    }
+
+    /// An environment variable for the server. For this project's own tests, and not stable.
+    #[doc(hidden)]
+    pub fn env(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.variables.push((name.into(), value.into()));
         self
     }
 
@@ -168,6 +183,7 @@ impl ClusterBuilder {
             self.primary.as_ref().map(PgConnectOptions::get_port),
             self.tls.as_ref(),
             &self.arguments(port),
+            &self.variables,
         )
         .map_err(PostgresError::Supervisor)?;
         let options = PgConnectOptions::new_without_pgpass()

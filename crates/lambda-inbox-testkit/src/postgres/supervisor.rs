@@ -35,6 +35,7 @@ impl Supervisor {
         primary: Option<u16>,
         tls: Option<&Identity>,
         arguments: &[String],
+        variables: &[(String, String)],
     ) -> io::Result<Self> {
         let password = match primary {
             // A standby logs in to copy the primary, and gets the verifier with the copy.
@@ -54,6 +55,7 @@ impl Supervisor {
             .arg(std::env::temp_dir())
             .arg(primary.map(|port| port.to_string()).unwrap_or_default())
             .args(arguments)
+            .envs(variables.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

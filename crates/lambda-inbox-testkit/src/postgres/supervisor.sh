@@ -7,7 +7,7 @@
 # Stdin: in one line the superuser's password, or without a primary its verifier; the server's certificate and its key,
 # each in lines that a line with a dot ends; then nothing until the end.
 # Stdout: the cluster's folder in one line. In the folder: `log`; `ended` once the server is no more. The folder stays
-# until stdin ends, so that the log can be read.
+# until stdin ends, so that the log can be read. If somebody makes the file `restart` there, a server that ends starts again.
 
 # A terminal's Ctrl-C is for the process that holds stdin. Its answer to it reaches us as the end of stdin.
 trap '' INT TERM HUP PIPE
@@ -68,10 +68,16 @@ if initialise C.UTF-8 || initialise C; then
     # A Unix socket's path has room for about 100 bytes.
     sockets=$folder
     [ "${#folder}" -lt 80 ] || sockets=
-    "$binaries/postgres" -D "$folder/data" -c unix_socket_directories="$sockets" "$@" 3<&- &
-    server=$!
-    { cat <&3 >/dev/null; stop "$server"; } &
-    wait "$server"
+    while :; do
+        "$binaries/postgres" -D "$folder/data" -c unix_socket_directories="$sockets" "$@" 3<&- &
+        server=$!
+        { read -r _ <&3; rm -f "$folder/restart"; stop "$server"; } &
+        watcher=$!
+        wait "$server"
+        [ -e "$folder/restart" ] || break
+        kill -s KILL "$watcher"
+        nap
+    done
 fi
 : >"$folder/ended"
 cat <&3 >/dev/null

@@ -1,0 +1,86 @@
+//! The consumer of every service. It is also built with the older release, so it uses only what that one has.
+
+use lambda_inbox::outbox::{self, Outgoing};
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::{BoxError, BulkError, HandlerError, Inbox, Message};
+use serde::{Deserialize, Serialize};
+use std::env::var;
+
+const INSERT: &str = "INSERT INTO entry (service, writer, number, account, amount, key)";
+
+#[derive(Serialize, Deserialize)]
+struct Payment {
+    number: i64,
+    account: i64,
+    amount: i64,
+    /// What goes wrong at the first receive.
+    trouble: Option<String>,
+}
+
+async fn one(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), HandlerError> {
+    insert(std::slice::from_ref(message), conn).await?;
+    if let Ok(next) = var("NEXT_QUEUE") {
+        let mut outgoing = Outgoing::json(&next, &message.body);
+        if let Some(group) = message.group_id() {
+            outgoing = outgoing.group(group);
+        }
+        outbox::publish(conn, outgoing).await?;
+    }
+    Ok(make_trouble(message, conn).await?)
+}
+
+async fn many(messages: &[Message<Payment>], conn: &mut PgConnection) -> Result<(), BulkError> {
+    insert(messages, conn).await?;
+    for message in messages {
+        make_trouble(message, conn).await?;
+    }
+    Ok(())
+}
+
+async fn insert(messages: &[Message<Payment>], conn: &mut PgConnection) -> sqlx::Result<()> {
+    if var("LEAK").is_ok() {
+        std::mem::forget((vec![1_u8; 4096], std::fs::File::open("/dev/null")));
+    }
+    let column =
+        |of: fn(&Payment) -> i64| messages.iter().map(|it| of(&it.body)).collect::<Vec<_>>();
+    // Sorted by account, so that batches do not deadlock.
+    let sql = format!("{INSERT} SELECT $1, $2, * FROM unnest($3, $4, $5, $6) ORDER BY 4");
+    sqlx::query(sqlx::AssertSqlSafe(sql))
+        .bind(var("SERVICE").ok())
+        .bind(var("WRITER").ok())
+        .bind(column(|it| it.number))
+        .bind(column(|it| it.account))
+        .bind(column(|it| it.amount))
+        .bind(messages.iter().map(|it| it.key().id()).collect::<Vec<_>>())
+        .execute(conn)
+        .await
+        .map(drop)
+}
+
+async fn make_trouble(message: &Message<Payment>, conn: &mut PgConnection) -> sqlx::Result<()> {
+    let (Some(trouble), 1) = (&message.body.trouble, message.receive_count().get()) else {
+        return Ok(());
+    };
+    // The torture counts these lines.
+    eprintln!("{trouble}");
+    let sql = match trouble.as_str() {
+        "handler-hangs" => "SELECT pg_sleep(10)",
+        _ => "SELECT 1 / 0",
+    };
+    sqlx::query(sql).execute(conn).await.map(drop)
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), BoxError> {
+    let (name, writer) = (var("SERVICE")?, var("WRITER")?);
+    let inbox = Inbox::from_env(&name)?;
+    let service = match var("HANDLER")?.as_str() {
+        "One" => inbox.handler(one),
+        "Many" => inbox.bulk_handler(many),
+        _ => inbox.statement(&format!(
+            "{INSERT} SELECT '{name}', '{writer}', (body ->> 'number')::bigint, (body ->> 'account')::bigint, \
+             (body ->> 'amount')::bigint, key FROM fresh ORDER BY 4"
+        ))?,
+    };
+    lambda_inbox::run(service).await
+}

@@ -1,0 +1,160 @@
+//! What can go wrong, and how often it did. Some faults come on a timer (`lanes.rs`). The others strike by chance, when a
+//! function is invoked or SQS is called.
+
+pub(crate) mod lanes;
+pub(crate) mod scissors;
+mod server;
+
+use crate::world::lock;
+use clap::ValueEnum;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Each comment says what is counted. The report prints it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Fault {
+    /// processes killed in an invocation, or just after a receive
+    Kill,
+    /// processes frozen there for up to 9 s
+    Freeze,
+    /// programs that poll told to stop
+    Sigterm,
+    /// invocations with a deadline within the time that the last one took
+    ShortDeadline,
+    /// handlers that failed after their writes
+    HandlerFails,
+    /// handlers that hung after their writes
+    HandlerHangs,
+    /// connections to Postgres cut before a request
+    WireCut,
+    /// connections cut before a COMMIT
+    CommitLost,
+    /// connections cut between a COMMIT and its reply
+    CommitReplyLost,
+    /// times that the network held requests to Postgres back
+    BlackHole,
+    /// backends ended inside a transaction
+    BackendEnded,
+    /// fast shutdowns of Postgres
+    Restart,
+    /// immediate shutdowns, with crash recovery
+    Crash,
+    /// times that Postgres could not extend a file
+    DiskFull,
+    /// times that it could write nothing, not even its write-ahead log
+    WalFull,
+    /// times that it came back as a standby, and refused a writer
+    ReadOnly,
+    /// jumps of the binaries' clock that they read, up to two days either way
+    ProgramClock,
+    /// jumps of Postgres's clock that it read, up to an hour back and then ahead
+    ServerClock,
+    /// jumps of SQS's clock past all visibility timeouts and deduplication
+    QueueClock,
+    /// copies that SQS made of messages in flight or long deleted
+    Duplicate,
+    /// deletes that had no effect
+    DeleteLost,
+    /// connections to SQS cut before it acted
+    SqsRequestLost,
+    /// connections to SQS cut after it acted
+    SqsReplyLost,
+    /// single entries that SQS failed
+    SqsEntryFails,
+    /// dead letters that the redrive sent back
+    Redrive,
+    /// outbox messages that the relay sent in place of their consumer
+    Relay,
+    /// rows that the prune deleted
+    Prune,
+    /// migrations that ran again under load
+    Migration,
+    /// batches that the older release worked on
+    OlderRelease,
+}
+
+/// A defect put in on purpose, which the verdict must notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Plant {
+    /// Messages that a function reports as failed are deleted
+    Loss,
+    /// Functions do not see redrive stamps and the outbox's ids
+    Doubling,
+    /// Functions do not see which messages share a group
+    Disorder,
+    /// Some outbox messages count as sent, but never reach their queue
+    Unsent,
+    /// Handlers leak memory and open files (for the soak)
+    Leak,
+}
+
+pub(crate) struct Faults {
+    pub(crate) seed: u64,
+    /// Has only the faults of this run.
+    pub(crate) struck: Mutex<BTreeMap<Fault, u64>>,
+    are_on: AtomicBool,
+    random: Mutex<ChaCha8Rng>,
+}
+
+impl Faults {
+    /// They are switched off at first.
+    pub(crate) fn new(seed: u64, chosen: &[Fault]) -> Self {
+        Self {
+            seed,
+            struck: Mutex::new(chosen.iter().map(|it| (*it, 0)).collect()),
+            are_on: AtomicBool::new(false),
+            random: Mutex::new(ChaCha8Rng::seed_from_u64(!seed)),
+        }
+    }
+
+    pub(crate) fn switch(&self, on: bool) {
+        self.are_on.store(on, Ordering::Relaxed);
+    }
+
+    pub(crate) fn are_on(&self) -> bool {
+        self.are_on.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has(&self, fault: Fault) -> bool {
+        lock(&self.struck).contains_key(&fault)
+    }
+
+    pub(crate) fn is_missing(&self, fault: Fault) -> bool {
+        lock(&self.struck).get(&fault) == Some(&0)
+    }
+
+    /// Whether to try the fault now: once in `odds` times, and more often until it has struck.
+    pub(crate) fn rolls(&self, fault: Fault, odds: u32) -> bool {
+        let odds = if self.is_missing(fault) {
+            odds.min(10)
+        } else {
+            odds
+        };
+        self.are_on() && self.has(fault) && lock(&self.random).random_ratio(1, odds)
+    }
+
+    /// Rolls and counts a fault that cannot miss.
+    pub(crate) fn strikes(&self, fault: Fault, odds: u32) -> bool {
+        let strikes = self.rolls(fault, odds);
+        self.count(fault, u64::from(strikes));
+        strikes
+    }
+
+    pub(crate) fn count(&self, fault: Fault, times: u64) {
+        lock(&self.struck)
+            .entry(fault)
+            .and_modify(|it| *it += times);
+    }
+
+    pub(crate) fn below(&self, end: usize) -> usize {
+        lock(&self.random).random_range(0..end)
+    }
+
+    pub(crate) fn up_to(&self, time: Duration) -> Duration {
+        time.mul_f64(lock(&self.random).random())
+    }
+}

@@ -1,0 +1,129 @@
+//! All faults at once. Each service has two functions and a program that polls.
+
+use crate::faults::{Fault, Faults, Plant, lanes};
+use crate::name;
+use crate::verdict::{self, Findings};
+use crate::world::producer::Producer;
+use crate::world::service::SERVICES;
+use crate::world::{PATIENCE, Tasks, World, lambda, lock, operator, poller, program};
+use anyhow::{Result, ensure};
+use clap::ValueEnum;
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The producer slows down if the consumers fall behind.
+const PER_SECOND_MAX: u32 = 200;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Case {
+    pub(crate) seed: u64,
+    pub(crate) messages: u32,
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) plant: Option<Plant>,
+}
+
+pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
+    let (world, mut tasks) = World::start(Faults::new(case.seed, &case.faults), case.plant).await?;
+    world.faults.switch(true);
+    let ran = tokio::try_join!(
+        deploy(&world, &mut tasks),
+        lanes::run(&world, lanes::OUTSIDE),
+        produce(&world, case)
+    );
+    if prints {
+        for (fault, count) in lock(&world.faults.struck).iter() {
+            let what = fault
+                .to_possible_value()
+                .and_then(|it| it.get_help().cloned());
+            println!(
+                "  {:<18}{count:>7}  {}",
+                name(*fault),
+                what.unwrap_or_default()
+            );
+        }
+    }
+    verdict::after(&world, tasks, ran.map(drop), prints).await
+}
+
+/// In the order of an upgrade: the older release on its own tables, the migration, and then this release beside it.
+async fn deploy(world: &Arc<World>, tasks: &mut Tasks) -> Result<()> {
+    let has_older = world.faults.has(Fault::OlderRelease);
+    let first = if has_older {
+        program::OLDER_CONSUMER
+    } else {
+        program::CONSUMER
+    };
+    for service in SERVICES {
+        tasks.spawn(lambda::run(world.clone(), service, first));
+    }
+    if has_older {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        operator::migrate(world, program::MIGRATE).await?;
+    }
+    tasks.spawn(operator::relay(world.clone()));
+    for service in SERVICES {
+        tasks.spawn(lambda::run(world.clone(), service, program::CONSUMER));
+        tasks.spawn(poller::run(world.clone(), service));
+        tasks.spawn(operator::redrive(world.clone(), service));
+    }
+    lanes::run(world, lanes::UPKEEP).await
+}
+
+/// Sends the case's messages, and then more until each fault has struck.
+async fn produce(world: &World, case: &Case) -> Result<()> {
+    let (mut producer, began) = (Producer::new(world, PER_SECOND_MAX), Instant::now());
+    while producer.sent < case.messages {
+        producer.burst(world).await?;
+        if producer.sent.is_multiple_of(10_000) {
+            println!(
+                "  {} sent after {} s",
+                producer.sent,
+                began.elapsed().as_secs()
+            );
+        }
+    }
+    let began = Instant::now();
+    while let Some(fault) = missing(world, case)? {
+        ensure!(
+            began.elapsed() < PATIENCE,
+            "the fault {} never struck",
+            name(fault)
+        );
+        producer.burst(world).await?;
+    }
+    world.faults.switch(false);
+    Ok(())
+}
+
+fn missing(world: &World, case: &Case) -> Result<Option<Fault>> {
+    let stderr = world.stderr()?;
+    for fault in [Fault::HandlerFails, Fault::HandlerHangs] {
+        let count = stderr.matches(&name(fault)).count() as u64;
+        lock(&world.faults.struck)
+            .entry(fault)
+            .and_modify(|it| *it = count);
+    }
+    Ok(case
+        .faults
+        .iter()
+        .copied()
+        .find(|it| world.faults.is_missing(*it)))
+}
+
+/// The command that runs the case.
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "scripts/torture storm --seed {} --messages {}",
+            self.seed, self.messages
+        )?;
+        if self.faults != Fault::value_variants() {
+            let names: Vec<_> = self.faults.iter().copied().map(name).collect();
+            write!(f, " --only {}", names.join(","))?;
+        }
+        self.plant
+            .map_or(Ok(()), |it| write!(f, " --plant {}", name(it)))
+    }
+}

@@ -1,0 +1,67 @@
+//! The traffic. The same seed gives the same messages.
+
+use super::service::Service;
+use super::{World, until};
+use crate::faults::Fault;
+use anyhow::Result;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::time::Duration;
+use tokio::time::{Interval, MissedTickBehavior, interval};
+
+const ACCOUNTS: i64 = 200;
+/// The simulator reads a whole FIFO queue for each receive.
+const BACKLOG_MAX: usize = 1000;
+/// Messages come in bursts, so that batches have several.
+const BURST: u32 = 20;
+
+pub(crate) struct Producer {
+    random: ChaCha8Rng,
+    pace: Interval,
+    account: i64,
+    pub(crate) sent: u32,
+}
+
+impl Producer {
+    pub(crate) fn new(world: &World, per_second: u32) -> Self {
+        let mut pace = interval(Duration::from_secs(1) * BURST / per_second);
+        pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        Self {
+            random: ChaCha8Rng::seed_from_u64(world.faults.seed),
+            pace,
+            account: 0,
+            sent: 0,
+        }
+    }
+
+    pub(crate) async fn burst(&mut self, world: &World) -> Result<()> {
+        self.pace.tick().await;
+        until("the queues get shorter", || async {
+            world.queues().backlog() < BACKLOG_MAX
+        })
+        .await?;
+        let services: Vec<_> = Service::first().collect();
+        let mut queues = world.queues();
+        for _ in 0..BURST {
+            // Neighbours often share their group.
+            if self.random.random_ratio(1, 8) {
+                self.account = self.random.random_range(0..ACCOUNTS);
+            }
+            let trouble = match self.random.random_range(0..1000) {
+                0 => Some(Fault::HandlerHangs),
+                1..=10 => Some(Fault::HandlerFails),
+                _ => None,
+            };
+            let trouble = trouble.filter(|it| world.faults.has(*it)).map(crate::name);
+            let service = services[self.random.random_range(0..services.len())];
+            queues.produce(
+                service,
+                self.account,
+                self.random.random_range(1..100_000),
+                trouble,
+            )?;
+        }
+        self.sent += BURST;
+        Ok(())
+    }
+}

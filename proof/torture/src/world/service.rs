@@ -1,0 +1,85 @@
+//! The six services. Each has a queue and a consumer of its own name.
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) const REGION: &str = "eu-central-1";
+pub(crate) const ACCOUNT: &str = "111122223333";
+
+/// One message of one service, with all its copies: the service's name and the payment's number.
+pub(crate) type Key = (&'static str, i64);
+
+/// The body of every message.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Payment {
+    pub(crate) number: i64,
+    /// Also the message group.
+    pub(crate) account: i64,
+    pub(crate) amount: i64,
+    pub(crate) trouble: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Handler {
+    One,
+    Many,
+    Statement,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Service {
+    pub(crate) name: &'static str,
+    pub(crate) handler: Handler,
+    pub(crate) layout: &'static str,
+    /// The service whose outbox fills the queue. Without one, the producer does.
+    pub(crate) behind: Option<&'static str>,
+}
+
+pub(crate) const SERVICES: [Service; 6] = [
+    Service::new("payments", Handler::One, "keyed", None),
+    Service::new("accounts.fifo", Handler::One, "keyed", None),
+    Service::new("sales", Handler::Many, "keyed", None),
+    Service::new("fees", Handler::Statement, "time-ordered", None),
+    Service::new("receipts", Handler::Many, "time-ordered", Some("payments")),
+    Service::new("audit.fifo", Handler::One, "keyed", Some("accounts.fifo")),
+];
+
+impl Service {
+    const fn new(
+        name: &'static str,
+        handler: Handler,
+        layout: &'static str,
+        behind: Option<&'static str>,
+    ) -> Self {
+        Self {
+            name,
+            handler,
+            layout,
+            behind,
+        }
+    }
+
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        SERVICES.into_iter().find(|it| it.name == name)
+    }
+
+    /// Those that the producer sends to.
+    pub(crate) fn first() -> impl Iterator<Item = Self> {
+        SERVICES.into_iter().filter(|it| it.behind.is_none())
+    }
+
+    pub(crate) fn next(self) -> Option<Self> {
+        SERVICES.into_iter().find(|it| it.behind == Some(self.name))
+    }
+
+    pub(crate) fn is_fifo(self) -> bool {
+        self.name.ends_with(".fifo")
+    }
+
+    pub(crate) fn key(self, body: &str) -> serde_json::Result<Key> {
+        Ok((self.name, serde_json::from_str::<Payment>(body)?.number))
+    }
+}
+
+pub(crate) fn arn(queue: &str) -> String {
+    format!("arn:aws:sqs:{REGION}:{ACCOUNT}:{queue}")
+}
