@@ -15,10 +15,11 @@ use tokio::net::TcpListener;
 /// The second message's claim travels with the first one's COMMIT.
 const BATCH: usize = 2;
 
-pub(crate) async fn run(seed: u64, plant: Option<Plant>) -> Result<Findings> {
-    println!("Cuts: after each single message between a function and Postgres");
+/// With a `stride` above 1, the seed chooses which places are cut.
+pub(crate) async fn run(seed: u64, stride: u64, plant: Option<Plant>) -> Result<Findings> {
+    println!("Cuts: after 1 in {stride} of the messages between a function and Postgres");
     let (world, mut tasks) = World::start(Faults::new(seed, &[]), plant).await?;
-    let swept = try_join_all(Service::first().map(|it| sweep(&world, it))).await;
+    let swept = try_join_all(Service::first().map(|it| sweep(&world, it, stride))).await;
     // Only now, because a relay that takes a function's rows would shorten its conversation.
     tasks.spawn(operator::relay(world.clone()));
     for service in SERVICES {
@@ -28,7 +29,7 @@ pub(crate) async fn run(seed: u64, plant: Option<Plant>) -> Result<Findings> {
     verdict::after(&world, tasks, swept.map(drop), true).await
 }
 
-async fn sweep(world: &World, service: Service) -> Result<()> {
+async fn sweep(world: &World, service: Service, stride: u64) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let mut variables = program::of_consumer(world, service, "functions");
     variables.push(program::database_url(world, listener.local_addr()?.port()));
@@ -47,7 +48,8 @@ async fn sweep(world: &World, service: Service) -> Result<()> {
                     None,
                 )?;
             }
-            let scissors = Scissors::after(*cuts + 1, sender);
+            let place = 1 + world.faults.seed % stride + *cuts * stride;
+let scissors = Scissors::after(place as i64, sender);
             tokio::select! {
                 done = empty(world, service, &mut function) => done?,
                 error = scissors.clone().serve(&listener, world.cluster.options().get_port()) => return Err(error.into()),

@@ -73,25 +73,21 @@ async fn deploy(world: &Arc<World>, tasks: &mut Tasks) -> Result<()> {
 /// Sends the case's messages, and then more until each fault has struck.
 async fn produce(world: &World, case: &Case) -> Result<()> {
     let (mut producer, began) = (Producer::new(world, PER_SECOND_MAX), Instant::now());
-    while producer.sent < case.messages {
-        producer.burst(world).await?;
-        if producer.sent.is_multiple_of(10_000) {
-            println!(
-                "  {} sent after {} s",
-                producer.sent,
-                began.elapsed().as_secs()
-            );
-        }
-    }
-    let began = Instant::now();
-    while let Some(fault) = missing(world, case)? {
-        ensure!(
-            began.elapsed() < PATIENCE,
-            "the fault {} never struck",
-            name(fault)
-        );
-        producer.burst(world).await?;
-    }
+let mut all_sent = None;
+loop {
+match missing(world, case)? {
+_ if producer.sent < case.messages => {}
+None => break,
+Some(fault) => {
+let waited = all_sent.get_or_insert_with(Instant::now).elapsed();
+ensure!(waited < PATIENCE, "the fault {} never struck", name(fault));
+}
+}
+producer.burst(world).await?;
+if producer.sent.is_multiple_of(10_000) {
+println!("  {} sent after {} s", producer.sent, began.elapsed().as_secs());
+}
+}
     world.faults.switch(false);
     Ok(())
 }
@@ -119,10 +115,13 @@ impl fmt::Display for Case {
             "scripts/torture storm --seed {} --messages {}",
             self.seed, self.messages
         )?;
-        if self.faults != Fault::value_variants() {
-            let names: Vec<_> = self.faults.iter().copied().map(name).collect();
-            write!(f, " --only {}", names.join(","))?;
-        }
+let all = Fault::value_variants().iter().copied();
+let (only, without): (Vec<_>, Vec<_>) = all.partition(|it| self.faults.contains(it));
+let (option, faults) = if (1..without.len()).contains(&only.len()) { ("only", only) } else { ("without", without) };
+if !faults.is_empty() {
+let names: Vec<_> = faults.into_iter().map(name).collect();
+write!(f, " --{option} {}", names.join(","))?;
+}
         self.plant
             .map_or(Ok(()), |it| write!(f, " --plant {}", name(it)))
     }

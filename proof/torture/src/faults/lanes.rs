@@ -22,7 +22,7 @@ type Lane = (f64, &'static [(Fault, Strike)]);
 
 pub(crate) const OUTSIDE: &[Lane] = &[
     (
-        12.0,
+        30.0,
         &[
             (Fault::Restart, |it| server::restart(it, "INT").boxed()),
             (Fault::Crash, |it| server::restart(it, "QUIT").boxed()),
@@ -49,7 +49,7 @@ pub(crate) const OUTSIDE: &[Lane] = &[
         2.0,
         &[(Fault::BackendEnded, |it| server::end_backends(it).boxed())],
     ),
-    (40.0, &[(Fault::BlackHole, |it| black_hole(it).boxed())]),
+    (60.0, &[(Fault::BlackHole, |it| black_hole(it).boxed())]),
     (
         8.0,
         &[
@@ -129,9 +129,9 @@ async fn program_clock(world: &World) -> Result<u64> {
     jump(&world.program_shim, seconds, -seconds).await
 }
 
-/// It ends later than it ever was, because the outbox waits for the time that it has noted.
+/// Only seconds back, because Postgres's timeouts then come that much later, and a hung handler keeps its locks.
 async fn server_clock(world: &World) -> Result<u64> {
-    let back = 1 + world.faults.below(3600) as i64;
+    let back = 1 + world.faults.below(10) as i64;
     jump(&world.server_shim, -back, back + 30).await
 }
 

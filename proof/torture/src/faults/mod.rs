@@ -51,7 +51,7 @@ pub(crate) enum Fault {
     ReadOnly,
     /// jumps of the binaries' clock that they read, up to two days either way
     ProgramClock,
-    /// jumps of Postgres's clock that it read, up to an hour back and then ahead
+    /// jumps of Postgres's clock that it read, up to 10 s back and then 40 s ahead
     ServerClock,
     /// jumps of SQS's clock past all visibility timeouts and deduplication
     QueueClock,

@@ -139,8 +139,8 @@ impl World {
         let (mut least, mut since) = (usize::MAX, Instant::now());
         loop {
             let before = self.queues().left();
-            let sql = "SELECT count(*) FROM lambda_inbox.outbox WHERE done_at IS NULL";
-            let unsent: i64 = sqlx::query_scalar(sql).fetch_one(&self.database).await?;
+            let sql = "SELECT count(*), count(*) FILTER (WHERE due_at > clock_timestamp()) FROM lambda_inbox.outbox WHERE done_at IS NULL";
+            let (unsent, paused): (i64, i64) = sqlx::query_as(sql).fetch_one(&self.database).await?;
             let queued = before.max(self.queues().left());
             match queued + unsent as usize {
                 0 => return Ok(()),
@@ -151,7 +151,7 @@ impl World {
                 ),
             }
             // Otherwise failed sends wait for 30 s, and the letters of a killed redrive for five minutes.
-            self.server_shim.advance(10)?;
+            self.server_shim.advance(if paused > 0 { 30 } else { 0 })?;
             for pair in self.queues().pairs.values_mut() {
                 pair.dead.advance(Duration::from_secs(20));
             }

@@ -1,6 +1,6 @@
-//! The traffic. The same seed gives the same messages.
+//! The traffic. The same seed gives the same payments.
 
-use super::service::Service;
+use super::service::{Handler, Service};
 use super::{World, until};
 use crate::faults::Fault;
 use anyhow::Result;
@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-const ACCOUNTS: i64 = 200;
+const ACCOUNTS: i64 = 1000;
 /// The simulator reads a whole FIFO queue for each receive.
 const BACKLOG_MAX: usize = 1000;
 /// Messages come in bursts, so that batches have several.
@@ -40,16 +40,18 @@ impl Producer {
             world.queues().backlog() < BACKLOG_MAX
         })
         .await?;
-        let services: Vec<_> = Service::first().collect();
+        // Those that take a batch at once get twice as much.
+let fast = Service::first().filter(|it| !matches!(it.handler, Handler::One));
+let services: Vec<_> = Service::first().chain(fast).collect();
         let mut queues = world.queues();
         for _ in 0..BURST {
             // Neighbours often share their group.
             if self.random.random_ratio(1, 8) {
                 self.account = self.random.random_range(0..ACCOUNTS);
             }
-            let trouble = match self.random.random_range(0..1000) {
-                0 => Some(Fault::HandlerHangs),
-                1..=10 => Some(Fault::HandlerFails),
+            let trouble = match self.random.random_range(0..2000) { 0 => Some(Fault::HandlerHangs),
+// So that a short run has some.
+1..=10 if world.faults.is_missing(Fault::HandlerHangs) => Some(Fault::HandlerHangs), 11..=30 => Some(Fault::HandlerFails),
                 _ => None,
             };
             let trouble = trouble.filter(|it| world.faults.has(*it)).map(crate::name);
