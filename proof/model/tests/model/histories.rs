@@ -14,6 +14,7 @@ const POSSIBLE: &[(&str, &[Event])] = &[
     ("two redrives at once", &[Failed, SentBack, SentBack, LetterDeleted, LetterDeleted, Effects(0)]),
     ("a redrive that was frozen", &[Failed, SentBack, LetterDeleted, SentBack, Delivered, Done, Drained]),
     ("a copy that a FIFO queue drops", &[Done, Sent, Drained]),
+    ("copies as letters beside an open delivery", &[DeadLettered, DeadLettered, SentBack, SentBack, LetterDeleted, Done, LetterDeleted, Drained]),
     ("a letter that was booked", &[Failed, LetterDeleted, Effects(1), Drained]),
     ("a relay that was frozen", &[Done, Published, Marked, Published]),
     ("a copy after the retention", &[Done, Aged, KeyGone, Sent, Delivered, Done, Effects(2)]),
