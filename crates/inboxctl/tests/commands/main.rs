@@ -9,6 +9,8 @@
 mod doctor;
 mod function;
 mod key;
+mod letters;
+mod parking;
 mod questions;
 mod redrive;
 mod refusals;

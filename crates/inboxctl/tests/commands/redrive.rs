@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 use wiremock::matchers::header;
 use wiremock::{Mock, MockServer, ResponseTemplate};
 
-fn mock(action: &str, answer: Value) -> Mock {
+pub(crate) fn mock(action: &str, answer: Value) -> Mock {
     let answer = ResponseTemplate::new(200).set_body_json(answer);
     Mock::given(header("x-amz-target", format!("AmazonSQS.{action}"))).respond_with(answer)
 }
 
 /// Gives out one letter, and always reports the same counts.
-async fn sqs(visible: &str, hidden: &str) -> MockServer {
+pub(crate) async fn sqs(visible: &str, hidden: &str) -> MockServer {
     let sqs = MockServer::start().await;
     let trace = "Root=1-6b1c2d3e-00112233445566778899aabb;Lineage=1:5c0ffee5:16;Sampled=1";
     let letter = json!({
@@ -33,7 +33,7 @@ async fn sqs(visible: &str, hidden: &str) -> MockServer {
     sqs
 }
 
-fn redrive(sqs: &MockServer, world: &World, queue: &str, flag: &str) -> Value {
+pub(crate) fn redrive(sqs: &MockServer, world: &World, queue: &str, flag: &str) -> Value {
     let queues = format!("--from {0}/1/dead-{queue} --to {0}/1/{queue}", sqs.uri());
     let line = format!("redrive {queues} --consumer shop --key message-id --json {flag}");
     with_aws(sqs, Some(world), &line).json()
@@ -58,7 +58,7 @@ async fn hidden_letters_are_unseen_and_deleted_ones_that_sqs_still_counts_are_no
     }
 }
 
-async fn entries(sqs: &MockServer, action: &str) -> Vec<Value> {
+pub(crate) async fn entries(sqs: &MockServer, action: &str) -> Vec<Value> {
     let mut requests = sqs.received_requests().await.unwrap();
     requests.retain(|it| it.headers["x-amz-target"] == format!("AmazonSQS.{action}"));
     let bodies = requests.iter().map(|it| it.body_json::<Value>().unwrap());

@@ -153,3 +153,23 @@ impl Messages {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_the_response_leaves_out_is_deleted_and_nothing_if_it_names_a_stranger() {
+        let message = |id: &str| {
+            let mut message = SqsMessage::default();
+            message.message_id = Some(id.to_owned());
+            message
+        };
+        let messages = Messages(["a", "b", "a"].map(message).into());
+        let mut response = SqsBatchResponse::default();
+        response.add_failure("a");
+        assert_eq!(messages.done(&response).unwrap(), [&message("b")]);
+        response.add_failure("c");
+        assert!(messages.done(&response).is_err());
+    }
+}
