@@ -49,7 +49,7 @@ async fn sweep(world: &World, service: Service, stride: u64) -> Result<()> {
                 )?;
             }
             let place = 1 + world.faults.seed % stride + *cuts * stride;
-let scissors = Scissors::after(place as i64, sender);
+            let scissors = Scissors::after(place as i64, sender);
             tokio::select! {
                 done = empty(world, service, &mut function) => done?,
                 error = scissors.clone().serve(&listener, world.cluster.options().get_port()) => return Err(error.into()),

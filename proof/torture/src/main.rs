@@ -96,7 +96,14 @@ async fn main() -> Result<()> {
 
 async fn run(options: &Options, seed: u64) -> Result<bool> {
     let stride = if options.form == Form::Short { 5 } else { 1 };
-let cuts = async || anyhow::Ok(cuts::run(seed, stride, options.plant).await?.report().is_none());
+    let cuts = async || {
+        anyhow::Ok(
+            cuts::run(seed, stride, options.plant)
+                .await?
+                .report()
+                .is_none(),
+        )
+    };
     match options.form {
         Form::Short | Form::Long => Ok(cuts().await? && run_storm(options, seed).await?),
         Form::Cuts => cuts().await,
@@ -128,7 +135,9 @@ async fn run_storm(options: &Options, seed: u64) -> Result<bool> {
             options.form == Form::Short,
             "the older release is not built: run `git fetch --unshallow`, or say --without older-release"
         );
-        println!("Left out: the older release, which takes minutes to build; `scripts/torture storm` has it");
+        println!(
+            "Left out: the older release, which takes minutes to build; `scripts/torture storm` has it"
+        );
         faults.retain(|it| *it != Fault::OlderRelease);
     }
     let messages = options.messages.unwrap_or(if options.form == Form::Long {

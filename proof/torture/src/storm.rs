@@ -2,11 +2,11 @@
 
 use crate::faults::{Fault, Faults, Plant, lanes};
 use crate::name;
-use crate::verdict::{self, Findings};
+use crate::verdict::{self, Findings, Rule};
 use crate::world::producer::Producer;
 use crate::world::service::SERVICES;
 use crate::world::{PATIENCE, Tasks, World, lambda, lock, operator, poller, program};
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::ValueEnum;
 use std::fmt;
 use std::sync::Arc;
@@ -43,7 +43,11 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
             );
         }
     }
-    verdict::after(&world, tasks, ran.map(drop), prints).await
+    let mut findings = verdict::after(&world, tasks, ran.map(drop), prints).await?;
+    if let Some(fault) = missing(&world, case)? {
+        findings.add(Rule::NeverStruck, name(fault));
+    }
+    Ok(findings)
 }
 
 /// In the order of an upgrade: the older release on its own tables, the migration, and then this release beside it.
@@ -73,21 +77,23 @@ async fn deploy(world: &Arc<World>, tasks: &mut Tasks) -> Result<()> {
 /// Sends the case's messages, and then more until each fault has struck.
 async fn produce(world: &World, case: &Case) -> Result<()> {
     let (mut producer, began) = (Producer::new(world, PER_SECOND_MAX), Instant::now());
-let mut all_sent = None;
-loop {
-match missing(world, case)? {
-_ if producer.sent < case.messages => {}
-None => break,
-Some(fault) => {
-let waited = all_sent.get_or_insert_with(Instant::now).elapsed();
-ensure!(waited < PATIENCE, "the fault {} never struck", name(fault));
-}
-}
-producer.burst(world).await?;
-if producer.sent.is_multiple_of(10_000) {
-println!("  {} sent after {} s", producer.sent, began.elapsed().as_secs());
-}
-}
+    let mut all_sent = None;
+    loop {
+        let has_all_faults = missing(world, case)?.is_none();
+        if producer.sent >= case.messages
+            && (has_all_faults || all_sent.get_or_insert_with(Instant::now).elapsed() > PATIENCE)
+        {
+            break;
+        }
+        producer.burst(world).await?;
+        if producer.sent.is_multiple_of(10_000) {
+            println!(
+                "  {} sent after {} s",
+                producer.sent,
+                began.elapsed().as_secs()
+            );
+        }
+    }
     world.faults.switch(false);
     Ok(())
 }
@@ -100,11 +106,13 @@ fn missing(world: &World, case: &Case) -> Result<Option<Fault>> {
             .entry(fault)
             .and_modify(|it| *it = count);
     }
+    // If no send fails, consumers may leave nothing to the relay.
+    let must_strike = |it| it != Fault::Relay || world.faults.has(Fault::SqsEntryFails);
     Ok(case
         .faults
         .iter()
         .copied()
-        .find(|it| world.faults.is_missing(*it)))
+        .find(|it| world.faults.is_missing(*it) && must_strike(*it)))
 }
 
 /// The command that runs the case.
@@ -115,13 +123,17 @@ impl fmt::Display for Case {
             "scripts/torture storm --seed {} --messages {}",
             self.seed, self.messages
         )?;
-let all = Fault::value_variants().iter().copied();
-let (only, without): (Vec<_>, Vec<_>) = all.partition(|it| self.faults.contains(it));
-let (option, faults) = if (1..without.len()).contains(&only.len()) { ("only", only) } else { ("without", without) };
-if !faults.is_empty() {
-let names: Vec<_> = faults.into_iter().map(name).collect();
-write!(f, " --{option} {}", names.join(","))?;
-}
+        let all = Fault::value_variants().iter().copied();
+        let (only, without): (Vec<_>, Vec<_>) = all.partition(|it| self.faults.contains(it));
+        let (option, faults) = if (1..without.len()).contains(&only.len()) {
+            ("only", only)
+        } else {
+            ("without", without)
+        };
+        if !faults.is_empty() {
+            let names: Vec<_> = faults.into_iter().map(name).collect();
+            write!(f, " --{option} {}", names.join(","))?;
+        }
         self.plant
             .map_or(Ok(()), |it| write!(f, " --plant {}", name(it)))
     }

@@ -17,6 +17,7 @@ pub(crate) enum Rule {
     Panic,
     Stuck,
     Grows,
+    NeverStruck,
 }
 
 /// For each rule that was broken: how often, and the first example.

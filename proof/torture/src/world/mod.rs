@@ -140,7 +140,8 @@ impl World {
         loop {
             let before = self.queues().left();
             let sql = "SELECT count(*), count(*) FILTER (WHERE due_at > clock_timestamp()) FROM lambda_inbox.outbox WHERE done_at IS NULL";
-            let (unsent, paused): (i64, i64) = sqlx::query_as(sql).fetch_one(&self.database).await?;
+            let (unsent, paused): (i64, i64) =
+                sqlx::query_as(sql).fetch_one(&self.database).await?;
             let queued = before.max(self.queues().left());
             match queued + unsent as usize {
                 0 => return Ok(()),

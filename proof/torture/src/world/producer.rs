@@ -41,17 +41,19 @@ impl Producer {
         })
         .await?;
         // Those that take a batch at once get twice as much.
-let fast = Service::first().filter(|it| !matches!(it.handler, Handler::One));
-let services: Vec<_> = Service::first().chain(fast).collect();
+        let fast = Service::first().filter(|it| !matches!(it.handler, Handler::One));
+        let services: Vec<_> = Service::first().chain(fast).collect();
         let mut queues = world.queues();
         for _ in 0..BURST {
             // Neighbours often share their group.
             if self.random.random_ratio(1, 8) {
                 self.account = self.random.random_range(0..ACCOUNTS);
             }
-            let trouble = match self.random.random_range(0..2000) { 0 => Some(Fault::HandlerHangs),
-// So that a short run has some.
-1..=10 if world.faults.is_missing(Fault::HandlerHangs) => Some(Fault::HandlerHangs), 11..=30 => Some(Fault::HandlerFails),
+            let trouble = match self.random.random_range(0..2000) {
+                0 => Some(Fault::HandlerHangs),
+                // So that a short run has some.
+                1..=10 if world.faults.is_missing(Fault::HandlerHangs) => Some(Fault::HandlerHangs),
+                11..=30 => Some(Fault::HandlerFails),
                 _ => None,
             };
             let trouble = trouble.filter(|it| world.faults.has(*it)).map(crate::name);
