@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/time.h>
@@ -67,4 +69,14 @@ ssize_t pwritev(int file, const struct iovec *parts, int count, off_t at) {
 int posix_fallocate(int file, off_t at, off_t count) {
     REAL(posix_fallocate);
     return is_refused(file, at) ? ENOSPC : real(file, at, count);
+}
+
+// lambda_runtime sets this variable in each invocation, and glibc never frees an old value. The inbox cannot prevent that
+// leak. We reuse one buffer, so that the soak sees any other.
+int setenv(const char *name, const char *value, int replaces) {
+    REAL(setenv);
+    static char trace[256];
+    if (strcmp(name, "_X_AMZN_TRACE_ID")) return real(name, value, replaces);
+    snprintf(trace, sizeof trace, "%s=%s", name, value);
+    return putenv(trace);
 }
