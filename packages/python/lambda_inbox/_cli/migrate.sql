@@ -8,12 +8,11 @@ SET LOCAL idle_in_transaction_session_timeout = 100000;
 SET LOCAL timezone = 'UTC';
 SET LOCAL datestyle = 'ISO, YMD';
 SET LOCAL synchronous_commit = off;
-SELECT pg_advisory_xact_lock(hashtextextended('lambda_inbox/ddl/lambda_inbox', 0));
+SELECT pg_advisory_xact_lock(hashtextextended('lambda_inbox/ddl/lambda_inbox', 0)) IS NOT NULL AS locked;
 SET LOCAL lock_timeout = 2000;
 SET LOCAL statement_timeout = 30000;
 SET LOCAL idle_in_transaction_session_timeout = 10000;
 SET LOCAL synchronous_commit = on;
-SET LOCAL client_min_messages = warning;
 
 DO $all____________________________________________________________$
 DECLARE
@@ -685,16 +684,22 @@ IF true THEN EXECUTE $file______________________________________________________
 --
 -- Both functions have the owner's rights, so a role that may use the schema needs no further grant.
 
-CREATE TABLE IF NOT EXISTS "lambda_inbox".inbox_reader (
-    consumer text COLLATE "C",
-    function_name text COLLATE "C",
-    queue text COLLATE "C",
-    first_seen timestamptz NOT NULL DEFAULT now(),
-    last_seen timestamptz NOT NULL DEFAULT now(),
-    -- A person sets it. Two readers that both have it may share their name.
-    is_accepted boolean NOT NULL DEFAULT false,
-    PRIMARY KEY (consumer, function_name, queue)
-);
+DO $_______________________________________________________________$
+BEGIN
+    -- Not with IF NOT EXISTS, which prints a notice in each run.
+    IF to_regclass('"lambda_inbox".inbox_reader') IS NULL THEN
+        CREATE TABLE "lambda_inbox".inbox_reader (
+            consumer text COLLATE "C",
+            function_name text COLLATE "C",
+            queue text COLLATE "C",
+            first_seen timestamptz NOT NULL DEFAULT now(),
+            last_seen timestamptz NOT NULL DEFAULT now(),
+            -- A person sets it. Two readers that both have it may share their name.
+            is_accepted boolean NOT NULL DEFAULT false,
+            PRIMARY KEY (consumer, function_name, queue)
+        );
+    END IF;
+END $_______________________________________________________________$;
 
 -- The names that several functions have used in the last week, with these functions and their queues. Null asks for all names.
 CREATE OR REPLACE FUNCTION "lambda_inbox".shared_names(only_consumer text) RETURNS TABLE (consumer text, readers text)
@@ -712,8 +717,8 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
     WHERE EXISTS (
         SELECT FROM reader AS other
         WHERE other.consumer = one.consumer AND NOT (other.is_accepted AND one.is_accepted)
-            -- Functions on the same queue do the same work: one was renamed, or is the next release.
-            AND NOT other.queues && one.queues
+            -- Functions do the same work if one reads all queues of the other: one was renamed, or is the next release.
+            AND NOT (other.queues @> one.queues OR one.queues @> other.queues)
             -- If one has gone on for a day without the other, it has replaced it.
             AND other.last_seen BETWEEN one.last_seen - interval '1 day' AND one.last_seen + interval '1 day')
     GROUP BY consumer ORDER BY consumer
@@ -747,6 +752,22 @@ BEGIN
             'follow "Two functions under one name" in the guide "Operating", which also says how to accept a shared name',
             consumer, readers)
         FROM "lambda_inbox".shared_names($1));
+END $_______________________________________________________________$;
+
+GRANT EXECUTE ON FUNCTION "lambda_inbox".shared_names, "lambda_inbox".note_reader TO PUBLIC;
+
+-- If an administrator migrates, the functions must not get that role's rights, and the tables' owner must be able to migrate next.
+DO $_______________________________________________________________$
+DECLARE
+    owner regrole := (SELECT relowner FROM pg_class WHERE oid = '"lambda_inbox".inbox'::regclass);
+BEGIN
+    IF owner <> (SELECT relowner FROM pg_class WHERE oid = '"lambda_inbox".inbox_reader'::regclass) THEN
+        EXECUTE format('ALTER TABLE "lambda_inbox".inbox_reader OWNER TO %s', owner);
+    END IF;
+    EXECUTE format('ALTER FUNCTION "lambda_inbox".shared_names OWNER TO %s', owner);
+    EXECUTE format('ALTER FUNCTION "lambda_inbox".note_reader OWNER TO %s', owner);
+EXCEPTION WHEN insufficient_privilege THEN
+    -- That owner cannot migrate, or we may not act for it. All three then stay ours.
 END $_______________________________________________________________$;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (8, 'readers') ON CONFLICT DO NOTHING;
