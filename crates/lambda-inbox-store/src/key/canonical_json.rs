@@ -23,69 +23,82 @@ pub fn without_bom(text: &str) -> &str {
 /// Returns `None` if `text` is not JSON, has strings that are not valid Unicode, or is nested deeper than 128. `out` is
 /// then in an unspecified state.
 pub(crate) fn write(text: &str, ignored: &[&[String]], out: &mut Vec<u8>) -> Option<()> {
-    let text = text.trim_ascii();
-    match text.as_bytes().first()? {
-        // Reading the fields or elements proves that the text is JSON.
-        b'{' | b'[' => write_value(text, ignored, DEPTH_MAX, out),
-        _ => write_value(
-            serde_json::from_str::<&RawValue>(text).ok()?.get(),
-            ignored,
-            DEPTH_MAX,
-            out,
-        ),
+    // This proves that the text is JSON. We then walk it once: parsing each level anew would read a deep body 128 times.
+    let json: &RawValue = serde_json::from_str(text.trim_ascii()).ok()?;
+    write_value(&mut Rest(json.get()), ignored, DEPTH_MAX, out)
+}
+
+fn write_value(
+    rest: &mut Rest<'_>,
+    ignored: &[&[String]],
+    depth: usize,
+    out: &mut Vec<u8>,
+) -> Option<()> {
+    if rest.skips('{') {
+        write_object(rest, ignored, depth.checked_sub(1)?, out)
+    } else if rest.skips('[') {
+        write_array(rest, ignored, depth.checked_sub(1)?, out)
+    } else if rest.0.starts_with('"') {
+        write_string(&rest.take::<Text<'_>>()?.0, out)
+    } else {
+        out.extend_from_slice(rest.take::<&RawValue>()?.get().as_bytes());
+        Some(())
     }
 }
 
-fn write_value(text: &str, ignored: &[&[String]], depth: usize, out: &mut Vec<u8>) -> Option<()> {
-    match text.as_bytes().first()? {
-        b'{' => write_object(text, ignored, depth.checked_sub(1)?, out),
-        b'[' => write_array(text, ignored, depth.checked_sub(1)?, out),
-        b'"' => {
-            let Text(string) = serde_json::from_str(text).ok()?;
-            write_string(&string, out)
-        }
-        _ => {
-            out.extend_from_slice(text.as_bytes());
-            Some(())
+fn write_object(
+    rest: &mut Rest<'_>,
+    ignored: &[&[String]],
+    depth: usize,
+    out: &mut Vec<u8>,
+) -> Option<()> {
+    // The values are written in the order in which they come, and then moved.
+    let start = out.len();
+    let mut fields = Vec::new();
+    while !rest.skips('}') {
+        let Text(name) = rest.take()?;
+        let within = ignored.iter().filter_map(|path| match path {
+            [first, inner @ ..] if *first == name => Some(inner),
+            _ => None,
+        });
+        let within: Vec<_> = within.collect();
+        if within.iter().any(|path| path.is_empty()) {
+            rest.take::<&RawValue>()?;
+        } else {
+            let from = out.len() - start;
+            write_value(rest, &within, depth, out)?;
+            fields.push((name, from..out.len() - start));
         }
     }
-}
-
-fn write_object(text: &str, ignored: &[&[String]], depth: usize, out: &mut Vec<u8>) -> Option<()> {
-    let Fields(mut fields) = serde_json::from_str(text).ok()?;
+    let values = out.split_off(start);
     // A stable sort: fields of one name keep their order, so that {"a":1,"a":2} stays what it is.
     fields.sort_by(|(a, _), (b, _)| a.cmp(b));
-    let is_ignored = |name: &str| {
-        ignored
-            .iter()
-            .any(|path| matches!(path, [last] if last == name))
-    };
-    fields.retain(|(name, _)| !is_ignored(name));
     out.push(b'{');
-    for (index, (name, value)) in fields.iter().enumerate() {
+    for (index, (name, value)) in fields.into_iter().enumerate() {
         if index > 0 {
             out.push(b',');
         }
-        write_string(name, out)?;
+        write_string(&name, out)?;
         out.push(b':');
-        let within = ignored.iter().filter_map(|path| match path {
-            [first, rest @ ..] if first == name => Some(rest),
-            _ => None,
-        });
-        write_value(value.get(), &within.collect::<Vec<_>>(), depth, out)?;
+        out.extend_from_slice(values.get(value)?);
     }
     out.push(b'}');
     Some(())
 }
 
-fn write_array(text: &str, ignored: &[&[String]], depth: usize, out: &mut Vec<u8>) -> Option<()> {
-    let values: Vec<&RawValue> = serde_json::from_str(text).ok()?;
+fn write_array(
+    rest: &mut Rest<'_>,
+    ignored: &[&[String]],
+    depth: usize,
+    out: &mut Vec<u8>,
+) -> Option<()> {
     out.push(b'[');
-    for (index, value) in values.iter().enumerate() {
-        if index > 0 {
+    let start = out.len();
+    while !rest.skips(']') {
+        if out.len() > start {
             out.push(b',');
         }
-        write_value(value.get(), ignored, depth, out)?;
+        write_value(rest, ignored, depth, out)?;
     }
     out.push(b']');
     Some(())
@@ -99,33 +112,31 @@ fn write_string(string: &str, out: &mut Vec<u8>) -> Option<()> {
 #[derive(serde::Deserialize)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// An object's fields in the order written; a map would lose repeated names.
-struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
+/// What is left of a valid JSON text. It begins with a name, a value or a closing bracket.
+struct Rest<'a>(&'a str);
 
-impl<'de> serde::Deserialize<'de> for Fields<'de> {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
-        impl<'de> serde::de::Visitor<'de> for Visitor {
-            type Value = Fields<'de>;
+impl<'a> Rest<'a> {
+    /// Skips the bracket, if it comes next.
+    fn skips(&mut self, bracket: char) -> bool {
+        self.0.starts_with(bracket) && self.advance(1).is_some()
+    }
 
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("an object")
-            }
+    fn take<T: serde::Deserialize<'a>>(&mut self) -> Option<T> {
+        let mut values = serde_json::Deserializer::from_str(self.0).into_iter();
+        let value = values.next()?.ok()?;
+        self.advance(values.byte_offset())?;
+        Some(value)
+    }
 
-            fn visit_map<A: serde::de::MapAccess<'de>>(
-                self,
-                mut map: A,
-            ) -> Result<Self::Value, A::Error> {
-                let mut fields = Vec::with_capacity(map.size_hint().unwrap_or(0));
-                while let Some((Text(name), value)) = map.next_entry()? {
-                    fields.push((name, value));
-                }
-                Ok(Fields(fields))
-            }
-        }
-        deserializer.deserialize_map(Visitor)
+    fn advance(&mut self, bytes: usize) -> Option<()> {
+        let is_gap = |c| matches!(c, ',' | ':' | ' ' | '\t' | '\r' | '\n');
+        self.0 = self.0.get(bytes..)?.trim_start_matches(is_gap);
+        Some(())
     }
 }
+
+#[cfg(test)]
+mod released;
 
 #[cfg(test)]
 mod tests {
