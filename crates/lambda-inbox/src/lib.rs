@@ -53,6 +53,8 @@ mod deadline;
 pub mod emf;
 pub mod envelope;
 mod error;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 mod handler;
 mod inbox;
 pub mod key;

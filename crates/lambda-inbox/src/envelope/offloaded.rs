@@ -86,7 +86,7 @@ impl Resolver {
 
     pub(super) async fn fetch(&self, pointer: &S3Pointer) -> Result<String, ResolveError> {
         if !self.buckets.contains(&pointer.bucket) {
-            return Err(ResolveError::Bucket(pointer.bucket.clone()));
+            return Err(ResolveError::Bucket(printable(&pointer.bucket).to_owned()));
         }
         // In an async block, so that a panic before the first await is caught too.
         let fetched = async { self.resolver.fetch(pointer).await };
@@ -94,6 +94,15 @@ impl Resolver {
             Ok(fetched) => fetched.map_err(ResolveError::Fetch),
             Err(_) => Err(ResolveError::Fetch("the payload resolver panicked".into())),
         }
+    }
+}
+
+/// The sender can write any text for the bucket, of any length. We log it only if S3 allows its length and characters.
+fn printable(bucket: &str) -> &str {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-');
+    match bucket.len() <= 63 && bucket.bytes().all(is_allowed) {
+        true => bucket,
+        false => "(not a valid name)",
     }
 }
 

@@ -20,15 +20,21 @@ pub(crate) fn is_s3_test_event(body: &str) -> bool {
     if !body.contains("s3:TestEvent") {
         return false;
     }
-    let Ok(fields) = serde_json::from_str::<Fields>(body) else {
+    let Some(fields) = read(body) else {
         return false;
     };
     match (fields.r#type.as_deref(), &fields.message) {
         (Some("Notification"), Some(message)) => {
-            serde_json::from_str(message).is_ok_and(|fields| is_test(&fields))
+            read(message).is_some_and(|fields| is_test(&fields))
         }
         _ => is_test(&fields),
     }
+}
+
+/// serde also reads a struct from a list of its values, and a list is never S3's message.
+fn read(json: &str) -> Option<Fields> {
+    let fields = serde_json::from_str(json).ok();
+    fields.filter(|_| json.trim_start().starts_with('{'))
 }
 
 fn is_test(fields: &Fields) -> bool {

@@ -1,5 +1,6 @@
 //! Decodes one raw entry of the event's `Records`.
 
+use crate::key::pointer::Pointer;
 use aws_lambda_events::sqs::SqsMessage;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -31,23 +32,16 @@ pub(crate) fn decode(record: &RawValue) -> Result<SqsMessage, DecodeError> {
 
 /// What we need of a record that does not decode: its id, its queue and its group.
 pub(crate) fn salvage(record: &RawValue) -> SqsMessage {
-    // The other fields are skipped, because they may not even be valid as a `Value`.
-    #[derive(Default, serde::Deserialize)]
-    #[serde(default)]
-    struct Fields {
-        #[serde(rename = "messageId")]
-        id: Value,
-        #[serde(rename = "eventSourceARN")]
-        queue: Value,
-        attributes: Value,
-    }
     const GROUP: &str = "MessageGroupId";
-    let fields: Fields = serde_json::from_str(record.get()).unwrap_or_default();
-    let text = |value: &Value| value.as_str().map(str::to_owned);
+    // Each by itself, because the fields around it may be repeated, or not even valid as a `Value`.
+    let text = |pointer: &str| -> Option<String> {
+        let value = Pointer::new(pointer)?.find(record.get()).ok()?;
+        serde_json::from_str(value.get()).ok()
+    };
     let mut message = SqsMessage::default();
-    message.message_id = text(&fields.id);
-    message.event_source_arn = text(&fields.queue);
-    let group = text(&fields.attributes[GROUP]);
+    message.message_id = text("/messageId");
+    message.event_source_arn = text("/eventSourceARN");
+    let group = text(&format!("/attributes/{GROUP}"));
     message
         .attributes
         .extend(group.map(|it| (GROUP.to_owned(), it)));

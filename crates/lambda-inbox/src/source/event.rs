@@ -32,7 +32,7 @@ impl InboxEvent {
             #[serde(rename = "Records")]
             records: Vec<Arc<SqsMessage>>,
         }
-        let Messages { records } = serde_json::from_str(self.0.get()).ok()?;
+        let Messages { records } = serde_json::from_str(self.object().ok()?).ok()?;
         let first = records.first()?;
         (first.event_source.as_deref() == Some(SQS)).then_some(records)
     }
@@ -45,13 +45,19 @@ impl InboxEvent {
             records: Vec<&'a RawValue>,
         }
         // Usually one pass is enough. We look closer only at an event that we refuse.
-        let Ok(Records { records }) = serde_json::from_str(self.0.get()) else {
+        let Ok(Records { records }) = serde_json::from_str(self.object()?) else {
             return Err(Shape::refusal(self.0.get()));
         };
         match foreign_source(&records) {
             Some(event_source) => Err(EventError::OtherSource { event_source }),
             None => Ok(records),
         }
+    }
+
+    /// The event's text, if it is an object. serde also reads a struct from a list of its values.
+    fn object(&self) -> Result<&str, EventError> {
+        let text = Some(self.0.get()).filter(|text| text.starts_with('{'));
+        text.ok_or(EventError::NotAnObject)
     }
 }
 

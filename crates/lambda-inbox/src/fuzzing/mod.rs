@@ -1,0 +1,58 @@
+//! An event's way to its response without a database. Only `fuzz/` and the tests compile this.
+
+use crate::deadline::Deadline;
+use crate::outcome::Verdict;
+use crate::record::{Record, body, find_keys, jsonb};
+use crate::source::sqs;
+use crate::{BoxError, Inbox, InboxEvent};
+use lambda_inbox_store::Entry;
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+
+/// What the inbox makes of one record.
+#[derive(Debug)]
+pub struct Reading {
+    /// The id by which it can be reported.
+    pub id: Option<String>,
+    /// Its row for the inbox, unless it is refused.
+    pub entry: Option<Arc<Entry>>,
+    /// The innermost body.
+    pub body: Option<String>,
+    /// Why it has no key, or why a handler or a statement cannot take it.
+    pub reasons: Vec<String>,
+}
+
+/// Reads the records for a handler of `T`. Also returns the ids of the response, if each record with a key commits.
+///
+/// # Errors
+/// If the event is refused as a whole.
+pub async fn read<T: DeserializeOwned>(
+    inbox: &Inbox,
+    event: &str,
+) -> Result<(Vec<Reading>, Vec<String>), BoxError> {
+    let settings = &inbox.settings;
+    let deadline = Deadline::new(0, settings.timing.clone());
+    let mut records = sqs::read(InboxEvent::from_json(event)?)?;
+    find_keys(&mut records, settings, &deadline).await;
+    let reading = |record: &Record| {
+        let refusal = record.refusal.clone().or_else(|| {
+            record.verdict.get_or_init(Verdict::processed);
+            record.message(body::json::<T>, settings, &deadline).err()
+        });
+        let of_handler = refusal.and_then(|it| it.reason).map(String::from);
+        let of_statement = jsonb::for_jsonb(&record.raw, &record.content).err();
+        let of_statement = of_statement.map(|error| error.to_string());
+        Reading {
+            id: record.id().map(str::to_owned),
+            entry: record.entry.clone(),
+            body: record.body().map(str::to_owned),
+            reasons: of_handler.into_iter().chain(of_statement).collect(),
+        }
+    };
+    let readings = records.iter().map(reading).collect();
+    let reported = sqs::response(&records).batch_item_failures.into_iter();
+    Ok((readings, reported.map(|it| it.item_identifier).collect()))
+}
+
+#[cfg(test)]
+mod properties;
