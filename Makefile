@@ -22,6 +22,9 @@ test-postgres: ## The same on PostgreSQL VERSION=14 to 18, whatever is installed
 hostile: ## Random handlers that try to break the promise (ARGS="--minutes 30"; ARGS=--help tells more)
 	@scripts/with-postgres scripts/hostile $(ARGS)
 
+torture: ## The real programs under random faults (Linux; ARGS=long has 100,000 messages; ARGS=--help tells more)
+	@scripts/torture $(ARGS)
+
 test-localstack: ## The real binaries on LocalStack: queues, mappings, the template (no Docker, no account)
 	@scripts/with-postgres scripts/localstack test $(ARGS)
 

@@ -54,6 +54,8 @@ pub mod emf;
 pub mod envelope;
 mod error;
 mod event_file;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 mod handler;
 mod inbox;
 pub mod key;
