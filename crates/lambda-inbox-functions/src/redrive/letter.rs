@@ -126,6 +126,7 @@ mod tests {
     #[test]
     fn a_letter_gets_a_stamp_once_and_keeps_its_first_id() {
         let fresh = letter(others(9));
+        assert_eq!(fate(&fresh, KeyKind::MessageId, None), Fate::SendBack);
         let (name, stamp) = new_stamp(&fresh).unwrap();
         assert_eq!(name, "inbox-redrive");
         assert_eq!(stamp.string_value(), Some("v1;m-2;1797000000000"));

@@ -118,3 +118,16 @@ pub(super) fn violated(violation: &str, consumer: &Consumer) -> Verdict {
 pub(super) fn panicked(text: &str) -> Verdict {
     Verdict::failed(format!("the handler panicked: {text}")).marked(Mark::HandlerBug)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pause_that_a_handler_asks_for_is_in_its_verdict() {
+        let pause = Duration::from_secs(90);
+        let error = HandlerError::retry_after(pause, "later");
+        let verdict = failed(&error, &Consumer::new("payments").unwrap());
+        assert_eq!(verdict.retry_pause, Some(pause));
+    }
+}

@@ -159,3 +159,26 @@ fn result(row: &OutboxRow, answer: Answer) -> Noted {
 pub struct RelayError(#[from] sqlx::Error);
 
 lambda_inbox_connect::debug_is_text!(RelayError);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn no_row_is_tried_once_the_time_to_begin_is_over() {
+        let rows = [OutboxRow {
+            id: "1".to_owned(),
+            // It is refused without a request.
+            destination: "no ARN".to_owned(),
+            group_id: None,
+            is_ordered: false,
+            body: "tea".to_owned(),
+            attributes: "{}".to_owned(),
+            delay_seconds: 0,
+            trace: None,
+            refusals: 0,
+        }];
+        let (now, later) = (Instant::now(), Instant::now() + NOTE_MAX);
+        assert_eq!(send_in_order(&rows, now, later).await, []);
+    }
+}

@@ -45,4 +45,5 @@ mod stuck;
 mod support;
 mod time_ordered;
 mod unread;
+mod verdicts;
 mod weak_ids;

@@ -8,13 +8,13 @@ use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{PgBouncer, TestDatabase, is_left_out};
 use serde_json::Value;
 
-fn batch(ids: &[&str]) -> Value {
+pub(crate) fn batch(ids: &[&str]) -> Value {
     let records = ids.iter();
     event(records.map(|id| Record::new("1").message_id(*id).to_value()))
 }
 
 /// A trigger on the effects that does `sql` for the message m-2, at the row or at COMMIT.
-fn trigger(sql: &str, at: &str) -> String {
+pub(crate) fn trigger(sql: &str, at: &str) -> String {
     format!(
         "CREATE FUNCTION picky() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
            IF NEW.message_id = 'm-2' THEN {sql}; END IF; RETURN NEW; END $$; \

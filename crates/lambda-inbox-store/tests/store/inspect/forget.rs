@@ -73,5 +73,7 @@ async fn a_key_of_two_sources_needs_the_source() {
     assert_eq!((unclear.keys.len(), unclear.deleted), (2, 0));
     let clear = ask(&mut world, "payments", "7", Some("refund"), false).await;
     assert_eq!((clear.keys.len(), clear.deleted), (1, 1));
+    let kept = ask(&mut world, "payments", "7", None, true).await;
+    assert_eq!(kept.keys[0].source, "order");
     assert_eq!(left(&mut world).await, 1);
 }
