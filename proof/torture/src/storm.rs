@@ -79,9 +79,15 @@ async fn produce(world: &World, case: &Case) -> Result<()> {
     let (mut producer, began) = (Producer::new(world, PER_SECOND_MAX), Instant::now());
     let mut all_sent = None;
     loop {
-        let has_all_faults = missing(world, case)?.is_none();
+        let awaited = missing(world, case)?;
+        if let Some(fault) = awaited
+            && producer.sent > case.messages
+            && producer.sent.is_multiple_of(2000)
+        {
+            println!("  sending more, because {} has not struck yet", name(fault));
+        }
         if producer.sent >= case.messages
-            && (has_all_faults || all_sent.get_or_insert_with(Instant::now).elapsed() > PATIENCE)
+            && (awaited.is_none() || all_sent.get_or_insert_with(Instant::now).elapsed() > PATIENCE)
         {
             break;
         }

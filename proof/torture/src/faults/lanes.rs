@@ -164,10 +164,14 @@ async fn duplicate(world: &World) -> Result<u64> {
     Ok(copies)
 }
 
-/// Uses up the receives of what is visible, as a throttled function does. The redrive counts what it sends back.
+/// Uses up the receives of what is visible, as a throttled function does.  We count what the redrive sends back.
 async fn throttle(world: &World) -> Result<u64> {
     let service = SERVICES[world.faults.below(SERVICES.len())];
     let mut queues = world.queues();
+    // Fast consumers may have left nothing visible.
+    if service.behind.is_none() && world.faults.is_missing(Fault::Redrive) {
+        queues.produce(service, 0, 1, None)?;
+    }
     for _ in 0..RECEIVES_MAX {
         for message in queues.receive(service)? {
             queues

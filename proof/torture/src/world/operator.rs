@@ -80,11 +80,7 @@ pub(crate) async fn redrive(world: Arc<World>, service: Service) -> Result<()> {
         while !has_letters(&world, service)? {
             nap().await;
         }
-        let invocation = function.invoke(&world, &command).await;
-        world.faults.count(
-            Fault::Redrive,
-            figure(&invocation, "/redrive/sent").unwrap_or(0),
-        );
+        function.invoke(&world, &command).await;
         sleep(Duration::from_secs(1)).await;
     }
 }

@@ -173,6 +173,7 @@ impl Call<'_> {
         }
         let mut queues = self.world.queues();
         queues.of(self.service)?.live.send(message)?;
+        self.world.faults.count(Fault::Redrive, is_redrive.into());
         match publisher {
             Some(name) => queues
                 .history
