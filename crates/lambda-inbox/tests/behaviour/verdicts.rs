@@ -24,7 +24,7 @@ async fn an_unread_answer_that_looks_like_a_commit_acknowledges_nothing() {
     };
     let world = World::new().await;
     let service = world.inbox().build().unwrap().text_handler(After(act));
-    let answer = world.deliver(&service, MINUTE, one("m-1")).await;
+    let answer = invoke(&service, MINUTE, one("m-1")).await;
     assert_eq!(answer, Ok(vec!["m-1".to_owned()]));
     assert_eq!((world.keys().await, world.effects().await), (0, 0));
 }
