@@ -67,7 +67,13 @@ async fn make_trouble(message: &Message<Payment>, conn: &mut PgConnection) -> sq
         "handler-hangs" => "SELECT pg_sleep(10)",
         _ => "SELECT 1 / 0",
     };
-    sqlx::query(sql).execute(conn).await.map(drop)
+    let result = sqlx::query(sql).execute(conn).await.map(drop);
+    // Half of the handlers ignore the error. Their COMMIT would roll back, and only the proof before it notices that.
+    if message.body.number % 2 == 0 {
+        Ok(())
+    } else {
+        result
+    }
 }
 
 #[tokio::main(flavor = "current_thread")]

@@ -22,7 +22,7 @@ BALANCE = "import os, psycopg; print('balance', *psycopg.connect(os.environ['DAT
 
 
 def quickstart(language):
-    return re.search(rf"\*\*{language}\*\*\n\n```bash\n(.*?)```", README, re.DOTALL)[1]
+    return re.search(rf"\*\*{language}\*\*[^\n]*\n\n```bash\n(.*?)```", README, re.DOTALL)[1]
 
 
 def install_lines(what):

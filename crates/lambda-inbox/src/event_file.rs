@@ -6,9 +6,12 @@ use crate::source::event::InboxEvent;
 use aws_lambda_events::sqs::SqsBatchResponse;
 use lambda_inbox_connect::text::decode;
 use lambda_runtime::{Context, LambdaEvent};
+use serde_json::Value;
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tower::{Service, ServiceExt};
+
+const EXAMPLE: &str = r#"an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}"#;
 
 /// For the whole process, because the user's own layers may hide the inbox from us.
 static IS_RUNNING: AtomicBool = AtomicBool::new(false);
@@ -41,6 +44,9 @@ pub(crate) fn print(record: &Record, verdict: &Verdict) {
     let (id, outcome) = (record.id().unwrap_or("(none)"), verdict.outcome.as_str());
     match (verdict.outcome, &verdict.reason) {
         (Outcome::Duplicate, _) => println!("{id}: duplicate skipped"),
+        (Outcome::Mismatch, _) => println!(
+            "{id}: mismatch: its key was processed with another body; for a new message, change the messageId, or your own key"
+        ),
         (_, Some(reason)) => println!("{id}: {outcome}: {reason}"),
         (_, None) => println!("{id}: {outcome}"),
     }
@@ -49,9 +55,21 @@ pub(crate) fn print(record: &Record, verdict: &Verdict) {
 fn read(path: &str) -> Result<InboxEvent, String> {
     let bytes = std::fs::read(path)
         .map_err(|error| format!("LAMBDA_INBOX_EVENT_FILE: {path} cannot be read: {error}"))?;
-    InboxEvent::from_json(decode(&bytes, path)?).map_err(|error| {
-        format!(r#"{path} is not JSON: {error}; an event looks like {{"Records": [{{"messageId": "m-1", "body": "..."}}]}}"#)
-    })
+    let text = decode(&bytes, path)?;
+    // These are the usual slips in an event that was written by hand.
+    let has_slips = serde_json::from_str(&text).is_ok_and(|event: Value| {
+        let is_whole =
+            |record: &Value| record["messageId"].is_string() && record["body"].is_string();
+        !event["Records"]
+            .as_array()
+            .is_some_and(|all| !all.is_empty() && all.iter().all(is_whole))
+    });
+    if has_slips {
+        return Err(format!(
+            "{path} needs Records, each with a string as its messageId and its body; {EXAMPLE}"
+        ));
+    }
+    InboxEvent::from_json(text).map_err(|error| format!("{path} is not JSON: {error}; {EXAMPLE}"))
 }
 
 /// The file cannot be read, or one of its messages is not done.

@@ -86,6 +86,7 @@ async fn main() -> Result<()> {
     // Returning ends all processes, also frozen ones.
     let passed = tokio::select! {
         passed = run(&options, seed) => passed?,
+        () = tokio::time::sleep(MINUTE * 15), if options.form == Form::Short => bail!("the short form hangs with --seed {seed}"),
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
         _ = terminate.recv() => bail!("interrupted"),
     };

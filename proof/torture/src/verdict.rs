@@ -54,7 +54,14 @@ pub(crate) async fn after(
     let mut findings = Findings::default();
     match drained {
         Ok(()) => findings = judge(world, prints).await?,
-        Err(error) => findings.add(Rule::Stuck, format!("{error:#}")),
+        Err(error) => {
+            // What still waits is not lost, but what is doubled already must not hide behind it.
+            if let Ok(ledger) = Ledger::read(&world.database).await {
+                findings = ledger.compare(&Ledger::serial(&world.queues().sent));
+                findings.0.retain(|rule, _| *rule == Rule::Doubled);
+            }
+            findings.add(Rule::Stuck, format!("{error:#}"));
+        }
     }
     for line in world.stderr()?.lines().filter(|it| it.contains("panicked")) {
         findings.add(Rule::Panic, line);

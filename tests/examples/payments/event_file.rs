@@ -1,6 +1,6 @@
 //! The program by hand, with an event from a file.
 
-use super::support::{assert_booked_once, payment};
+use super::support::{assert_booked_once, payment, payment_with};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_tests::bank::{Bank, id};
 use lambda_inbox_tests::binary;
@@ -37,7 +37,15 @@ async fn the_program_fails_if_a_message_would_come_back_or_the_file_is_no_event(
     for (text, expected) in [
         (&*mixed, "bad: poison: "),
         ("secret", "an event looks like"),
-        ("{}", "Records"),
+        ("{}", "needs Records"),
+        (
+            r#"{"Records": [{"messageId": "m", "body": {}}]}"#,
+            "a string as",
+        ),
+        (
+            &event([payment_with(1, "other".into())]).to_string(),
+            "change the messageId",
+        ),
     ] {
         let (is_done, said) = run(&bank, text);
         assert!(

@@ -158,7 +158,8 @@ async fn duplicate(world: &World) -> Result<u64> {
     for pair in world.queues().pairs.values_mut() {
         for among_last in [10, pair.ids.len().max(1)] {
             let id = pair.ids.iter().nth_back(world.faults.below(among_last));
-            copies += u64::from(id.is_some_and(|id| pair.live.deliver_again(id)));
+            let id = id.filter(|(_, number)| !pair.unproven.contains(number));
+            copies += u64::from(id.is_some_and(|(id, _)| pair.live.deliver_again(id)));
         }
     }
     Ok(copies)

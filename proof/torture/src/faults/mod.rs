@@ -25,7 +25,7 @@ pub(crate) enum Fault {
     Sigterm,
     /// invocations with a deadline within the time that the last one took
     ShortDeadline,
-    /// handlers that failed after their writes
+    /// handlers that failed after their writes, or ignored an SQL error
     HandlerFails,
     /// handlers that hung after their writes
     HandlerHangs,

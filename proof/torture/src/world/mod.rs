@@ -115,7 +115,7 @@ impl World {
         let sql = "SELECT n, (SELECT count(*) FROM entry WHERE number = n AND service = $1) FROM unnest($2) AS n";
         let query = sqlx::query_as::<_, (i64, i64)>(sql)
             .bind(service.name)
-            .bind(numbers);
+            .bind(numbers.clone());
         let database = self.database.clone();
         // The server may be down. The query has a task of its own, so that it is never cancelled halfway.
         let counts = tokio::spawn(async move { query.fetch_all(&database).await });
@@ -124,6 +124,8 @@ impl World {
                 .iter()
                 .map(|&(number, count)| ((service.name, number), Event::Effects(count as u32)));
             self.queues().history.extend(events);
+        } else if let Ok(pair) = self.queues().of(service) {
+            pair.unproven.extend(numbers);
         }
     }
 

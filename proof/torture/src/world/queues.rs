@@ -4,7 +4,7 @@ use super::service::{Key, Payment, SERVICES, Service};
 use anyhow::{Context, Result};
 use lambda_inbox_model::Event;
 use lambda_inbox_testkit::queue::{Outgoing, QueueConfig, Received, Simulator};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The queues' clock runs so many times as fast as ours, or a run would mostly wait for visibility timeouts.
@@ -17,8 +17,10 @@ pub(crate) const RECEIVES_MAX: u32 = 4;
 pub(crate) struct Pair {
     pub(crate) live: Simulator,
     pub(crate) dead: Simulator,
-    /// The MessageIds of all deliveries so far.
-    pub(crate) ids: Vec<String>,
+    /// The MessageId and the payment's number of all deliveries so far.
+    pub(crate) ids: Vec<(String, i64)>,
+    /// Payments that were reported as done while we could not read the ledger. A duplicate of one would hide its loss.
+    pub(crate) unproven: HashSet<i64>,
     /// How many batches the program that polls has received.
     pub(crate) polled: u64,
 }
@@ -55,6 +57,7 @@ impl Queues {
                     seed.wrapping_sub(index),
                 ),
                 ids: Vec::new(),
+                unproven: HashSet::new(),
                 polled: 0,
             };
             pairs.insert(service.name, pair);
@@ -136,7 +139,7 @@ impl Queues {
                 .insert(message.receipt_handle.clone(), (key, Instant::now()));
             self.of(service)?
                 .ids
-                .push(message.delivery.message_id.clone());
+                .push((message.delivery.message_id.clone(), key.1));
         }
         Ok(batch)
     }
