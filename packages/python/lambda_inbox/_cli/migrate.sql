@@ -697,7 +697,7 @@ BEGIN
             -- A person sets it. Two readers that both have it may share their name.
             is_accepted boolean NOT NULL DEFAULT false,
             PRIMARY KEY (consumer, function_name, queue)
-        );
+        ) WITH (autovacuum_vacuum_scale_factor = 0.02);
     END IF;
 END $_______________________________________________________________$;
 
@@ -767,7 +767,7 @@ BEGIN
     EXECUTE format('ALTER FUNCTION "lambda_inbox".shared_names OWNER TO %s', owner);
     EXECUTE format('ALTER FUNCTION "lambda_inbox".note_reader OWNER TO %s', owner);
 EXCEPTION WHEN insufficient_privilege THEN
-    -- That owner cannot migrate, or we may not act for it. All three then stay ours.
+    RAISE WARNING 'inbox_reader, shared_names() and note_reader() could not be given to %: migrate as % next time too', owner, current_user;
 END $_______________________________________________________________$;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (8, 'readers') ON CONFLICT DO NOTHING;
