@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, bail};
 use lambda_inbox_store::{
-    CarriedOver, Connection, Consumer, Entry, Fingerprint, Held, Key, Layout, Limits, Profile,
-    Schema, Settled, Status, Store, Table,
+    CarriedOver, Connection, Consumer, Entry, Fingerprint, Held, Hints, Key, Layout, Limits,
+    Profile, Schema, Settled, Status, Store, Table,
 };
 use tokio::time::Instant;
 
@@ -84,7 +84,11 @@ async fn commit(connection: Connection, entries: &[Arc<Entry>]) -> Result<Connec
         idle: LONG,
         until: Instant::now() + LONG,
     };
-    let claimed = connection.claim(entries, &limits).await;
+    let hints = Hints {
+        are_new: true,
+        ..Hints::default()
+    };
+    let claimed = connection.claim(entries, hints, &limits).await;
     let Held::Claim(claim) = claimed.map_err(|failure| failure.error)?.held else {
         bail!("fresh keys were not claimed");
     };

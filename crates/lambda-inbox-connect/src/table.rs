@@ -91,6 +91,9 @@ table! {
         MISMATCH_POLICY = "LAMBDA_INBOX_MISMATCH_POLICY", Word("report or skip"), default: "report";
         /// Whether failed messages are also written to the table `inbox_failure`. It never changes an outcome.
         FAILURE_LOG = "LAMBDA_INBOX_FAILURE_LOG", SWITCH, default: "off";
+        /// Whether a connection waits for the disk once for each batch, not once for each message. Read
+        /// [One flush](how-a-batch-runs.md#one-flush) before you switch it on.
+        ONE_FLUSH = "LAMBDA_INBOX_ONE_FLUSH", SWITCH, default: "off";
     }
     "The function that prunes" {
         /// [How long keys are kept](how-long-to-keep-keys.md) after their message was processed. We add 12 hours.

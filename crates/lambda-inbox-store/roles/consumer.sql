@@ -28,6 +28,10 @@ BEGIN
     GRANT SELECT, INSERT ON lambda_inbox.inbox TO "lambda_inbox_consumer";
     -- The trigger's condition. Everybody may run it, unless that has been revoked.
     GRANT EXECUTE ON FUNCTION lambda_inbox.is_first_row_of_a_claim() TO "lambda_inbox_consumer";
+    -- For duplicates. The same holds for it.
+    IF to_regprocedure('lambda_inbox.flush()') IS NOT NULL THEN
+        GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_consumer";
+    END IF;
     -- For functions in other languages.
     GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
         TO "lambda_inbox_consumer";

@@ -99,12 +99,6 @@ impl StoreError {
         Self::of(Stage::Settle, ErrorKind::Conflict, source)
     }
 
-    pub(crate) fn busy(stage: Stage) -> Self {
-        let source =
-            sqlx::Error::Protocol("the key's row came and went while it was claimed".into());
-        Self::of(stage, ErrorKind::Busy, source)
-    }
-
     pub(crate) fn setup(stage: Stage, text: String) -> Self {
         Self::of(stage, ErrorKind::Setup, sqlx::Error::Protocol(text))
     }
@@ -132,6 +126,11 @@ impl StoreError {
     pub fn is_in_doubt(&self) -> bool {
         let code = self.sqlstate();
         code.is_none_or(|code| code.starts_with("08") || code.starts_with("57P"))
+    }
+
+    /// Whether a plain INSERT has met a key that was there, or the user's statement one of its own.
+    pub(crate) fn is_a_unique_violation(&self) -> bool {
+        self.sqlstate().as_deref() == Some("23505")
     }
 
     /// Whether the time-ordered table has no partition for a message's send time.

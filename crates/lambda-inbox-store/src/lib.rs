@@ -27,8 +27,8 @@ mod sql;
 mod tables;
 
 pub use claim::{
-    CarriedOver, Claim, Claimed, Failure, FreshRow, Held, Limits, RowClaim, Settled, Statement,
-    StatementError, Violation,
+    CarriedOver, Claim, Claimed, Failure, FreshRow, Held, Hints, Limits, Next, RowClaim, Settled,
+    Statement, StatementError, Violation,
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};

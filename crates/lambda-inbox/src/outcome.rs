@@ -140,6 +140,10 @@ impl Verdict {
         Self::new(Outcome::NotStarted, reason)
     }
 
+    pub(crate) fn behind_a_failure() -> Self {
+        Self::not_started("an earlier message of its group did not finish, and order is kept")
+    }
+
     pub(crate) fn no_time() -> Self {
         Self::not_started(
             "too little time was left to start it, so SQS delivers it again (see LAMBDA_INBOX_RESERVE_MS)",

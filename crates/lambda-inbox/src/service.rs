@@ -23,8 +23,6 @@ use std::task::{Context, Poll};
 use tower::Service;
 use tracing::Instrument;
 
-const BEHIND_A_FAILURE: &str = "an earlier message of its group did not finish, and order is kept";
-
 /// A handler with its inbox: takes SQS events and answers with exactly the messages that did not commit.
 ///
 /// It wraps the handler, not the runtime. You can add tower layers of your own; they see the undecoded event and the
@@ -93,23 +91,28 @@ impl InboxService {
         if let Err(outage) = worker.connect(is_first).await {
             return if is_first { Err(outage) } else { Ok(()) };
         }
-        while let Some(position) = worker.next_position() {
+        let mut ran = Ok(());
+        while ran.is_ok()
+            && let Some(position) = worker.next_position()
+        {
             let record = &batch.records[position];
             if let Some(refusal) = &record.refusal {
                 batch.decide(position, refusal.clone());
             } else if worker.is_behind_a_failure(record) {
-                batch.decide(position, Verdict::not_started(BEHIND_A_FAILURE));
+                batch.decide(position, Verdict::behind_a_failure());
             } else if !batch.deadline.may_start() {
                 batch.decide(position, Verdict::no_time());
             } else {
-                span::around(record, self.run_message(&mut worker, position)).await?;
+                ran = span::around(record, self.run_message(&mut worker, position)).await;
             }
-            if record.goes_back() {
-                worker.failed_groups.extend(record.group.as_deref());
-            }
+            worker.stop_group_if_failed(record);
         }
-        worker.leave().await;
-        Ok(())
+        match ran {
+            Ok(()) => worker.leave().await,
+            // After an outage the connection is not kept.
+            Err(_) => worker.confirm().await,
+        }
+        ran
     }
 
     async fn run_message(&self, worker: &mut Worker<'_>, position: usize) -> Result<(), Outage> {

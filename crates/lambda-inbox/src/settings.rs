@@ -64,6 +64,8 @@ pub(crate) struct Settings {
     pub(crate) mismatch: MismatchPolicy,
     pub(crate) hook: Option<OutcomeHook>,
     pub(crate) failure_log: bool,
+    /// Whether a COMMIT may leave the flush to a later one of its connection.
+    pub(crate) one_flush: bool,
     /// For each queue, when we last asked whether another function uses the consumer's name.
     pub(crate) name_checked: Mutex<BTreeMap<String, SystemTime>>,
     /// `None` if SQS alone decides when it delivers a message again.

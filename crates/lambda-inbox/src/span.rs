@@ -22,13 +22,18 @@ pub(crate) async fn around<T>(record: &Record, run: impl Future<Output = T>) -> 
     let started = Instant::now();
     let ended = run.instrument(span.clone()).await;
     metrics::duration(entry.consumer.as_str(), started.elapsed());
+    note_outcome(&span, record);
+    ended
+}
+
+/// Adds the record's outcome to its span, if it has one yet.
+pub(crate) fn note_outcome(span: &Span, record: &Record) {
     if let Some(verdict) = record.verdict.get() {
         span.record("lambda_inbox.outcome", verdict.outcome.as_str());
         if !record.is_committed() {
             span.record("error.type", verdict.outcome.as_str());
         }
     }
-    ended
 }
 
 fn message(consumer: &Consumer, key: &Key, record: &SqsMessage) -> Span {

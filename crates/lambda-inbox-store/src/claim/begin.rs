@@ -203,8 +203,8 @@ impl Connection {
 mod tests {
     use super::*;
     use crate::{
-        CarriedOver, Consumer, Entry, ErrorKind, Fingerprint, Held, Key, Schema, Settled, Status,
-        Store,
+        CarriedOver, Consumer, Entry, ErrorKind, Fingerprint, Held, Hints, Key, Schema, Settled,
+        Status, Store,
     };
     use lambda_inbox_testkit::postgres::TestDatabase;
     use lambda_inbox_testkit::proxy::Proxy;
@@ -235,7 +235,10 @@ mod tests {
     }
 
     async fn commit(connection: Connection, id: &str) -> Connection {
-        let claimed = connection.claim(&[entry(id)], &limits()).await.unwrap();
+        let claimed = connection
+            .claim(&[entry(id)], Hints::default(), &limits())
+            .await
+            .unwrap();
         let Held::Claim(claim) = claimed.held else {
             panic!("{claimed:?}");
         };
@@ -282,7 +285,7 @@ mod tests {
         connection.session.kept_at = SystemTime::now() - MINUTE;
         proxy.black_hole(true);
         let failure = connection
-            .claim(&[entry("m-4")], &limits())
+            .claim(&[entry("m-4")], Hints::default(), &limits())
             .await
             .unwrap_err();
         assert_eq!(

@@ -2,11 +2,13 @@
 //! each other and never deadlock.
 
 use super::begin::Limits;
-use super::rows::{Part, arguments, existing, sorted};
+use super::rows::{Part, arguments, sorted};
 use super::{Claim, Claimed, Failure, Held, RowClaim};
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
 use crate::key::Entry;
+use crate::sql::sets::Insert;
+use crate::sql::statements::{PreparedStatement, Statements};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout_at;
@@ -16,19 +18,32 @@ const ROW_MAX: Duration = Duration::from_millis(1);
 
 impl Connection {
     pub(super) async fn claim_many(
-        self,
+        mut self,
         entries: &[Arc<Entry>],
+        are_new: bool,
         limits: &Limits,
     ) -> Result<Claimed, Box<Failure>> {
         let order = sorted(entries.iter(), self.shared.table().layout);
         let arguments = arguments(entries, &order, limits.claim_wait);
         let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
         let patience = limits.claim_wait + ROW_MAX.saturating_mul(count);
-        let begun = self.begin_with(limits, |all| &all.claim_many, &arguments, patience);
-        let (mut transaction, rows) = begun.await.map_err(Failure::without_connection)?;
-        let part = match rows.and_then(|rows| Part::read(&rows)) {
-            Ok(part) => part,
-            Err(error) => return Err(transaction.failed(error, limits).await),
+        let mut insert = self.shared.caution.choose(are_new, entries.len());
+        let (mut transaction, part) = loop {
+            let statement: fn(&Statements) -> &PreparedStatement = match insert {
+                Insert::Plain => |all| &all.claim_new,
+                Insert::OnConflict => |all| &all.claim_many,
+            };
+            let begun = self.begin_with(limits, statement, &arguments, patience);
+            let (transaction, rows) = begun.await.map_err(Failure::without_connection)?;
+            match rows.and_then(|rows| Part::read(&rows)) {
+                Ok(part) => break (transaction, part),
+                Err(error) if insert == Insert::Plain && error.is_a_unique_violation() => {
+                    let lost = || Failure::without_connection(StoreError::no_answer(Stage::Claim));
+                    let connection = transaction.connection.roll_back(limits.until).await;
+                    (self, insert) = (connection.ok_or_else(lost)?, Insert::OnConflict);
+                }
+                Err(error) => return Err(transaction.failed(error, limits).await),
+            }
         };
         let reading = transaction.connection.read_all(&part, entries);
         let rows = match timeout_at(limits.until, reading).await {
@@ -39,29 +54,33 @@ impl Connection {
                 return Err(transaction.failed(error, limits).await);
             }
         };
+        transaction.connection.shared.caution.note(are_new, &rows);
         let held = match part.transaction_id {
             Some(id) => Held::Claim(Claim::new(transaction.connection, id)),
-            None => Held::Connection(transaction.connection.roll_back(limits.until).await),
+            None => Held::Connection(Some(transaction.read_and_flush("", &[], limits).await?.1)),
         };
         Ok(Claimed { rows, held })
     }
 
-    /// The result for each entry. One more round trip for each key that another delivery committed while our claim
-    /// waited for it.
+    /// The result for each entry. One more round trip if another delivery committed keys while our claim waited.
     pub(super) async fn read_all(
         &mut self,
         part: &Part,
         entries: &[Arc<Entry>],
     ) -> Result<Vec<RowClaim>, StoreError> {
-        let mut rows = part.rows(entries);
-        for (entry, row) in entries.iter().zip(&mut rows) {
-            if row.is_none() {
-                let stored = self.stored_fingerprint(entry).await;
-                let stored = stored.map_err(|error| StoreError::new(Stage::Claim, error))?;
-                *row = stored.map(|stored| existing(entry, stored));
-            }
-        }
-        let rows = rows.into_iter();
-        Ok(rows.map(|row| row.unwrap_or(RowClaim::Busy)).collect())
+        let rows = part.rows(entries);
+        let unnamed = entries.iter().zip(&rows).filter(|(_, row)| row.is_none());
+        let unnamed: Vec<_> = unnamed.map(|(entry, _)| Arc::clone(entry)).collect();
+        let read = match unnamed.is_empty() {
+            true => Ok(Vec::new()),
+            false => self.read(&unnamed).await,
+        };
+        let mut read = read
+            .map_err(|error| StoreError::new(Stage::Claim, error))?
+            .into_iter();
+        Ok(rows
+            .into_iter()
+            .filter_map(|row| row.or_else(|| read.next()))
+            .collect())
     }
 }

@@ -6,15 +6,17 @@ mod begin;
 mod failure;
 mod former;
 mod many;
-mod not_won;
+mod plain;
 mod roll_back;
 mod rows;
 mod settle;
+mod stored;
 mod with_effect;
 
 pub use begin::Limits;
 pub use failure::{Failure, Violation};
-pub use settle::{CarriedOver, Settled};
+pub(crate) use plain::Caution;
+pub use settle::{CarriedOver, Next, Settled};
 pub use with_effect::{FreshRow, Statement, StatementError};
 
 use crate::connection::Connection;
@@ -33,7 +35,7 @@ use std::sync::Arc;
 pub enum RowClaim {
     /// The row is ours, in the open transaction.
     Won,
-    /// A committed row exists.
+    /// A committed row exists. If the claim has won other rows, it is known to be on disk only once these are.
     Existing {
         /// That row's fingerprint, if it does not agree with this message's: the same key was used for another body.
         other_body: Option<StoredFingerprint>,
@@ -42,10 +44,19 @@ pub enum RowClaim {
     Busy,
 }
 
+/// What the caller knows that can make a claim faster.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Hints<'a> {
+    /// Whether SQS delivers all entries for the first time.
+    pub are_new: bool,
+    /// Messages that are claimed next. If a single entry turns out to be a duplicate, their rows are read with its own.
+    pub upcoming: &'a [Arc<Entry>],
+}
+
 /// The answer to a claim.
 #[derive(Debug)]
 pub struct Claimed {
-    /// One result for each entry, in the same order.
+    /// One result for each entry, in the same order; then one for each of [`Hints::upcoming`], if they were read.
     pub rows: Vec<RowClaim>,
     /// The claim, if a row was won.
     pub held: Held,
@@ -56,7 +67,8 @@ pub struct Claimed {
 pub enum Held {
     /// At least one row was won.
     Claim(Claim),
-    /// No row was won, and the transaction is over. `None` if the connection had to be closed.
+    /// No row was won. The transaction is over, and the rows that it found are on disk.
+    /// `None` if the connection had to be closed.
     Connection(Option<Connection>),
 }
 
@@ -70,8 +82,8 @@ pub struct Claim {
 
 impl Connection {
     /// Opens a transaction and writes the keys of `entries` in it. They must be all different and of one consumer. One
-    /// round trip; two on a connection's first use or after it has idled, and one more for each key that another
-    /// delivery commits while this claim waits for it. Two more if an entry has a former key.
+    /// round trip; two on a connection's first use or after it has idled, and one more if another
+    /// delivery commits keys while this claim waits for them. Two more if an entry has a former key.
     ///
     /// The transaction is READ COMMITTED, read-write, durable, has its own timeouts, and does not have the settings of
     /// an earlier handler.
@@ -85,28 +97,32 @@ impl Connection {
     pub async fn claim(
         self,
         entries: &[Arc<Entry>],
+        hints: Hints<'_>,
         limits: &Limits,
     ) -> Result<Claimed, Box<Failure>> {
         if entries.iter().all(|entry| entry.former.is_none()) {
-            return self.claim_keys(entries, limits).await;
+            return self.claim_keys(entries, hints, limits).await;
         }
         let (connection, entries) = Box::pin(self.choose_keys(entries, limits)).await?;
-        connection.claim_keys(&entries, limits).await
+        connection.claim_keys(&entries, hints, limits).await
     }
 
     async fn claim_keys(
         self,
         entries: &[Arc<Entry>],
+        hints: Hints<'_>,
         limits: &Limits,
     ) -> Result<Claimed, Box<Failure>> {
         let [entry] = entries else {
-            return self.claim_many(entries, limits).await;
+            return self.claim_many(entries, hints.are_new, limits).await;
         };
         // BEGIN, then INSERT ... ON CONFLICT DO NOTHING, which returns the transaction's id if the row is ours.
         let arguments = arguments(entry, limits);
         let begun = self.begin_with(limits, |all| &all.claim, &arguments, limits.claim_wait);
         let (transaction, rows) = begun.await.map_err(Failure::without_connection)?;
-        transaction.read_claim(entry, rows, limits).await
+        transaction
+            .read_claim(entry, hints.upcoming, rows, limits)
+            .await
     }
 }
 
@@ -115,6 +131,7 @@ impl Transaction {
     async fn read_claim(
         self,
         entry: &Arc<Entry>,
+        upcoming: &[Arc<Entry>],
         rows: Result<Vec<PgRow>, StoreError>,
         limits: &Limits,
     ) -> Result<Claimed, Box<Failure>> {
@@ -123,7 +140,10 @@ impl Transaction {
             Err(error) => return Err(self.failed(error, limits).await),
         };
         let Some(row) = rows.first() else {
-            return self.read_existing(entry, limits).await;
+            let entries = [std::slice::from_ref(entry), upcoming].concat();
+            let (rows, connection) = self.read_and_flush("", &entries, limits).await?;
+            let held = Held::Connection(Some(connection));
+            return Ok(Claimed { rows, held });
         };
         match transaction_id(row) {
             Ok(id) => Ok(Claimed {

@@ -1,8 +1,10 @@
 //! We wait for each roll-back. sqlx only queues one for a dropped transaction; its locks would then stay for as long as
 //! the environment is frozen.
 
-use super::Claim;
+use super::begin::{Limits, Transaction};
+use super::{Claim, Failure};
 use crate::connection::{Connection, answer_to_something_else, has_mark};
+use crate::error::{ErrorKind, StoreError};
 use crate::tables::Profile;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -26,6 +28,19 @@ impl Claim {
         let sent = timeout_at(until, self.connection.end_handlers_work()).await;
         sent.ok()?.ok()?;
         self.connection.if_usable()
+    }
+}
+
+impl Transaction {
+    /// Ends the transaction of a claim that failed, if its connection is still good.
+    pub(super) async fn failed(self, error: StoreError, limits: &Limits) -> Box<Failure> {
+        let connection = match error.kind() {
+            ErrorKind::Connection => None,
+            ErrorKind::Busy | ErrorKind::Conflict | ErrorKind::Setup | ErrorKind::Refused => {
+                self.connection.roll_back(limits.until).await
+            }
+        };
+        Box::new(Failure { error, connection })
     }
 }
 

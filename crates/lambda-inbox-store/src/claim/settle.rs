@@ -6,7 +6,7 @@
 //! claims by itself.
 
 use super::begin::{Limits, Transaction, clean_up_and_begin};
-use super::{Claim, Claimed, Failure, Violation, arguments};
+use super::{Claim, Claimed, Failure, Held, Violation, arguments};
 use crate::connection::depth::Depth;
 use crate::connection::{Connection, Finished};
 use crate::error::{ErrorKind, Stage, StoreError};
@@ -20,19 +20,29 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
-/// Also releases the session's locks, which would outlive the response. This comes after the COMMIT, because whoever
-/// waits for a lock must see what it protected. If another claim follows, it does this.
-const COMMIT_AND_UNLOCK: &str = "COMMIT; SELECT pg_advisory_unlock_all()";
-
 /// How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it.
 const NEXT_WAIT: Duration = Duration::from_millis(5);
+
+/// The message whose claim is sent behind a COMMIT.
+#[derive(Debug)]
+pub struct Next {
+    /// Its row.
+    pub entry: Arc<Entry>,
+    /// The limits of its transaction.
+    pub limits: Limits,
+    /// Whether the COMMIT in front of it may leave the flush to a later one.
+    pub takes_the_flush: bool,
+}
 
 /// How a claim's transaction ended.
 #[derive(Debug)]
 #[must_use = "only a committed claim may be reported as success"]
 pub enum Settled {
-    /// Row and effect are durable.
+    /// Row and effect are on disk, and so is all that has committed before.
     Committed(CarriedOver),
+    /// Row and effect have committed, but a crash of the server may take both back. They are on disk once the claim that is
+    /// carried over is; if there is none or it does not commit, ask [`Connection::confirm`].
+    Unflushed(CarriedOver),
     /// The server refused the COMMIT; nothing is stored.
     Refused(Box<Failure>),
     /// The transaction was no longer the claim's, or was aborted: the handler ignored an SQL error, ended the
@@ -52,7 +62,7 @@ pub enum CarriedOver {
     Claimed(Arc<Entry>, Claimed),
 }
 
-/// If the server has finished this many statements, the claim is durable, whatever happens to the statements behind
+/// If the server has finished this many statements, the claim has committed, whatever happens to the statements behind
 /// them.
 const PROOF_AND_COMMIT: usize = 2;
 
@@ -62,37 +72,38 @@ impl Claim {
     ///
     /// Runs in its own task, so that dropping the call neither cancels the COMMIT nor leaves the connection in the
     /// middle of it. If there is no answer by `until`, the socket is closed.
-    pub async fn settle(mut self, until: Instant, next: Option<(Arc<Entry>, Limits)>) -> Settled {
+    pub async fn settle(mut self, until: Instant, next: Option<Next>) -> Settled {
         match self.connection.depth() {
             Depth::Ours => {}
             Depth::Nested => return self.violated(Violation::OpenNested, until).await,
             Depth::Lost => return self.lost_nested(until).await,
         }
         let task = async move {
-            let next = next.and_then(|(entry, mut limits)| {
-                limits.claim_wait = NEXT_WAIT;
-                let sql = self.connection.behind_commit(&entry, &limits)?;
-                Some((entry, limits, sql))
+            let next = next.and_then(|mut next| {
+                next.limits.claim_wait = NEXT_WAIT;
+                let sql = self.connection.behind_commit(&next.entry, &next.limits)?;
+                Some((next, sql))
             });
-            let commit = match (&next, self.connection.shared.table().profile) {
-                (Some((.., commit_and_claim)), _) => commit_and_claim,
-                (None, Profile::Direct) => COMMIT_AND_UNLOCK,
-                (None, Profile::Pooled) => "COMMIT",
+            let (id, proof, mark) = (self.transaction_id.0, self.proof(), self.mark());
+            let sql = match &next {
+                // The trigger reads the comment: see `migrations/0009_one_flush.sql`.
+                Some((next, sql)) if next.takes_the_flush => {
+                    format!("/*flush later {id}*/ {proof}; {sql}")
+                }
+                Some((_, sql)) => format!("{proof}; {sql}"),
+                None => format!("{proof}; {}", self.connection.commit_sql()),
             };
-            let (sql, mark) = (format!("{}; {commit}", self.proof()), self.mark());
             let sent = self.connection.finish(sql, &mark);
             let Ok(Finished { count, result }) = timeout_at(until, sent).await else {
                 return Settled::Unknown(StoreError::no_answer(Stage::Settle));
             };
             match (count, result) {
-                (PROOF_AND_COMMIT.., result) => Settled::Committed(match next {
-                    Some((entry, limits, _)) => {
-                        read_next_claim(self.connection, entry, &limits, result).await
-                    }
-                    None => CarriedOver::Connection(
+                (PROOF_AND_COMMIT.., result) => match next {
+                    Some((next, _)) => carry_over(self.connection, next, result).await,
+                    None => Settled::Committed(CarriedOver::Connection(
                         result.ok().and_then(|_| self.connection.if_usable()),
-                    ),
-                }),
+                    )),
+                },
                 (_, Ok(_)) => Settled::Unknown(StoreError::no_answer(Stage::Settle)),
                 // The proof divides by zero. A deferred trigger of the user's may do that too, but later.
                 (0, Err(error)) if sqlstate(&error).as_deref() == Some("22012") => {
@@ -149,6 +160,15 @@ impl Claim {
 }
 
 impl Connection {
+    /// Also releases the session's locks, which would outlive the response. This comes after the COMMIT, because whoever
+    /// waits for a lock must see what it protected. If another claim follows, it does this.
+    pub(super) fn commit_sql(&self) -> &'static str {
+        match self.shared.table().profile {
+            Profile::Direct => "COMMIT; SELECT pg_advisory_unlock_all()",
+            Profile::Pooled => "COMMIT",
+        }
+    }
+
     /// The SQL that commits and claims the next message. `None` if it might harm the message that commits, or gain
     /// nothing.
     fn behind_commit(&mut self, entry: &Entry, limits: &Limits) -> Option<String> {
@@ -177,19 +197,29 @@ impl Connection {
 }
 
 /// Reads the answer to the claim that was sent behind a COMMIT.
-async fn read_next_claim(
+async fn carry_over(
     connection: Connection,
-    entry: Arc<Entry>,
-    limits: &Limits,
-    result: Result<Vec<PgRow>, sqlx::Error>,
-) -> CarriedOver {
+    next: Next,
+    result: sqlx::Result<Vec<PgRow>>,
+) -> Settled {
+    let settled = match next.takes_the_flush {
+        true => Settled::Unflushed,
+        false => Settled::Committed,
+    };
     let Some(connection) = connection.if_usable() else {
-        return CarriedOver::Connection(None);
+        return settled(CarriedOver::Connection(None));
     };
     let rows = result.map_err(|error| StoreError::new(Stage::Claim, error));
     let transaction = Transaction { connection };
-    match transaction.read_claim(&entry, rows, limits).await {
-        Ok(claimed) => CarriedOver::Claimed(entry, claimed),
-        Err(failure) => CarriedOver::Connection(failure.connection),
+    match transaction
+        .read_claim(&next.entry, &[], rows, &next.limits)
+        .await
+    {
+        Ok(claimed) => match claimed.held {
+            Held::Claim(_) => settled(CarriedOver::Claimed(next.entry, claimed)),
+            // The next message is a duplicate, and its transaction has ended with a flush.
+            Held::Connection(_) => Settled::Committed(CarriedOver::Claimed(next.entry, claimed)),
+        },
+        Err(failure) => settled(CarriedOver::Connection(failure.connection)),
     }
 }

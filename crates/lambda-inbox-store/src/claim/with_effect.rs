@@ -3,12 +3,12 @@
 
 use super::begin::{CLEAN_UP, Limits};
 use super::rows::{Columns, Part, sorted};
-use super::{CarriedOver, Claim, Claimed, Failure, Held, RowClaim, Settled};
+use super::{CarriedOver, Claim, Claimed, Failure, Held, Hints, RowClaim, Settled};
 use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
 use crate::key::{Entry, Status, without_bom};
 use crate::sql::milliseconds;
-use crate::sql::statements::{NOTHING_FRESH, composed};
+use crate::sql::sets::{Insert, NOTHING_FRESH, composed};
 use crate::tables::{Profile, Table};
 use sqlx::{AssertSqlSafe, SqlSafeStr, SqlStr};
 use std::future::{Future, poll_fn};
@@ -48,16 +48,17 @@ async fn commit(claim: Claim, until: Instant) -> Result<Option<Connection>, Box<
         Settled::Committed(CarriedOver::Claimed(..)) => Ok(None),
         Settled::Refused(failure) => Err(failure),
         Settled::Unknown(error) => Err(Failure::without_connection(error)),
-        Settled::Violated(_) => Err(Failure::without_connection(StoreError::no_answer(
-            Stage::Settle,
-        ))),
+        Settled::Unflushed(_) | Settled::Violated(_) => Err(Failure::without_connection(
+            StoreError::no_answer(Stage::Settle),
+        )),
     }
 }
 
 /// A user's statement, composed with the claim.
 #[derive(Clone, Debug)]
 pub struct Statement {
-    sql: SqlStr,
+    plain: SqlStr,
+    on_conflict: SqlStr,
 }
 
 /// One message as the relation `fresh` shows it.
@@ -93,8 +94,11 @@ impl Statement {
             return Err(StatementError::Several);
         }
         // The text is safe to build: the schema's name is checked and quoted, and the statement is the user's own.
-        let sql = AssertSqlSafe(composed(table, sql)).into_sql_str();
-        Ok(Self { sql })
+        let with = |insert| AssertSqlSafe(composed(table, insert, sql)).into_sql_str();
+        Ok(Self {
+            plain: with(Insert::Plain),
+            on_conflict: with(Insert::OnConflict),
+        })
     }
 }
 
@@ -117,8 +121,8 @@ lambda_inbox_connect::debug_is_text!(StatementError);
 
 impl Connection {
     /// Claims the rows and runs the statement over those that were won. When this returns, both are durable. One round
-    /// trip, four behind a pooler; one more on a connection's first use, and for each row that another delivery commits
-    /// while the claim waits for it. If no row was won, the statement changes nothing, and this takes two more.
+    /// trip, four behind a pooler; one more on a connection's first use, and if another delivery commits rows
+    /// while the claim waits for them. If no row was won, the statement changes nothing, and this takes two more.
     ///
     /// `limits.claim_wait` is how long the claim waits for other deliveries.
     ///
@@ -200,7 +204,7 @@ impl Connection {
         error: StoreError,
     ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
         let entries: Vec<Arc<Entry>> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
-        let Claimed { rows, held } = self.claim_keys(&entries, limits).await?;
+        let Claimed { rows, held } = self.claim_keys(&entries, Hints::default(), limits).await?;
         let has_work = |(entry, row): (&Arc<Entry>, &RowClaim)| {
             *row == RowClaim::Won && entry.status == Status::Processed
         };
@@ -245,11 +249,37 @@ impl Connection {
         self.shared.table().profile == Profile::Pooled
     }
 
-    /// Behind a pooler we have no session to set up or to prepare statements in. The statement then takes several round
-    /// trips, and its own transaction keeps them in one session.
+    /// Tries a plain INSERT first, if that is likely to work.
     async fn send(
         &mut self,
         statement: &Statement,
+        rows: &[FreshRow<'_>],
+        limits: &Limits,
+    ) -> Result<Vec<RowClaim>, StoreError> {
+        let is_new =
+            |row: &FreshRow<'_>| row.receive_count < 2 && row.entry.status == Status::Processed;
+        let are_new = rows.iter().all(is_new);
+        if self.shared.caution.choose(are_new, rows.len()) == Insert::Plain {
+            match self
+                .send_in_one_session(&statement.plain, rows, limits)
+                .await
+            {
+                Err(error) if error.is_a_unique_violation() => self.shared.caution.raise(),
+                sent => return sent,
+            }
+        }
+        let claims = self
+            .send_in_one_session(&statement.on_conflict, rows, limits)
+            .await?;
+        self.shared.caution.note(are_new, &claims);
+        Ok(claims)
+    }
+
+    /// Behind a pooler we have no session to set up or to prepare statements in. The statement then takes several round
+    /// trips, and its own transaction keeps them in one session.
+    async fn send_in_one_session(
+        &mut self,
+        statement: &SqlStr,
         rows: &[FreshRow<'_>],
         limits: &Limits,
     ) -> Result<Vec<RowClaim>, StoreError> {
@@ -280,7 +310,7 @@ impl Connection {
 
     async fn send_statement(
         &mut self,
-        statement: &Statement,
+        statement: &SqlStr,
         rows: &[FreshRow<'_>],
         wait: Duration,
     ) -> Result<Vec<RowClaim>, StoreError> {
@@ -292,7 +322,7 @@ impl Connection {
         let groups = sorted.iter().any(|row| row.group_id.is_some());
         let groups: Option<Vec<_>> =
             groups.then(|| sorted.iter().map(|row| row.group_id).collect());
-        let found = sqlx::query(statement.sql.clone())
+        let found = sqlx::query(statement.clone())
             .persistent(!self.is_pooled())
             .bind(consumer)
             .bind(milliseconds(wait).to_string())

@@ -8,6 +8,7 @@
 pub(crate) mod depth;
 mod missing_settings;
 
+use crate::claim::Caution;
 use crate::connection::missing_settings::{Missing, missing_settings};
 use crate::error::{Stage, StoreError};
 use crate::sql::statements::Statements;
@@ -44,6 +45,7 @@ pub(crate) struct Shared {
     connector: Connector,
     table: Table,
     pub(crate) statements: Statements,
+    pub(crate) caution: Caution,
     slots: Arc<Semaphore>,
     idle: Mutex<Vec<Session>>,
     /// What the role lacks behind a pooler. Looked up once.
@@ -86,6 +88,7 @@ impl Store {
                 connector,
                 statements: Statements::new(&table),
                 table,
+                caution: Caution::default(),
                 slots: Arc::new(slots),
                 idle: Mutex::default(),
                 missing: OnceLock::new(),

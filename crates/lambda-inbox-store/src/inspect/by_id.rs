@@ -2,10 +2,12 @@
 
 use super::{Look, rows, utc};
 use crate::key::{Consumer, StoredFingerprint, stored_id};
+use crate::sql::execute;
 use crate::sql::literal::Arguments;
+use crate::sql::statements::flush;
 use crate::tables::{Layout, Schema};
 use serde::{Deserialize, Serialize};
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::collections::HashMap;
 
 /// With more sources than this, one pass over the table may be faster than a look-up for each.
@@ -113,7 +115,7 @@ impl Look<'_> {
 }
 
 /// Looks for messages whose key is their SQS MessageId, or the id that an outbox has given them, and returns the fingerprints of
-/// those that were booked. Looks in the table `inbox` only, not in a time-ordered one.
+/// those that were booked. These are on disk then. Looks in the table `inbox` only, not in a time-ordered one.
 /// This is for people and tools, never for a consumer itself, which claims.
 pub async fn booked(
     connection: &mut PgConnection,
@@ -128,11 +130,16 @@ pub async fn booked(
            WHERE message_id = id AND source = known AND consumer = (SELECT $2) LIMIT 1) AS found",
         schema.quoted()
     );
+    let mut transaction = connection.begin().await?;
     let rows: Vec<(String, Vec<u8>)> = sqlx::query_as(AssertSqlSafe(sql))
         .bind(message_ids)
         .bind(consumer.as_str())
-        .fetch_all(connection)
+        .fetch_all(&mut *transaction)
         .await?;
+    if !rows.is_empty() {
+        execute(&mut transaction, &flush(schema)).await?;
+    }
+    transaction.commit().await?;
     let rows = rows.into_iter();
     Ok(rows
         .map(|(id, fingerprint)| (id, StoredFingerprint(fingerprint)))

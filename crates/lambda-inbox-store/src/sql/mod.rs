@@ -1,6 +1,7 @@
 //! The SQL that we run for each message, and how we send any other.
 
 pub(crate) mod literal;
+pub(crate) mod sets;
 pub(crate) mod statements;
 
 use sqlx::postgres::PgRow;

@@ -4,7 +4,7 @@ pub(crate) mod ddl;
 mod migrate;
 pub(crate) mod partitions;
 mod roles;
-mod schema;
+pub(crate) mod schema;
 pub(crate) mod script;
 pub(crate) mod shape;
 pub(crate) mod time_ordered;

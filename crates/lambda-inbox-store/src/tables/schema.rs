@@ -67,7 +67,7 @@ impl fmt::Display for Schema {
 }
 
 /// A quote in the place of `$tag$`. Names may have dollar signs in them, but none is as long as this.
-pub(super) fn dollar_quote(tag: &str) -> String {
+pub(crate) fn dollar_quote(tag: &str) -> String {
     format!("${tag:_<NAME_BYTES_MAX$}$")
 }
 

@@ -4,6 +4,7 @@
 //! for each kind of handler.
 
 mod failed;
+mod flush;
 mod no_partition;
 pub(crate) mod retry;
 pub(crate) mod rust_handler;

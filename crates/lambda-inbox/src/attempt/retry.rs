@@ -29,7 +29,8 @@ const SEARCH_MAX: u32 = 200;
 
 /// A kind of handler: one in Rust, or an SQL statement.
 pub(crate) trait Attempt: Send + Sync {
-    /// Claims a set and runs it once. After `Ok` each record has its verdict; after `Err` those in the set have none.
+    /// Claims a set and runs it once. After `Ok` each record has its verdict, which may wait for the disk;
+    /// after `Err` those in the set have none.
     fn attempt<'a>(
         &'a self,
         worker: &'a mut Worker<'_>,

@@ -1,11 +1,13 @@
 //! One attempt: claim, handler, settle. The same code runs one message or many.
 
+use super::flush::Unflushed;
 use super::retry::{Attempt, Setback};
 use super::supervise::{stop_at, supervise, until_idle};
 use super::worker::{Set, Worker};
 use super::{failed, verdicts};
 use crate::handler::{BulkError, BulkHandler, Handler};
 use crate::outbox::Scope;
+use crate::outcome::Verdict;
 use crate::record::body::Decode;
 use crate::record::message::Message;
 use futures_util::FutureExt;
@@ -13,6 +15,7 @@ use futures_util::future::BoxFuture;
 use lambda_inbox_store::{Claim, Claimed, Held, Settled};
 use sqlx::PgConnection;
 use std::sync::Arc;
+use tracing::Span;
 
 /// A handler in Rust, for one message or for many. The other kind is an SQL statement.
 pub(crate) struct RustHandler<T, H> {
@@ -55,10 +58,22 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             return Err(failed::roll_back(worker, claim, set, fault, turn).await);
         }
         batch.turns.succeeded(turn);
-        match worker.settle(claim).await {
+        match worker.settle(claim, set).await {
             Settled::Committed(carried_over) => {
                 worker.carried_over = carried_over;
+                worker.flushed();
                 set.decide(batch, |record| Some(verdicts::committed(record)));
+                Ok(())
+            }
+            Settled::Unflushed(carried_over) => {
+                worker.carried_over = carried_over;
+                worker
+                    .unflushed
+                    .extend(set.positions.drain(..).map(|position| Unflushed {
+                        position,
+                        verdict: verdicts::committed(&batch.records[position]),
+                        span: Span::current(),
+                    }));
                 Ok(())
             }
             Settled::Refused(failure) => Err(Setback::Database(worker.recover(*failure))),
@@ -75,8 +90,16 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         set: &mut Set,
     ) -> Result<Option<(Claim, Vec<Message<T>>)>, Setback> {
         let batch = worker.batch;
+        if !worker.has_claimed(set) {
+            worker.confirm().await;
+        }
         let mut decoded = Vec::with_capacity(set.positions.len());
+        let in_doubt = verdicts::in_doubt(set);
         set.decide(batch, |record| {
+            // An earlier message of its group could not be confirmed.
+            if worker.is_behind_a_failure(record) {
+                return Some(in_doubt.clone().unwrap_or_else(Verdict::behind_a_failure));
+            }
             let message = record.message(self.decode, &batch.settings, &batch.deadline);
             message.map(|message| decoded.push(message)).err()
         });
@@ -85,10 +108,18 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         }
         let Claimed { rows, held } = worker.claim(set).await.map_err(Setback::Database)?;
         // A key that was there makes its record a duplicate, or a mismatch if it was committed for another body.
-        let mut messages = Vec::new();
+        let mut messages = Vec::with_capacity(decoded.len());
         let claimed = std::mem::take(&mut set.positions).into_iter().zip(rows);
         for ((position, row), message) in claimed.zip(decoded) {
             match verdicts::not_won(batch, set, position, row) {
+                Some(verdict) if matches!(held, Held::Claim(_)) && !verdict.goes_back() => {
+                    let span = Span::none();
+                    worker.unflushed.push(Unflushed {
+                        position,
+                        verdict,
+                        span,
+                    });
+                }
                 Some(verdict) => batch.decide(position, verdict),
                 None => {
                     set.positions.push(position);

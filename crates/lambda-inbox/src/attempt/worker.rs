@@ -1,14 +1,16 @@
 //! A worker: one connection, and the records that run on it one after the other.
 
+use super::flush::Unflushed;
 use crate::batch::Batch;
+use crate::batch::turns::SUSPECT_FROM;
 use crate::error::Outage;
 use crate::metrics;
 use crate::outcome::Verdict;
 use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{
-    CarriedOver, Claim, Claimed, Connection, Entry, ErrorKind, Failure, Held, Limits, Settled,
-    Slot, StoreError,
+    CarriedOver, Claim, Claimed, Connection, Entry, ErrorKind, Failure, Held, Hints, Limits, Next,
+    RowClaim, Settled, Slot, StoreError,
 };
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -17,6 +19,9 @@ use tokio::time::{Instant, timeout_at};
 
 /// Retry a failed connect only if it failed faster than this. Both attempts together then take about 5 s.
 const AGAIN_WITHIN: Duration = Duration::from_secs(1);
+
+/// How many more keys are read with that of a duplicate. Duplicates come together, and each read ends with a flush.
+const UPCOMING_MAX: usize = 100;
 
 /// Records that share one transaction. A message that runs by itself is a set of one.
 pub(crate) struct Set {
@@ -66,7 +71,9 @@ impl Set {
 pub(crate) struct Worker<'a> {
     pub(crate) batch: &'a Batch,
     /// Groups whose later messages must not run.
-    pub(crate) failed_groups: HashSet<&'a str>,
+    failed_groups: HashSet<&'a str>,
+    /// Verdicts that wait for the disk.
+    pub(super) unflushed: Vec<Unflushed>,
     /// What the previous set has left: its connection, or the claim that was sent with its COMMIT.
     pub(super) carried_over: CarriedOver,
     /// How many of its claims have met another delivery's.
@@ -94,6 +101,7 @@ impl<'a> Worker<'a> {
         let workers = slots.take(wanted).map(|slot| Self {
             batch,
             failed_groups: HashSet::new(),
+            unflushed: Vec::new(),
             carried_over: CarriedOver::Connection(None),
             busy_claims: 0,
             slot,
@@ -126,7 +134,11 @@ impl<'a> Worker<'a> {
 
     /// The connection of the previous set, a kept one, or a new one.
     pub(super) async fn connection(&mut self) -> Result<Connection, StoreError> {
-        let until = self.batch.deadline.before_handler();
+        self.connection_by(self.batch.deadline.before_handler())
+            .await
+    }
+
+    pub(super) async fn connection_by(&mut self, until: Instant) -> Result<Connection, StoreError> {
         if std::mem::take(&mut self.needs_new_connection) {
             return self.slot.fresh_connection(until).await;
         }
@@ -153,45 +165,94 @@ impl<'a> Worker<'a> {
         self.needs_new_connection = true;
     }
 
-    /// Keeps the connection for the next invocation.
+    /// Gives the last verdicts, and keeps the connection for the next invocation.
     pub(crate) async fn leave(mut self) {
+        self.confirm().await;
         if let Some(connection) = self.idle_connection().await {
             connection.keep();
         }
     }
 
-    /// Opens a transaction and claims a set in it, unless the set was already claimed with the previous COMMIT.
+    /// Whether the set was claimed with the previous COMMIT.
+    pub(super) fn has_claimed(&self, set: &Set) -> bool {
+        matches!((&self.carried_over, &set.positions[..]), (CarriedOver::Claimed(entry, _), &[only])
+            if Arc::ptr_eq(self.batch.records[only].entry(), entry))
+    }
+
+    /// Opens a transaction and claims a set in it, unless we have the answer already.
     pub(super) async fn claim(&mut self, set: &Set) -> Result<Claimed, StoreError> {
+        if self.has_claimed(set)
+            && let CarriedOver::Claimed(_, claimed) = self.take_carried_over()
+        {
+            return Ok(claimed);
+        }
+        if let Some(rows) = set
+            .records(self.batch)
+            .map(|it| it.stored.get().cloned())
+            .collect()
+        {
+            let held = Held::Connection(self.idle_connection().await);
+            return Ok(Claimed { rows, held });
+        }
         let entries: Vec<_> = set
             .records(self.batch)
             .map(Record::entry)
             .cloned()
             .collect();
-        let is_this_set = |entry: &_| matches!(&entries[..], [only] if Arc::ptr_eq(only, entry));
-        match self.take_carried_over() {
-            CarriedOver::Claimed(entry, claimed) if is_this_set(&entry) => return Ok(claimed),
-            other @ (CarriedOver::Claimed(..) | CarriedOver::Connection(_)) => {
-                self.carried_over = other
-            }
-        }
+        let (later, upcoming): (Vec<_>, Vec<_>) = self.upcoming().unzip();
+        let hints = Hints {
+            are_new: set.is_new,
+            upcoming: &upcoming,
+        };
         let limits = Limits {
             claim_wait: set.claim_wait,
             ..self.batch.deadline.limits()
         };
         let connection = self.connection().await?;
         let started = Instant::now();
-        let claimed = connection.claim(&entries, &limits).await;
+        let claimed = connection.claim(&entries, hints, &limits).await;
         metrics::claim_duration(&self.batch.settings.consumer, started.elapsed());
-        claimed.map_err(|failure| self.recover(*failure))
+        let claimed = claimed.map_err(|failure| self.recover(*failure))?;
+        for (record, row) in later.iter().zip(claimed.rows.iter().skip(entries.len())) {
+            if matches!(row, RowClaim::Existing { .. }) {
+                record.stored.get_or_init(|| row.clone());
+            }
+        }
+        Ok(claimed)
     }
 
-    /// Commits a claim, and claims the next message in the same round trip.
-    pub(super) async fn settle(&mut self, claim: Claim) -> Settled {
+    /// The records that run next. A key outside of ASCII is left out: if the database's encoding lacks a character, it would
+    /// fail another message's query.
+    fn upcoming(&self) -> impl Iterator<Item = (&'a Record, Arc<Entry>)> {
+        let positions = self
+            .lane
+            .iter()
+            .copied()
+            .chain(self.batch.next_waiting(UPCOMING_MAX));
+        let records = positions
+            .take(UPCOMING_MAX)
+            .map(|it| &self.batch.records[it]);
+        records
+            .filter_map(|record| Some((record, record.entry.clone()?)))
+            .filter(|(_, entry)| entry.key.source().is_ascii() && entry.key.id().is_ascii())
+    }
+
+    /// Commits the claim of a set, and claims the next message in the same round trip.
+    pub(super) async fn settle(&mut self, claim: Claim, set: &Set) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_new_lane = self.lane.is_empty();
-        let next = self.next_entry().map(|entry| (entry, limits));
+        // If the next handler never ends, there may be no time to confirm. That must not cost a message its last receives.
+        let takes_the_flush = self.batch.settings.one_flush
+            && set
+                .records(self.batch)
+                .all(|it| it.receives() < SUSPECT_FROM);
+        let next = self.next_entry().map(|entry| Next {
+            entry,
+            limits,
+            takes_the_flush,
+        });
         let settled = claim.settle(self.batch.deadline.settle_until(), next).await;
-        if is_new_lane && !matches!(settled, Settled::Committed(_)) {
+        if is_new_lane && !matches!(settled, Settled::Committed(_) | Settled::Unflushed(_)) {
             // The message did not commit and may run again. So another worker can take the next lane.
             self.batch.put_lane(std::mem::take(&mut self.lane));
         }
@@ -209,6 +270,13 @@ impl<'a> Worker<'a> {
         group.is_some_and(|group| self.failed_groups.contains(group))
     }
 
+    /// If the record has a verdict and goes back, the rest of its group must not run.
+    pub(crate) fn stop_group_if_failed(&mut self, record: &'a Record) {
+        if record.verdict.get().is_some_and(Verdict::goes_back) {
+            self.failed_groups.extend(record.group.as_deref());
+        }
+    }
+
     fn fill_lane(&mut self) {
         if self.lane.is_empty() && self.batch.deadline.may_start() {
             self.lane = self.batch.take_lane();
@@ -220,7 +288,9 @@ impl<'a> Worker<'a> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
         let runs = self.batch.deadline.may_start() && !self.is_behind_a_failure(next);
-        next.entry.clone().filter(|_| runs)
+        next.entry
+            .clone()
+            .filter(|_| runs && next.stored.get().is_none())
     }
 
     /// The connection of the previous set. Gives up a claim that was made in advance and is not needed.

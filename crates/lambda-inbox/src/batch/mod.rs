@@ -94,6 +94,11 @@ impl Batch {
         }
     }
 
+    /// The first `count` records that wait for a worker.
+    pub(crate) fn next_waiting(&self, count: usize) -> Vec<usize> {
+        self.lanes().iter().flatten().copied().take(count).collect()
+    }
+
     /// How many records wait for a worker.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)

@@ -42,6 +42,7 @@ pub struct InboxBuilder {
     pub(super) mismatch: MismatchPolicy,
     pub(super) hook: Option<OutcomeHook>,
     pub(super) failure_log: bool,
+    pub(super) one_flush: bool,
     #[cfg(feature = "sqs")]
     pub(super) retry_pause_max: Option<Duration>,
     #[cfg(feature = "sqs")]
@@ -92,6 +93,13 @@ impl InboxBuilder {
         /// It takes a second at most and never changes an outcome. Error texts are written unchanged: leave it off if they
         /// may quote private data.
         failure_log(failure_log: bool) => failure_log;
+        /// Waits for the database's disk once for each batch and connection, not once for each message. Nothing is reported
+        /// as done before that. But other readers may see an effect that a crash of the server takes back, before the message
+        /// runs again.
+        ///
+        /// Switch it on only after every function with this consumer's name runs a release that has this setting: an earlier
+        /// one acknowledges a duplicate whose key is not on disk yet. It has no effect behind a pooler.
+        one_flush(one_flush: bool) => one_flush;
         /// Sends what handlers have [published](crate::outbox::publish) before the response goes out, in two seconds at most.
         /// Without it, and after a failure, those messages wait for the outbox's next scheduled run.
         /// In a program that polls its queue it is on by default, and there it also does the scheduled runs.
@@ -210,6 +218,7 @@ impl InboxBuilder {
             mismatch: self.mismatch,
             hook: self.hook,
             failure_log: self.failure_log,
+            one_flush: self.one_flush,
             name_checked: std::sync::Mutex::default(),
             #[cfg(feature = "sqs")]
             redelivery,

@@ -80,6 +80,7 @@ fn builder(
         outage: env.get(OUTAGE_POLICY, one_of(OUTAGE_POLICIES))?,
         mismatch: env.get(MISMATCH_POLICY, one_of(MISMATCH_POLICIES))?,
         failure_log: env.get(FAILURE_LOG, switch)?,
+        one_flush: env.get(ONE_FLUSH, switch)?,
         #[cfg(feature = "sqs")]
         retry_pause_max: for_sqs(&env, RETRY_PAUSE_MAX_S, seconds)?,
         #[cfg(feature = "sqs")]
@@ -177,6 +178,7 @@ mod tests {
             (OUTAGE_POLICY, "report-each"),
             (MISMATCH_POLICY, "Skip"),
             (FAILURE_LOG, "ON\r\n"),
+            (ONE_FLUSH, "on"),
             (LAYOUT, " Time-Ordered"),
             (DB_POOLED, "on"),
         ])
@@ -190,7 +192,7 @@ mod tests {
         assert_eq!(settings.timing.limit, Duration::from_secs(90));
         assert_eq!(settings.outage, OutagePolicy::ReportEach);
         assert_eq!(settings.mismatch, MismatchPolicy::Skip);
-        assert!(settings.failure_log);
+        assert!(settings.failure_log && settings.one_flush);
         assert_eq!(settings.store.table().layout, Layout::TimeOrdered);
         let profile = settings.store.table().profile;
         assert_eq!(profile, lambda_inbox_store::Profile::Pooled);

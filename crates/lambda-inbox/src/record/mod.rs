@@ -18,7 +18,7 @@ use crate::settings::{S3TestEvents, Settings};
 use aws_lambda_events::sqs::SqsMessage;
 use futures_util::future::join_all;
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{Entry, Fingerprint, Layout, Status};
+use lambda_inbox_store::{Entry, Fingerprint, Layout, RowClaim, Status};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 use tokio::time::timeout_at;
@@ -38,6 +38,8 @@ pub(crate) struct Record {
     pub(crate) entry: Option<Arc<Entry>>,
     /// Why it cannot run. This becomes its verdict when its turn comes.
     pub(crate) refusal: Option<Verdict>,
+    /// Its row, if the claim of another record has found that on disk.
+    pub(crate) stored: OnceLock<RowClaim>,
     pub(crate) verdict: OnceLock<Verdict>,
 }
 
@@ -70,6 +72,7 @@ impl Record {
             content: Arc::default(),
             entry: None,
             refusal: None,
+            stored: OnceLock::new(),
             verdict: OnceLock::new(),
         }
     }
