@@ -28,7 +28,7 @@ pub enum Event {
     Published,
     /// The key is about to become older than its retention.
     Aged,
-    /// The database shows this many effects.
+    /// The database shows this many effects. A power loss may take back the last, unless somebody has acted on it.
     Effects(u32),
     /// The database no longer shows the key that had committed.
     KeyGone,
@@ -57,6 +57,7 @@ pub struct Rejected<K> {
 }
 
 /// Checks that the events of each key are those of some run of the model. Only the order within a key matters.
+/// A power loss is no event: the model allows one at any time.
 ///
 /// # Errors
 /// [`Rejected`] at the first event that no run explains.
@@ -108,6 +109,12 @@ impl Step {
             | Self::Prove
             | Self::Commit
             | Self::CommitWithoutReply
+            | Self::CommitWithoutFlush
+            | Self::Flush
+            | Self::MissFlush
+            | Self::Confirm
+            | Self::WriteLog
+            | Self::PowerLoss
             | Self::RollBack
             | Self::StraysEnd
             | Self::GraceEnds

@@ -10,12 +10,22 @@ pub enum Mutant {
     AcknowledgeBeforeCommit,
     /// The handler's `Ok` is believed.
     NoProofBeforeCommit,
+    /// A delivery counts as a success once its COMMIT has returned, even if that did not wait for the disk.
+    OwnCommitReportedBeforeFlush,
+    /// A delivery counts as a success once it has found the key.
+    DuplicateReportedWithoutFlush,
+    /// A delivery flushes on a new connection after a power loss, and does not read the key again.
+    ConfirmWithoutReading,
+    /// A transaction that has published commits without waiting for the disk.
+    OutboxRowSentBeforeFlush,
     /// The prune does not wait for the grace.
     KeysPrunedTooEarly,
     /// The relay marks a row as soon as it has the lock.
     OutboxRowMarkedBeforeSent,
     /// The redrive makes its two calls in the other order.
     RedriveDeletesBeforeSending,
+    /// The redrive deletes a letter once it has found the key.
+    RedriveDeletesWithoutFlush,
 }
 
 impl State {
@@ -31,6 +41,21 @@ impl State {
                 let claim = self.claim.as_mut()?;
                 claim.is_proven = claim.work != Work::Nothing;
             }
+            (Some(Mutant::OwnCommitReportedBeforeFlush), Step::CommitWithoutFlush)
+            | (Some(Mutant::DuplicateReportedWithoutFlush), Step::FindKey) => {
+                let waiting = self.waiting;
+                self.apply(step)?;
+                self.succeeded += self.waiting - waiting;
+                self.waiting = waiting;
+            }
+            (Some(Mutant::ConfirmWithoutReading), Step::PowerLoss) => {
+                let waiting = std::mem::take(&mut self.waiting);
+                self.apply(step)?;
+                self.waiting = waiting;
+            }
+            (Some(Mutant::OutboxRowSentBeforeFlush), Step::CommitWithoutFlush) => {
+                self.commit_without_flush()?;
+            }
             (Some(Mutant::KeysPrunedTooEarly), Step::Prune) => {
                 self.key.take_if(|age| *age != Age::Young)?;
             }
@@ -44,6 +69,11 @@ impl State {
             (Some(Mutant::RedriveDeletesBeforeSending), Step::SendBack(_) | Step::RedriveDies) => {
                 one_less(&mut self.half_redriven)?;
                 self.is_visible |= step != Step::RedriveDies;
+            }
+            (Some(Mutant::RedriveDeletesWithoutFlush), Step::LookUp) => {
+                let unflushed = self.unflushed;
+                self.apply(step)?;
+                self.unflushed = unflushed;
             }
             _ => self.apply(step)?,
         }
@@ -83,7 +113,7 @@ impl State {
             Step::FindKey => {
                 only_if(self.key.is_some())?;
                 one_less(&mut self.running)?;
-                self.succeeded += 1;
+                self.waiting += 1;
             }
             Step::Handle => self.work(&[Work::Nothing], Work::Effect)?,
             Step::Publish => self.work(&[Work::Effect], Work::EffectAndOutbox)?,
@@ -96,6 +126,26 @@ impl State {
             Step::Commit => self.succeeded += u32::from(!self.commit()?.is_stray),
             Step::CommitWithoutReply => self.running += u32::from(!self.commit()?.is_stray),
             Step::RollBack => self.running += u32::from(!self.claim.take()?.is_stray),
+
+            Step::CommitWithoutFlush => {
+                only_if(self.claim?.work != Work::EffectAndOutbox)?;
+                self.commit_without_flush()?;
+            }
+            Step::Flush => {
+                one_less(&mut self.waiting)?;
+                self.unflushed = None;
+                self.succeeded += 1;
+            }
+            Step::MissFlush => {
+                one_less(&mut self.waiting)?;
+                self.running += 1;
+            }
+            Step::Confirm => {
+                self.apply(Step::FindKey)?;
+                self.apply(Step::Flush)?;
+            }
+            Step::WriteLog => self.unflushed = None,
+            Step::PowerLoss => self.lose_power(),
 
             Step::ReportDone => {
                 one_less(&mut self.succeeded)?;
@@ -116,14 +166,16 @@ impl State {
             }
 
             Step::RetentionEnds => {
-                only_if(self.effects > 0)?;
+                // The server writes its log within a second, and the retention is much longer.
+                only_if(self.effects > 0 && self.unflushed.is_none())?;
                 if self.key == Some(Age::Young) {
                     self.key = Some(Age::InGrace);
                 }
             }
             Step::GraceEnds => {
                 // What began within the retention has ended.
-                only_if(!self.is_protected || (self.running == 0 && !self.has_strays))?;
+                let has_ended = self.running + self.waiting == 0 && !self.has_strays;
+                only_if(!self.is_protected || has_ended)?;
                 only_if(self.key == Some(Age::InGrace))?;
                 self.key = Some(Age::Old);
             }
@@ -133,6 +185,7 @@ impl State {
 
             Step::LookUp => {
                 only_if(self.is_dead && self.key.is_some())?;
+                self.unflushed = None;
                 self.was_found = true;
             }
             Step::DeleteBooked(copies) => {
@@ -202,6 +255,28 @@ impl State {
             self.outbox = Some(Row::Waiting);
         }
         Some(claim)
+    }
+
+    fn commit_without_flush(&mut self) -> Option<()> {
+        let claim = self.commit()?;
+        self.unflushed = (claim.work != Work::Broken).then_some(claim.work);
+        self.waiting += u32::from(!claim.is_stray);
+        Some(())
+    }
+
+    fn lose_power(&mut self) {
+        _ = self.apply(Step::RollBack);
+        _ = self.apply(Step::Unlock);
+        self.running += std::mem::take(&mut self.waiting);
+        let Some(work) = self.unflushed.take() else {
+            return;
+        };
+        self.key = None;
+        self.effects -= 1;
+        self.is_protected = false;
+        if work == Work::EffectAndOutbox {
+            self.outbox = None;
+        }
     }
 
     fn move_row(&mut self, from: &[Row], to: Row) -> Option<()> {

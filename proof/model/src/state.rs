@@ -8,8 +8,10 @@ pub struct State {
     pub(crate) is_hidden: bool,
     pub(crate) is_dead: bool,
 
-    /// Deliveries that have neither a transaction nor a success.
+    /// Deliveries that have neither a transaction nor a success. Some have lost their connection before a flush.
     pub(crate) running: u32,
+    /// Deliveries that wait for a flush. Each has an open transaction that began behind its COMMIT, or that found the key.
+    pub(crate) waiting: u32,
     /// Deliveries that will report the message as done.
     pub(crate) succeeded: u32,
     /// Whether deliveries may still be at work although SQS has given up on them.
@@ -19,10 +21,12 @@ pub struct State {
     pub(crate) claim: Option<Claim>,
     pub(crate) key: Option<Age>,
     pub(crate) effects: u32,
+    /// The work of the last commit, while that is not on disk. Everybody can see it already.
+    pub(crate) unflushed: Option<Work>,
 
     /// Letters for which a redrive has made the first of its two calls.
     pub(crate) half_redriven: u32,
-    /// Whether a redrive has found the key in the inbox.
+    /// Whether a redrive has found the key in the inbox, and has flushed.
     pub(crate) was_found: bool,
 
     pub(crate) outbox: Option<Row>,
@@ -78,9 +82,9 @@ impl State {
         !self.was_doubled
     }
 
-    /// What is reported as done has committed.
+    /// What is reported as done, or sent through the outbox, has committed. No power loss takes it back.
     pub fn has_committed_if_reported(&self) -> bool {
-        !self.was_reported || self.effects > 0
+        !(self.was_reported || self.was_published) || self.effects > 0
     }
 
     /// No message is lost: it has had its effect or is still on its way, and so is the message that its handler published.
@@ -96,7 +100,8 @@ impl State {
 
     /// How many deliveries SQS waits for.
     pub fn deliveries(&self) -> u32 {
-        self.running + self.succeeded + u32::from(self.claim.is_some_and(|it| !it.is_stray))
+        let in_claim = u32::from(self.claim.is_some_and(|it| !it.is_stray));
+        self.running + self.waiting + self.succeeded + in_claim
     }
 
     /// How many letters are in the middle of a redrive.
@@ -104,7 +109,7 @@ impl State {
         self.half_redriven
     }
 
-    /// How often the effect has committed.
+    /// How many effects the database shows. The last may not be on disk.
     pub fn effects(&self) -> u32 {
         self.effects
     }

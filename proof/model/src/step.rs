@@ -22,7 +22,7 @@ pub enum Step {
     Claim,
     /// So does one that SQS has given up on: it was frozen, or its query was on the wire.
     ClaimAsStray,
-    /// A claim finds the committed key.
+    /// A claim finds the committed key, which may not be on disk.
     FindKey,
     /// The handler writes its effect.
     Handle,
@@ -32,10 +32,22 @@ pub enum Step {
     Break,
     /// The server confirms that the transaction is still the claim's.
     Prove,
-    /// COMMIT runs, and its reply arrives.
+    /// COMMIT waits for the disk, and its reply arrives.
     Commit,
-    /// COMMIT runs, but its reply is lost. The delivery may claim again.
+    /// COMMIT waits for the disk, but its reply is lost. The delivery may claim again.
     CommitWithoutReply,
+    /// COMMIT does not wait for the disk, and the next transaction begins behind it. Never if the handler has published.
+    CommitWithoutFlush,
+    /// The open transaction of a waiting delivery commits, and waits for the disk.
+    Flush,
+    /// That transaction ends in another way, for example with its connection. The delivery must read the key again.
+    MissFlush,
+    /// A delivery finds the key and flushes, in one transaction on any connection. So does `has_committed()` in SQL.
+    Confirm,
+    /// The server writes its log to the disk, by itself or for somebody else's COMMIT.
+    WriteLog,
+    /// The server loses its power. All open transactions end, and a commit that is not on disk is taken back.
+    PowerLoss,
     /// The transaction ends after an error, at a deadline, or with its connection.
     RollBack,
     /// The response does not list the record.
@@ -54,7 +66,7 @@ pub enum Step {
     GraceEnds,
     /// The prune deletes the key.
     Prune,
-    /// A redrive finds a letter's key in the inbox.
+    /// A redrive finds a letter's key in the inbox and flushes, in one transaction.
     LookUp,
     /// It deletes that letter without sending it.
     DeleteBooked(Copies),
@@ -115,13 +127,19 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::DropCopy, World),
     (Step::Claim, Code("lambda-inbox-store/src/claim/mod.rs", "claim")),
     (Step::ClaimAsStray, Code("lambda-inbox-store/src/claim/mod.rs", "claim")),
-    (Step::FindKey, Code("lambda-inbox-store/src/claim/not_won.rs", "read_existing")),
+    (Step::FindKey, Code("lambda-inbox-store/src/claim/mod.rs", "read_claim")),
     (Step::Handle, Code("lambda-inbox/src/attempt/rust_handler.rs", "run")),
     (Step::Publish, Code("lambda-inbox-store/src/outbox/publish.rs", "publish")),
     (Step::Break, World),
     (Step::Prove, Code("lambda-inbox-store/src/claim/settle.rs", "proof")),
     (Step::Commit, Code("lambda-inbox-store/src/claim/settle.rs", "settle")),
     (Step::CommitWithoutReply, Code("lambda-inbox/src/attempt/retry.rs", "run")),
+    (Step::CommitWithoutFlush, Code("lambda-inbox-store/src/claim/settle.rs", "carry_over")),
+    (Step::Flush, Code("lambda-inbox/src/attempt/flush.rs", "flushed")),
+    (Step::MissFlush, World),
+    (Step::Confirm, Code("lambda-inbox-store/src/claim/stored.rs", "confirm")),
+    (Step::WriteLog, World),
+    (Step::PowerLoss, World),
     (Step::RollBack, Code("lambda-inbox-store/src/claim/roll_back.rs", "roll_back")),
     (Step::ReportDone, Code("lambda-inbox/src/source/sqs.rs", "response")),
     (Step::ReportFailed, Code("lambda-inbox/src/source/sqs.rs", "response")),

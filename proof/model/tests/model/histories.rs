@@ -17,6 +17,9 @@ const POSSIBLE: &[(&str, &[Event])] = &[
     ("copies as letters beside an open delivery", &[DeadLettered, DeadLettered, SentBack, SentBack, LetterDeleted, Done, LetterDeleted, Drained]),
     ("a letter that was booked", &[Failed, LetterDeleted, Effects(1), Drained]),
     ("a relay that was frozen", &[Done, Published, Marked, Published]),
+    ("a commit that a power loss takes back", &[Effects(1), Effects(0), Failed, Delivered, Done, Effects(1), Drained]),
+    ("a commit that is taken back and made again", &[Delivered, Effects(1), Effects(0), Done, Done, Effects(1), Drained]),
+    ("a second effect that is taken back", &[Done, Aged, KeyGone, Delivered, Effects(2), Effects(1), KeyGone]),
     ("a copy after the retention", &[Done, Aged, KeyGone, Sent, Delivered, Done, Effects(2)]),
 ];
 
@@ -26,7 +29,11 @@ const IMPOSSIBLE: &[(&str, &[Event])] = &[
     ("done without an effect", &[Done, Effects(0)]),
     ("done without a delivery", &[Failed, Done]),
     ("doubled", &[Failed, Delivered, Done, Effects(2)]),
-    ("an effect that vanishes", &[Effects(1), Effects(0)]),
+    ("doubled after a power loss", &[Effects(1), Effects(0), Failed, Delivered, Done, Effects(2)]),
+    ("taken back after it was done", &[Done, Effects(1), Effects(0)]),
+    ("taken back after it was published", &[Published, Effects(1), Effects(0)]),
+    ("taken back after its letter was deleted", &[Failed, LetterDeleted, Effects(1), Effects(0)]),
+    ("lost after a power loss", &[Effects(1), Failed, Effects(0), Drained]),
     ("a young key is gone", &[Done, KeyGone]),
     ("lost", &[Failed, Drained]),
     ("published without a commit", &[Published, Failed, Effects(0)]),

@@ -4,7 +4,7 @@ use lambda_inbox_model::{Mutant, STEPS, State, Step, check};
 use stateright::{Checker, HasDiscoveries, Model, Property, StateRecorder};
 
 const ONE_EFFECT: &str = "at most one effect for each key while it is kept";
-const COMMITTED: &str = "what is reported as done has committed";
+const COMMITTED: &str = "what is reported as done, or sent through the outbox, has committed";
 const NOT_LOST: &str = "no message is lost";
 
 /// At the same time. There is no limit to how many follow each other.
@@ -90,6 +90,26 @@ fn no_proof_before_commit_is_caught() {
 }
 
 #[test]
+fn a_commit_reported_before_its_flush_is_caught() {
+    assert_caught(Mutant::OwnCommitReportedBeforeFlush, COMMITTED);
+}
+
+#[test]
+fn a_duplicate_reported_without_a_flush_is_caught() {
+    assert_caught(Mutant::DuplicateReportedWithoutFlush, COMMITTED);
+}
+
+#[test]
+fn a_confirmation_that_does_not_read_the_key_is_caught() {
+    assert_caught(Mutant::ConfirmWithoutReading, COMMITTED);
+}
+
+#[test]
+fn an_outbox_row_sent_before_it_is_on_disk_is_caught() {
+    assert_caught(Mutant::OutboxRowSentBeforeFlush, COMMITTED);
+}
+
+#[test]
 fn keys_pruned_too_early_is_caught() {
     assert_caught(Mutant::KeysPrunedTooEarly, ONE_EFFECT);
 }
@@ -102,4 +122,9 @@ fn an_outbox_row_marked_before_it_is_sent_is_caught() {
 #[test]
 fn a_redrive_that_deletes_before_it_sends_is_caught() {
     assert_caught(Mutant::RedriveDeletesBeforeSending, NOT_LOST);
+}
+
+#[test]
+fn a_redrive_that_deletes_without_a_flush_is_caught() {
+    assert_caught(Mutant::RedriveDeletesWithoutFlush, NOT_LOST);
 }
