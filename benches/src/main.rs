@@ -1,21 +1,23 @@
-//! Three benchmarks: [`handlers`] against a hand-written loop, [`retention`] of millions of keys, and the
-//! [`cold`] start next to a bare function.
+//! Four benchmarks: [`handlers`] against a hand-written loop, [`retention`] of millions of keys, the
+//! [`cold`] start next to a bare function, and the [`capacity`] of one core of the server.
 //!
 //! Each gives ratios from one run. Absolute rates differ between two machines, and between two minutes of
 //! one; ratios of the same round hardly do.
 
+mod capacity;
 mod cold;
 mod figures;
 mod handlers;
 mod retention;
 mod server;
+mod slow_disk;
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
@@ -23,7 +25,10 @@ use crate::figures::Summary;
 use crate::server::NotOnce;
 
 /// Measures lambda-inbox against a hand-written loop (BEGIN, INSERT INTO inbox .. ON CONFLICT DO NOTHING,
-/// UPDATE, COMMIT on one held connection) and against pgbench with the same SQL.
+/// UPDATE, COMMIT on one held connection) and against its peers: pgbench, node-postgres, psycopg's
+/// executemany, and Powertools' idempotency on Redis. The rows `limit_*` do the least that is possible: one
+/// round trip, a plain INSERT, the UPDATE and one flush. Rows `per_message_*` have one flush for each batch and
+/// connection, unless they end in `_flush_each`.
 ///
 /// Starts a private Postgres with fsync on and reaches it through a proxy that simulates a network with a
 /// round trip of 1 ms, and then without that. In each round every variant runs once, in the order of the
@@ -36,7 +41,10 @@ use crate::server::NotOnce;
 /// `cold`: what a function costs before it does anything: the payments example, with and without the AWS SDK,
 /// next to the same function written by hand. Cold start, size, and memory on Linux.
 ///
-/// Needs the PostgreSQL programs (pgbench among them, or its rows are left out). Takes a few minutes, and a
+/// `capacity`, only if named: messages a second on one core of the server, with flushes of 1 and 3 ms. Needs
+/// Linux, two cores, cc and taskset.
+///
+/// Needs the PostgreSQL programs. A peer is left out if pgbench, python3, npm or redis-server is missing. Takes a few minutes, and a
 /// few more the first time, to build those functions in release.
 /// Writes bench/summary.json in Cargo's target folder.
 ///
@@ -53,6 +61,10 @@ struct Arguments {
     #[arg(long, value_name = "MS", default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..=60_000))]
     window_ms: u32,
 
+    /// For the handlers: a simulated disk whose flushes take this long, instead of this machine's (Linux).
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=100))]
+    flush_ms: Option<u64>,
+
     /// Measure the inbox at ten million kept keys too, which takes minutes to fill.
     #[arg(long)]
     large: bool,
@@ -64,7 +76,7 @@ struct Arguments {
 
 fn names() -> impl Iterator<Item = &'static str> {
     let variants = handlers::VARIANTS.iter().map(|variant| variant.name);
-    variants.chain(["retention", "cold"])
+    variants.chain(["retention", "cold", "capacity"])
 }
 
 // One thread, as the loop has; the proxy and the server have theirs.
@@ -86,12 +98,17 @@ async fn bench(arguments: &Arguments) -> Result<()> {
     let functions = wants("cold").then(|| cold::build(&folder)).transpose()?;
 
     let mut summary = Summary::default();
-    handlers::measure(only, arguments.rounds, window, &mut summary).await?;
+    let flush = arguments.flush_ms.map(Duration::from_millis);
+    handlers::measure(only, arguments.rounds, window, flush, &mut summary).await?;
     if wants("retention") {
         retention::measure(arguments.large, window, &mut summary).await?;
     }
     if let Some(functions) = functions {
         cold::measure(&functions, &mut summary).await?;
+    }
+    // Last, because it confines this process to one core.
+    if only.iter().any(|name| name == "capacity") {
+        capacity::measure(arguments.large, arguments.rounds, &mut summary).await?;
     }
 
     let path = folder.join("summary.json");
@@ -109,4 +126,14 @@ fn target() -> PathBuf {
         Some(folder) if !folder.is_empty() => folder.into(),
         _ => Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("target"),
     }
+}
+
+/// Runs a program to its end. What it prints is shown only if it fails.
+fn run(command: &mut Command) -> Result<()> {
+    let name = command.get_program().display().to_string();
+    let output = command.output();
+    let output = output.with_context(|| format!("cannot run {name}: install it"))?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{name} failed: {error}");
+    Ok(())
 }

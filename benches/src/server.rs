@@ -5,6 +5,8 @@ use lambda_inbox::tables::{Schema, migrate};
 use lambda_inbox_testkit::postgres::Cluster;
 use sqlx::{AssertSqlSafe, Connection, FromRow, PgConnection, postgres::PgRow};
 
+use crate::slow_disk::SlowDisk;
+
 /// An inbox as people write it by hand.
 const INBOX: &str = "
     CREATE TABLE inbox (
@@ -14,11 +16,16 @@ const INBOX: &str = "
         PRIMARY KEY (message_id, consumer)
     )";
 
+/// Our table with nothing but its primary key, for the limit.
+const BARE_INBOX: &str = "CREATE TABLE bare_inbox (LIKE lambda_inbox.inbox INCLUDING DEFAULTS, PRIMARY KEY (message_id, source, consumer))";
+
 /// The database does not hold what was sent, so the figures are worthless.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotOnce {
     #[error("{sent} messages were sent, but there are {keys} keys and {effects} effects")]
     Rows { sent: i64, keys: i64, effects: i64 },
+    #[error("{sent} messages were sent, but there are {effects} effects")]
+    Effects { sent: i64, effects: i64 },
     #[error("{0} messages were reported as failed")]
     Failed(usize),
 }
@@ -37,19 +44,25 @@ impl Server {
     }
 
     /// A server that waits for its disk.
-    pub(crate) async fn durable(settings: &[(&str, &str)]) -> Result<Self> {
+    pub(crate) async fn durable(
+        settings: &[(&str, &str)],
+        disk: Option<&SlowDisk>,
+    ) -> Result<Self> {
         let mut builder = Cluster::builder().fsync(true);
         for &(name, value) in settings {
             builder = builder.setting(name, value);
         }
+        if let Some(disk) = disk {
+            builder = disk.under(builder);
+        }
         Self::on(builder.start().await?).await
     }
 
-    /// Creates the hand-written inbox and ours.
+    /// Creates the hand-written inbox, ours, and that of the limit.
     pub(crate) async fn create_inboxes(&mut self) -> Result<()> {
         self.run(INBOX).await?;
         migrate(&mut self.admin, &Schema::default()).await?;
-        Ok(())
+        self.run(BARE_INBOX).await
     }
 
     pub(crate) async fn run(&mut self, sql: &str) -> Result<()> {
@@ -66,9 +79,14 @@ impl Server {
     }
 
     /// Fails with [`NotOnce`] unless there is one key and one effect for each message that was sent.
-    pub(crate) async fn expect_once(&mut self, sent: usize, effects: i64) -> Result<()> {
-        let sql = "SELECT (SELECT count(*) FROM inbox) + (SELECT count(*) FROM lambda_inbox.inbox)";
-        let keys: i64 = self.value(sql).await?;
+    pub(crate) async fn expect_once(
+        &mut self,
+        sent: usize,
+        keys_elsewhere: i64,
+        effects: i64,
+    ) -> Result<()> {
+        let sql = "SELECT (SELECT count(*) FROM inbox) + (SELECT count(*) FROM bare_inbox) + (SELECT count(*) FROM lambda_inbox.inbox)";
+        let keys = keys_elsewhere + self.value::<i64>(sql).await?;
         let sent = i64::try_from(sent)?;
         ensure!(
             keys == sent && effects == sent,

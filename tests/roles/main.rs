@@ -173,6 +173,7 @@ async fn everything_else_is_refused() {
         "DELETE FROM payment",
         "SELECT FROM lambda_inbox.migration",
         "SELECT lambda_inbox.open_transactions()",
+        "SELECT lambda_inbox.session_waits()",
         "DELETE FROM lambda_inbox.outbox",
         "UPDATE lambda_inbox.outbox SET body = 'mine'",
     ];

@@ -42,7 +42,7 @@ impl Bank {
             "SELECT count(DISTINCT payment_id) FROM payment",
         ] {
             let effects = self.server.value(sql).await?;
-            self.server.expect_once(self.sent, effects).await?;
+            self.server.expect_once(self.sent, 0, effects).await?;
         }
         Ok(())
     }

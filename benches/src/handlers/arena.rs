@@ -1,18 +1,20 @@
 //! Where all variants compete: one server that waits for its disk, one network, one set of tables.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use lambda_inbox_testkit::proxy::Proxy;
-use sqlx::Connection;
 use sqlx::postgres::{PgConnectOptions, PgConnection};
+use sqlx::{ConnectOptions, Connection};
 
 use super::delivery::Traffic;
+use super::redis::Redis;
 use crate::figures::median;
 use crate::server::Server;
+use crate::slow_disk::SlowDisk;
 
 /// The fill factor leaves room for new versions of a row on its page, as in any table that is updated a lot.
-const CREATE_ACCOUNTS: &str = "
+pub(crate) const CREATE_ACCOUNTS: &str = "
     CREATE TABLE account (id bigint PRIMARY KEY, balance bigint NOT NULL) WITH (fillfactor = 50);
     INSERT INTO account SELECT id, 0 FROM generate_series(1, 100000) AS id;";
 
@@ -31,19 +33,20 @@ const LOG_SEGMENTS: u32 = 32;
 
 const PINGS: usize = 50;
 
-const BALANCE: &str = "SELECT sum(balance)::bigint FROM account";
+pub(crate) const BALANCE: &str = "SELECT sum(balance)::bigint FROM account";
 
 pub(super) struct Arena {
     pub(super) traffic: Traffic,
-    pub(super) proxy: Proxy,
+    proxy: Proxy,
+    redis: Option<Redis>,
     pub(super) server: Server,
     /// The sum of all accounts when the inboxes were last emptied.
     balance: i64,
 }
 
 impl Arena {
-    pub(super) async fn open() -> Result<Self> {
-        let mut server = Server::durable(&SETTINGS).await?;
+    pub(super) async fn open(disk: Option<&SlowDisk>) -> Result<Self> {
+        let mut server = Server::durable(&SETTINGS, disk).await?;
         for _ in 0..LOG_SEGMENTS {
             // The server does not leave a segment without content, so write something first.
             let sql = "SELECT pg_logical_emit_message(false, 'bench', ''); SELECT pg_switch_wal()";
@@ -58,6 +61,7 @@ impl Arena {
         Ok(Self {
             traffic: Traffic::new(),
             proxy: Proxy::start(options.get_host(), options.get_port()).await?,
+            redis: None,
             server,
             balance: 0,
         })
@@ -66,6 +70,35 @@ impl Arena {
     /// How every variant reaches the server: through the proxy.
     pub(super) fn options(&self) -> PgConnectOptions {
         self.proxy.options(&self.server.cluster.options())
+    }
+
+    /// The same for other programs. libpq refuses the parameters that sqlx adds.
+    pub(super) fn url(&self) -> String {
+        let mut url = self.options().to_url_lossy();
+        url.set_query(Some("sslmode=disable"));
+        url.into()
+    }
+
+    /// Returns the port of its proxy.
+    pub(super) async fn start_redis(&mut self) -> Result<u16> {
+        Ok(self.redis.insert(Redis::start().await?).proxy.addr().port())
+    }
+
+    /// Gives each round trip this delay, half of it each way.
+    pub(super) fn set_network(&self, delay: Duration) {
+        self.proxies().for_each(|proxy| proxy.set_delay(delay / 2));
+    }
+
+    /// The round trips since the last call.
+    pub(super) fn take_round_trips(&self) -> u64 {
+        let count = self.proxies().map(Proxy::round_trips).sum();
+        self.proxies().for_each(Proxy::reset_round_trips);
+        count
+    }
+
+    fn proxies(&self) -> impl Iterator<Item = &Proxy> {
+        let redis = self.redis.iter().map(|redis| &redis.proxy);
+        redis.chain([&self.proxy])
     }
 
     /// The median time of a round trip that does nothing.
@@ -83,14 +116,23 @@ impl Arena {
 
     /// Empties the inboxes and starts to count effects from 0.
     pub(super) async fn clear(&mut self) -> Result<()> {
-        let sql = "TRUNCATE inbox, lambda_inbox.inbox";
+        let sql = "TRUNCATE inbox, bare_inbox, lambda_inbox.inbox";
         self.server.run(sql).await?;
+        if let Some(redis) = &mut self.redis {
+            redis.clear().await?;
+        }
         self.balance = self.server.value(BALANCE).await?;
         Ok(())
     }
 
     pub(super) async fn expect_once(&mut self, sent: usize) -> Result<()> {
         let balance: i64 = self.server.value(BALANCE).await?;
-        self.server.expect_once(sent, balance - self.balance).await
+        let elsewhere = match &mut self.redis {
+            Some(redis) => redis.keys().await?,
+            None => 0,
+        };
+        self.server
+            .expect_once(sent, elsewhere, balance - self.balance)
+            .await
     }
 }

@@ -1,6 +1,6 @@
-//! What takes deliveries in this process.
+//! What takes deliveries.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
 use lambda_inbox::InboxService;
@@ -8,28 +8,39 @@ use lambda_inbox::lambda_runtime::{Context, LambdaEvent};
 use sqlx::PgConnection;
 use tower::{Service, ServiceExt};
 
-use super::baseline;
 use super::delivery::Delivery;
+use super::peer::Peer;
+use super::{baseline, limit};
 use crate::server::NotOnce;
 
 /// More than any delivery takes.
 const TIME_LEFT: Duration = Duration::from_secs(300);
 
-pub(super) enum Consumer {
+pub(crate) enum Consumer {
     Loop(PgConnection),
+    LimitOfOne(PgConnection),
+    LimitOfAll(PgConnection),
     /// Called the way Lambda's runtime calls it.
     Function(InboxService),
+    Peer(Box<Peer>),
 }
 
 impl Consumer {
-    /// Only this is timed.
-    pub(super) async fn consume(&mut self, delivery: Delivery) -> Result<()> {
+    /// Returns how long it took.
+    pub(crate) async fn consume(&mut self, delivery: Delivery) -> Result<Duration> {
+        let start = Instant::now();
         match self {
             Self::Loop(connection) => {
                 for message in &delivery.messages {
                     baseline::process(connection, message).await?;
                 }
             }
+            Self::LimitOfOne(connection) => {
+                for message in &delivery.messages {
+                    limit::one(connection, message).await?;
+                }
+            }
+            Self::LimitOfAll(connection) => limit::all(connection, &delivery.messages).await?,
             Self::Function(service) => {
                 let mut context = Context::default();
                 context.deadline = (UNIX_EPOCH.elapsed()? + TIME_LEFT).as_millis().try_into()?;
@@ -38,7 +49,8 @@ impl Consumer {
                 let failed = response.batch_item_failures.len();
                 ensure!(failed == 0, NotOnce::Failed(failed));
             }
+            Self::Peer(peer) => return peer.consume(delivery.json).await,
         }
-        Ok(())
+        Ok(start.elapsed())
     }
 }

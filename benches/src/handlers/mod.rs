@@ -1,31 +1,38 @@
-//! Every kind of handler against a hand-written loop. In each round every variant runs once, in a fixed order.
+//! Every kind of handler against a hand-written loop, the limit and the peers. In each round every variant runs once, in a fixed order.
 //! If the machine is slow for a while, that hits all of them.
 
 mod arena;
 mod baseline;
-mod consumer;
+pub(crate) mod consumer;
 mod credit;
-mod delivery;
+pub(crate) mod delivery;
+mod limit;
+mod peer;
 mod pgbench;
+mod redis;
 mod report;
-mod variants;
+pub(crate) mod variants;
 mod window;
 
+pub(crate) use arena::{BALANCE, CREATE_ACCOUNTS};
 pub(crate) use variants::VARIANTS;
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use lambda_inbox::Inbox;
+use anyhow::{Context, Result};
+use lambda_inbox::{Inbox, InboxService};
 use sqlx::ConnectOptions;
+use sqlx::postgres::PgConnectOptions;
 
 use crate::figures::Summary;
+use crate::slow_disk::SlowDisk;
 use arena::Arena;
 use consumer::Consumer;
+use peer::Peer;
 use pgbench::Pgbench;
 use report::{NETWORKS, Row};
-use variants::Kind;
+use variants::{Handler, Kind};
 
 const LAST_CHECKPOINT: &str = "SELECT checkpoint_lsn::text FROM pg_control_checkpoint()";
 
@@ -33,6 +40,7 @@ pub(crate) async fn measure(
     only: &[String],
     rounds: NonZeroU32,
     length: Duration,
+    flush: Option<Duration>,
     summary: &mut Summary,
 ) -> Result<()> {
     let variants = variants::select(only);
@@ -40,19 +48,27 @@ pub(crate) async fn measure(
         return Ok(());
     }
     eprintln!("starting Postgres and counting round trips ...");
-    let arena = &mut Arena::open().await?;
+    let disk = flush.map(|_| SlowDisk::new()).transpose()?;
+    let arena = &mut Arena::open(disk.as_ref()).await?;
+    if let Some((disk, flush)) = disk.as_ref().zip(flush) {
+        disk.set_flush(flush)?;
+    }
     let checkpoint: String = arena.server.value(LAST_CHECKPOINT).await?;
-    // With a delay, a variant opens all its connections at once, and none of them later.
-    arena.proxy.set_delay(NETWORKS[0].0 / 2);
     let (mut rows, mut runners) = (Vec::new(), Vec::new());
     for variant in variants {
-        let Some(mut runner) = runner(variant.kind, arena).await? else {
-            ensure!(only.is_empty(), "no pgbench found: put it into PATH");
-            eprintln!("no pgbench found, so {} is left out", variant.name);
-            continue;
+        let is_optional =
+            only.is_empty() && matches!(variant.kind, Kind::Pgbench(_) | Kind::Peer(_));
+        let mut runner = match runner(variant.kind, arena).await {
+            Err(error) if is_optional => {
+                println!("{} is left out: {error:#}", variant.name);
+                continue;
+            }
+            runner => runner.context(variant.name)?,
         };
+        // With a delay, a variant opens all its connections at once, and none of them later.
+        arena.set_network(NETWORKS[0].0);
         let round_trips = match &mut runner {
-            Runner::InProcess(consumer) => window::round_trips(variant, consumer, arena).await,
+            Runner::Consumer(consumer) => window::round_trips(variant, consumer, arena).await,
             Runner::Pgbench(pgbench) => pgbench.round_trips(arena).await,
         };
         rows.push(Row {
@@ -63,14 +79,14 @@ pub(crate) async fn measure(
         runners.push(runner);
     }
     for (network, (delay, _)) in NETWORKS.into_iter().enumerate() {
-        arena.proxy.set_delay(delay / 2);
+        arena.set_network(delay);
         let (ms, empty) = (delay.as_millis(), arena.empty_round_trip_ms().await?);
         println!("{ms} ms: an empty round trip takes {empty:.2} ms");
         for round in 1..=rounds.get() {
             eprintln!("{ms} ms, round {round} of {rounds} ...");
             for (row, runner) in rows.iter_mut().zip(&mut runners) {
                 let rate = match runner {
-                    Runner::InProcess(consumer) => {
+                    Runner::Consumer(consumer) => {
                         window::rate(row.variant, consumer, arena, length, delay * 2).await
                     }
                     Runner::Pgbench(pgbench) => pgbench.rate(arena, length).await,
@@ -87,21 +103,32 @@ pub(crate) async fn measure(
 }
 
 enum Runner {
-    InProcess(Consumer),
+    Consumer(Consumer),
     Pgbench(Pgbench),
 }
 
-/// `None` if the kind needs pgbench and there is none.
-async fn runner(kind: Kind, arena: &mut Arena) -> Result<Option<Runner>> {
-    let inbox = Inbox::builder("bench", arena.options());
-    let consumer = match kind {
-        Kind::Pgbench(k) => return Ok(Pgbench::find(arena, k).await?.map(Runner::Pgbench)),
-        Kind::Loop => Consumer::Loop(arena.options().connect().await?),
-        Kind::PerMessage(k) => {
-            Consumer::Function(inbox.connections(k).build()?.handler(credit::one))
-        }
-        Kind::Bulk => Consumer::Function(inbox.build()?.bulk_handler(credit::all)),
-        Kind::Statement => Consumer::Function(inbox.build()?.statement(credit::STATEMENT)?),
-    };
-    Ok(Some(Runner::InProcess(consumer)))
+async fn runner(kind: Kind, arena: &mut Arena) -> Result<Runner> {
+    let options = arena.options();
+    Ok(Runner::Consumer(match kind {
+        Kind::Pgbench(k) => return Ok(Runner::Pgbench(Pgbench::find(arena, k).await?)),
+        Kind::Peer(program) => Consumer::Peer(Box::new(Peer::start(program, arena).await?)),
+        Kind::Loop => Consumer::Loop(options.connect().await?),
+        Kind::LimitOfOne => Consumer::LimitOfOne(options.connect().await?),
+        Kind::LimitOfAll => Consumer::LimitOfAll(options.connect().await?),
+        Kind::Ours(handler) => Consumer::Function(function(handler, options)?),
+    }))
+}
+
+pub(crate) fn function(handler: Handler, options: PgConnectOptions) -> Result<InboxService> {
+    let inbox = Inbox::builder("bench", options);
+    Ok(match handler {
+        Handler::PerMessage(k) => inbox
+            .connections(k)
+            .one_flush(true)
+            .build()?
+            .handler(credit::one),
+        Handler::FlushEach(k) => inbox.connections(k).build()?.handler(credit::one),
+        Handler::Bulk => inbox.build()?.bulk_handler(credit::all),
+        Handler::Statement => inbox.build()?.statement(credit::STATEMENT)?,
+    })
 }

@@ -5,7 +5,6 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use sqlx::ConnectOptions;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
@@ -23,16 +22,17 @@ pub(super) struct Pgbench {
 
 impl Pgbench {
     /// The server's own pgbench, or else the one in PATH, because some packages keep it apart from the server.
-    pub(super) async fn find(arena: &mut Arena, clients: usize) -> Result<Option<Self>> {
+    pub(super) async fn find(arena: &mut Arena, clients: usize) -> Result<Self> {
         let sql = "SELECT setting FROM pg_config WHERE name = 'BINDIR'";
         let beside: String = arena.server.value(sql).await?;
         let path = std::env::var_os("PATH").unwrap_or_default();
         let name = Path::new("pgbench").with_extension(std::env::consts::EXE_EXTENSION);
-        Ok(std::iter::once(PathBuf::from(beside))
+        std::iter::once(PathBuf::from(beside))
             .chain(std::env::split_paths(&path))
             .map(|folder| folder.join(&name))
             .find(|program| program.is_file())
-            .map(|program| Self { program, clients }))
+            .map(|program| Self { program, clients })
+            .context("no pgbench found: put it into PATH")
     }
 
     /// Transactions per second over `length`, rounded up to whole seconds. Connecting is not timed.
@@ -50,23 +50,20 @@ impl Pgbench {
         arena.clear().await?;
         let mut counts = Vec::new();
         for sent in [FEW, MANY] {
-            arena.proxy.reset_round_trips();
+            arena.take_round_trips();
             self.run(arena, 1, format!("--transactions={sent}")).await?;
-            counts.push(arena.proxy.round_trips() as f64);
+            counts.push(arena.take_round_trips() as f64);
         }
         arena.expect_once(FEW + MANY).await?;
         Ok((counts[1] - counts[0]) / (MANY - FEW) as f64)
     }
 
     async fn run(&self, arena: &Arena, clients: usize, length: String) -> Result<String> {
-        // libpq refuses the parameters that sqlx adds.
-        let mut url = arena.options().to_url_lossy();
-        url.set_query(Some("sslmode=disable"));
         let mut child = Command::new(&self.program)
             .env_clear()
             .envs(std::env::vars_os().filter(|(name, _)| !name.to_string_lossy().starts_with("PG")))
             // Not an argument, because everybody can read those.
-            .env("PGDATABASE", url.as_str())
+            .env("PGDATABASE", arena.url())
             .args(["--no-vacuum", "--protocol=prepared", "--file=-"])
             .args([format!("--client={clients}"), length])
             .stdin(Stdio::piped())

@@ -1,4 +1,4 @@
-//! The handlers' figures, as a table and in the summary.
+//! The handlers' figures, as a table for each network and in the summary.
 
 use std::time::Duration;
 
@@ -17,34 +17,46 @@ pub(super) struct Row {
 }
 
 pub(super) fn report(rows: &[Row], summary: &mut Summary) {
-    let mut header = vec!["variant".to_owned(), "round trips\nper message".to_owned()];
-    for (delay, _) in NETWORKS {
-        header.push(format!("{} ms:\nmsgs/s", delay.as_millis()));
-        header.push(format!("{} ms:\n× baseline (min–max)", delay.as_millis()));
-    }
-    let mut table = table(header);
-    for row in rows {
-        let name = row.variant.name;
-        summary.add(format!("{name}_round_trips"), row.round_trips);
-        let mut cells = vec![name.to_owned(), format!("{:.4}", row.round_trips)];
-        for (network, (_, suffix)) in NETWORKS.into_iter().enumerate() {
-            let ratio_to = |other: &str| {
-                let theirs = rows.iter().find(|row| row.variant.name == other)?;
-                (other != name).then(|| Ratio::of(&row.rates[network], &theirs.rates[network]))
+    for (network, (delay, suffix)) in NETWORKS.into_iter().enumerate() {
+        let mut table = table([
+            &format!("network {} ms", delay.as_millis()),
+            "round trips\nper message",
+            "msgs/s",
+            "× baseline\n(min–max)",
+            "time ÷ limit\n(min–max)",
+        ]);
+        let rates_of = |name: &str| {
+            let row = rows.iter().find(|row| row.variant.name == name)?;
+            Some(&row.rates[network])
+        };
+        for row in rows {
+            let (name, rates) = (row.variant.name, &row.rates[network]);
+            summary.add(format!("{name}_round_trips"), row.round_trips);
+            let mut cell = |figure: &str, ratio: Option<Ratio>| {
+                let Some(ratio) = ratio else {
+                    return String::new();
+                };
+                summary.add(format!("{name}{figure}{suffix}"), ratio.median());
+                ratio.to_string()
             };
-            let ratio = ratio_to(row.variant.baseline());
-            if let Some(ratio) = &ratio {
-                summary.add(format!("{name}{suffix}"), ratio.median());
+            let faster_than = |other| {
+                let theirs = rates_of(other).filter(|_| other != name)?;
+                Some(Ratio::of(rates, theirs))
+            };
+            if name == "per_message_k10" {
+                cell("_vs_pgbench_c10", faster_than("pgbench_c10"));
             }
-            if let ("per_message_k10", Some(ratio)) = (name, ratio_to("pgbench_c10")) {
-                summary.add(format!("{name}_vs_pgbench_c10{suffix}"), ratio.median());
-            }
-            cells.push(format!("{:.0}", median(&row.rates[network])));
-            cells.push(ratio.map_or("1".to_owned(), |ratio| ratio.to_string()));
+            let limit = row.variant.limit().and_then(rates_of);
+            table.add_row([
+                name.to_owned(),
+                format!("{:.4}", row.round_trips),
+                format!("{:.0}", median(rates)),
+                cell("", faster_than(row.variant.baseline())),
+                cell("_to_limit", limit.map(|limit| Ratio::of(limit, rates))),
+            ]);
         }
-        table.add_row(cells);
+        println!("{table}");
     }
-    println!("{table}");
 }
 
 #[cfg(test)]
@@ -52,23 +64,34 @@ mod tests {
     use super::super::variants::select;
     use super::*;
 
-    #[test]
-    fn a_variant_is_compared_with_its_own_baseline_at_each_network() {
-        let rates = [[vec![100.0], vec![1000.0]], [vec![800.0], vec![1200.0]]];
-        let rows = std::iter::zip(select(&["duplicates_10".to_owned()]), rates);
+    fn summary(name: &str, rates: &[[f64; 2]]) -> serde_json::Value {
+        let rows = std::iter::zip(select(&[name.to_owned()]), rates);
         let rows = rows.map(|(variant, rates)| Row {
             variant,
             round_trips: 3.0,
-            rates,
+            rates: rates.map(|rate| vec![rate]),
         });
         let mut summary = Summary::default();
         report(&rows.collect::<Vec<_>>(), &mut summary);
+        serde_json::json!(summary)
+    }
+
+    #[test]
+    fn a_variant_is_compared_with_its_own_baseline_at_each_network() {
         let expected = serde_json::json!({
             "baseline_duplicates_round_trips": 3.0,
             "duplicates_10": 8.0,
             "duplicates_10_0ms": 1.2,
             "duplicates_10_round_trips": 3.0,
         });
-        assert_eq!(serde_json::json!(summary), expected);
+        let rates = [[100.0, 1000.0], [800.0, 1200.0]];
+        assert_eq!(summary("duplicates_10", &rates), expected);
+    }
+
+    #[test]
+    fn a_variant_that_is_slower_than_its_limit_has_a_ratio_above_one() {
+        let found = summary("bulk_1000", &[[1.0, 1.0], [300.0, 400.0], [200.0, 200.0]]);
+        assert_eq!(found["bulk_1000_to_limit"], 1.5);
+        assert_eq!(found["bulk_1000_to_limit_0ms"], 2.0);
     }
 }

@@ -1,24 +1,38 @@
 //! Everything that is measured, in the order of measuring.
 
-use Kind::{Bulk, Loop, PerMessage, Pgbench, Statement};
+use super::peer::Program::{self, Executemany, NodePostgres, Powertools};
+use Handler::{Bulk, FlushEach, PerMessage, Statement};
+use Kind::{LimitOfAll, LimitOfOne, Loop, Ours, Peer, Pgbench};
 
 pub(crate) const VARIANTS: &[Variant] = &[
     fresh("baseline", Loop, 10),
+    fresh("limit_1", LimitOfOne, 10),
+    fresh("per_message_k1", Ours(PerMessage(1)), 10),
+    fresh("per_message_k1_flush_each", Ours(FlushEach(1)), 10),
+    fresh("per_message_k4", Ours(PerMessage(4)), 10),
+    fresh("per_message_k10", Ours(PerMessage(10)), 10),
+    fresh("per_message_k10_batch_100", Ours(PerMessage(10)), 100),
+    fresh(
+        "per_message_k10_batch_100_flush_each",
+        Ours(FlushEach(10)),
+        100,
+    ),
+    fresh("bulk_10", Ours(Bulk), 10),
+    fresh("statement_10", Ours(Statement), 10),
+    fresh("limit_1000", LimitOfAll, 1_000),
+    fresh("bulk_1000", Ours(Bulk), 1_000),
+    fresh("statement_1000", Ours(Statement), 1_000),
+    fresh("bulk_10000", Ours(Bulk), 10_000),
+    fresh("statement_10000", Ours(Statement), 10_000),
     fresh("pgbench_c1", Pgbench(1), 1),
     fresh("pgbench_c10", Pgbench(10), 1),
-    fresh("per_message_k1", PerMessage(1), 10),
-    fresh("per_message_k4", PerMessage(4), 10),
-    fresh("per_message_k10", PerMessage(10), 10),
-    fresh("per_message_k10_batch_100", PerMessage(10), 100),
-    fresh("bulk_10", Bulk, 10),
-    fresh("bulk_1000", Bulk, 1_000),
-    fresh("bulk_10000", Bulk, 10_000),
-    fresh("statement_10", Statement, 10),
-    fresh("statement_1000", Statement, 1_000),
-    fresh("statement_10000", Statement, 10_000),
+    fresh("node_postgres", Peer(NodePostgres), 10),
+    fresh("psycopg_executemany_10", Peer(Executemany), 10),
+    fresh("psycopg_executemany_1000", Peer(Executemany), 1_000),
+    fresh("powertools_redis", Peer(Powertools), 10),
     duplicates("baseline_duplicates", Loop, 10),
-    duplicates("duplicates_per_message_k10", PerMessage(10), 10),
-    duplicates("duplicates_10", Bulk, 10),
+    duplicates("duplicates_per_message_k10", Ours(PerMessage(10)), 10),
+    duplicates("duplicates_10", Ours(Bulk), 10),
 ];
 
 pub(crate) struct Variant {
@@ -35,8 +49,19 @@ pub(crate) struct Variant {
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Loop,
+    LimitOfOne,
+    LimitOfAll,
     Pgbench(usize),
+    Peer(Program),
+    Ours(Handler),
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Handler {
+    /// With one flush for each batch and connection.
     PerMessage(usize),
+    /// With a flush for each message, which is the default.
+    FlushEach(usize),
     Bulk,
     Statement,
 }
@@ -49,13 +74,23 @@ impl Variant {
             false => "baseline",
         }
     }
+
+    /// The name of the variant that does the same work at the least cost, on as many connections.
+    pub(super) fn limit(&self) -> Option<&'static str> {
+        match (self.kind, self.batch) {
+            (Ours(PerMessage(1) | FlushEach(1)), _) => Some("limit_1"),
+            (Ours(Bulk | Statement), 1_000) => Some("limit_1000"),
+            _ => None,
+        }
+    }
 }
 
-/// The named variants and their baselines; all if there is no name.
+/// The named variants, their baselines and their limits; all if there is no name.
 pub(super) fn select(names: &[String]) -> Vec<&'static Variant> {
     let is_named = |variant: &&Variant| names.iter().any(|name| name == variant.name);
     let named = VARIANTS.iter().filter(is_named);
-    let needed: Vec<_> = named.flat_map(|one| [one.name, one.baseline()]).collect();
+    let needed = named.flat_map(|one| [Some(one.name), Some(one.baseline()), one.limit()]);
+    let needed: Vec<_> = needed.flatten().collect();
     let is_needed = |variant: &&Variant| names.is_empty() || needed.contains(&variant.name);
     VARIANTS.iter().filter(is_needed).collect()
 }

@@ -1,6 +1,6 @@
 //! One variant's turn: warm up, run for a while, count the rows.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 
@@ -38,9 +38,7 @@ pub(super) async fn rate(
     let (mut messages, mut time) = (0, Duration::ZERO);
     while time < length {
         let delivery = source.next(arena, variant.batch)?;
-        let start = Instant::now();
-        consumer.consume(delivery).await?;
-        time += start.elapsed();
+        time += consumer.consume(delivery).await?;
         messages += variant.batch;
         tokio::time::sleep(pause).await;
     }
@@ -56,13 +54,13 @@ pub(super) async fn round_trips(
 ) -> Result<f64> {
     let mut source = Source::open(variant, consumer, arena, BEFORE_COUNTING).await?;
     consumer.consume(source.next(arena, variant.batch)?).await?;
-    arena.proxy.reset_round_trips();
+    arena.take_round_trips();
     let mut messages = 0;
     while messages < COUNTED {
         consumer.consume(source.next(arena, variant.batch)?).await?;
         messages += variant.batch;
     }
-    let round_trips = arena.proxy.round_trips();
+    let round_trips = arena.take_round_trips();
     arena.expect_once(source.sent).await?;
     Ok(round_trips as f64 / messages as f64)
 }
@@ -118,7 +116,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_variant_that_loses_or_doubles_an_effect_is_found_out() {
-        let mut arena = Arena::open().await.unwrap();
+        let mut arena = Arena::open(None).await.unwrap();
         let short = Duration::from_millis(1);
         for times in [1, 0, 2] {
             let sql = STATEMENT.replace("count(*)", &format!("{times} * count(*)"));

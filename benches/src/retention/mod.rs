@@ -12,7 +12,7 @@ use crate::server::Server;
 use claims::CONSUMER;
 
 /// Only the checkpoints and vacuums that we ask for. Full pages are logged, as on any server.
-const SETTINGS: [(&str, &str); 6] = [
+pub(crate) const SETTINGS: [(&str, &str); 6] = [
     ("shared_buffers", "1GB"),
     ("maintenance_work_mem", "512MB"),
     ("max_wal_size", "32GB"),
@@ -30,7 +30,7 @@ const SIZES: [(&str, u64); 3] = [("0", 0), ("1m", 1_000_000), ("10m", 10_000_000
 /// Measures at up to a million rows; with `large`, at ten million too.
 pub(crate) async fn measure(large: bool, window: Duration, summary: &mut Summary) -> Result<()> {
     let sizes = if large { &SIZES[..] } else { &SIZES[..2] };
-    let mut server = Server::durable(&SETTINGS).await?;
+    let mut server = Server::durable(&SETTINGS, None).await?;
     server.create_inboxes().await?;
     create_time_ordered(&mut server.admin, &Schema::default()).await?;
     let mut table = table(["keys kept", "claims/s", "× empty", "log bytes\nper claim"]);
@@ -59,7 +59,7 @@ pub(crate) async fn measure(large: bool, window: Duration, summary: &mut Summary
 
 /// Inserts the keys of two weeks, in the order in which they would have come. The indexes are built
 /// afterwards, which is much faster and makes them as dense as a year of claims would.
-async fn fill(server: &mut Server, layout: Layout, rows: u64) -> Result<()> {
+pub(crate) async fn fill(server: &mut Server, layout: Layout, rows: u64) -> Result<()> {
     let (table, key) = if layout == Layout::TimeOrdered {
         ("inbox_by_time", "sent_at, consumer, source, message_id")
     } else {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 pub use lambda_inbox_store::Difference;
 pub use lambda_inbox_store::inspect::{
-    CollationChange, Connections, DatabaseFacts, KeyAge, Lacking, OpenTransaction, TableFacts,
+    CollationChange, Connections, DatabaseFacts, KeyAge, Lacking, Load, OpenTransaction, TableFacts,
 };
 
 /// The time for one statement.

@@ -1,4 +1,5 @@
--- A claim of the Rust library may commit without waiting for the disk. So whoever acts on a key first calls flush().
+-- A claim of the Rust library may commit without waiting for the disk, if its row is marked: its fingerprint has one more byte
+-- behind the version and the hashes of 32 bytes. Whoever acts on such a row first calls flush().
 --
 -- This file is complete SQL for the default schema. For another schema the migrator replaces the
 -- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again. If all
@@ -13,25 +14,30 @@
 CREATE OR REPLACE FUNCTION lambda_inbox.flush() RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    -- It cannot write. On a standby that does no harm: a standby only gets what is on the primary's disk.
-    IF current_setting('transaction_read_only') = 'on' THEN
-        RETURN;
-    ELSIF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
-    PERFORM setval('lambda_inbox.inbox_flush', 1);
+    IF current_setting('transaction_read_only') = 'off' THEN
+        PERFORM setval('lambda_inbox.inbox_flush', 1);
+    -- A standby cannot flush. It only gets what is on the primary's disk.
+    ELSIF NOT pg_is_in_recovery() THEN
+        -- A read-only transaction has only this way to write to the log. Readers of logical replication may see it.
+        PERFORM pg_logical_emit_message(true, 'inbox flush', '');
+    END IF;
 END $$;
 
 GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO PUBLIC;
 
 -- A transaction that has published always waits for the disk. Nobody sees its messages before that, so no sender of any
--- release can send one that a crash takes back. This runs after the claim's trigger, because the claim came first.
+-- release can send one that a crash takes back. This usually runs after the claim's trigger. If it runs before, the setting
+-- tells that trigger.
 CREATE OR REPLACE FUNCTION lambda_inbox.flush_published() RETURNS trigger
 LANGUAGE plpgsql AS $$
 BEGIN
     IF pg_catalog.current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
         PERFORM pg_catalog.set_config('synchronous_commit', 'on', true);
     END IF;
+    PERFORM pg_catalog.set_config('inbox.has_published', 'yes', true);
     RETURN NULL;
 END $$;
 
@@ -60,7 +66,9 @@ DECLARE
     unused text;
 BEGIN
     -- Only the beginning of the query counts, because the next message's key is further on in it.
-    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/') THEN
+    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+    THEN
         -- An assignment takes less time than PERFORM.
         unused := set_config('synchronous_commit', 'off', true);
         RETURN NULL;
@@ -121,7 +129,7 @@ LANGUAGE plpgsql STABLE AS $$
 #variable_conflict use_column
 DECLARE
     has_flushed boolean := coalesce(current_setting('inbox.has_flushed', true) = 'yes', false);
-    is_from_rust boolean;
+    needs_flush boolean;
 BEGIN
     -- The flush for an earlier key has given the transaction an id, too.
     IF pg_current_xact_id_if_assigned() IS NOT NULL AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes') THEN
@@ -134,16 +142,15 @@ BEGIN
     THEN
         RETURN false;
     END IF;
-    -- claim() stores one byte instead of a hash, and its rows are on disk before anybody sees them.
-    SELECT octet_length(i.fingerprint) <> 1 INTO is_from_rust FROM lambda_inbox.inbox AS i
+    SELECT octet_length(i.fingerprint) % 32 = 2 INTO needs_flush FROM lambda_inbox.inbox AS i
     WHERE i.message_id = lambda_inbox.stored_id(has_committed.message_id)
         AND i.source = has_committed.source
         -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
         AND i.consumer = (SELECT has_committed.consumer);
-    IF is_from_rust AND NOT has_flushed THEN
+    IF needs_flush AND NOT has_flushed THEN
         PERFORM lambda_inbox.flush(), set_config('inbox.has_flushed', 'yes', true);
     END IF;
-    RETURN is_from_rust IS NOT NULL;
+    RETURN needs_flush IS NOT NULL;
 END $$;
 
 INSERT INTO lambda_inbox.migration (version, description) VALUES (9, 'one flush') ON CONFLICT DO NOTHING;

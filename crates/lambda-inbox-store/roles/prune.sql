@@ -36,6 +36,10 @@ BEGIN
         TO "lambda_inbox_prune";
     -- New partitions get the trigger. Everybody may use its function, unless that has been revoked.
     GRANT EXECUTE ON FUNCTION lambda_inbox.refuse_other_commits() TO "lambda_inbox_prune";
+    -- The redrive deletes a booked letter only if its key is on disk.
+    IF to_regprocedure('lambda_inbox.flush()') IS NOT NULL THEN
+        GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_prune";
+    END IF;
     IF to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
         GRANT SELECT, UPDATE (processed_at), DELETE ON lambda_inbox.inbox_by_time TO "lambda_inbox_prune";
     END IF;
@@ -51,3 +55,13 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 $$;
 REVOKE ALL ON FUNCTION lambda_inbox.open_transactions() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION lambda_inbox.open_transactions() TO "lambda_inbox_prune";
+
+-- The same for what sessions wait for. By this the doctor sees whether the server is near its limit.
+CREATE OR REPLACE FUNCTION lambda_inbox.session_waits()
+RETURNS TABLE (pid integer, usename name, state text, backend_xid xid, wait_event_type text, wait_event text)
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+    SELECT pid, usename, state, backend_xid, wait_event_type, wait_event FROM pg_stat_activity
+    WHERE datname = current_database()
+$$;
+REVOKE ALL ON FUNCTION lambda_inbox.session_waits() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION lambda_inbox.session_waits() TO "lambda_inbox_prune";

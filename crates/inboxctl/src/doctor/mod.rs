@@ -11,6 +11,7 @@ pub(crate) mod deployment;
 mod file;
 pub(crate) mod finding;
 mod fix;
+mod load;
 mod print;
 mod pull_request;
 pub(crate) mod report;

@@ -10,6 +10,7 @@ mod doctor;
 mod function;
 mod key;
 mod letters;
+mod load;
 mod parking;
 mod questions;
 mod redrive;

@@ -57,7 +57,10 @@ impl Connection {
         transaction.connection.shared.caution.note(are_new, &rows);
         let held = match part.transaction_id {
             Some(id) => Held::Claim(Claim::new(transaction.connection, id)),
-            None => Held::Connection(Some(transaction.read_and_flush("", &[], limits).await?.1)),
+            None if rows.iter().any(RowClaim::needs_flush) => {
+                Held::Connection(Some(transaction.end("", &[], true, limits).await?.1))
+            }
+            None => Held::Connection(transaction.connection.roll_back(limits.until).await),
         };
         Ok(Claimed { rows, held })
     }

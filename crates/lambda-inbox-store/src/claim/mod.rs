@@ -35,13 +35,23 @@ use std::sync::Arc;
 pub enum RowClaim {
     /// The row is ours, in the open transaction.
     Won,
-    /// A committed row exists. If the claim has won other rows, it is known to be on disk only once these are.
+    /// A committed row exists.
     Existing {
         /// That row's fingerprint, if it does not agree with this message's: the same key was used for another body.
         other_body: Option<StoredFingerprint>,
+        /// Whether it may have committed without a flush. If the claim has won other rows, it is then known to be on disk
+        /// only once these are.
+        needs_flush: bool,
     },
     /// Another delivery's row appeared and disappeared while we looked. The record is busy, as if we had waited in vain.
     Busy,
+}
+
+impl RowClaim {
+    /// Whether a verdict on this row must wait for a flush.
+    pub fn needs_flush(&self) -> bool {
+        matches!(self, Self::Existing { needs_flush, .. } if *needs_flush)
+    }
 }
 
 /// What the caller knows that can make a claim faster.
@@ -141,7 +151,7 @@ impl Transaction {
         };
         let Some(row) = rows.first() else {
             let entries = [std::slice::from_ref(entry), upcoming].concat();
-            let (rows, connection) = self.read_and_flush("", &entries, limits).await?;
+            let (rows, connection) = self.read_and_end(&entries, limits).await?;
             let held = Held::Connection(Some(connection));
             return Ok(Claimed { rows, held });
         };

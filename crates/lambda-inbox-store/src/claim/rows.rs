@@ -31,8 +31,10 @@ pub(super) fn sorted<'a>(
 
 pub(super) fn existing(entry: &Entry, stored: Vec<u8>) -> RowClaim {
     let stored = StoredFingerprint(stored);
-    let other_body = (!entry.fingerprint.agrees_with(&stored)).then_some(stored);
-    RowClaim::Existing { other_body }
+    RowClaim::Existing {
+        needs_flush: stored.needs_flush(),
+        other_body: (!entry.fingerprint.agrees_with(&stored)).then_some(stored),
+    }
 }
 
 /// The entries as arrays, one for each column.

@@ -30,7 +30,8 @@ pub struct Next {
     pub entry: Arc<Entry>,
     /// The limits of its transaction.
     pub limits: Limits,
-    /// Whether the COMMIT in front of it may leave the flush to a later one.
+    /// Whether the COMMIT in front of it may leave the flush to a later one. It does only if both rows are
+    /// [marked](crate::Fingerprint::for_one_flush).
     pub takes_the_flush: bool,
 }
 
@@ -81,6 +82,7 @@ impl Claim {
         let task = async move {
             let next = next.and_then(|mut next| {
                 next.limits.claim_wait = NEXT_WAIT;
+                next.takes_the_flush &= next.entry.fingerprint.needs_flush();
                 let sql = self.connection.behind_commit(&next.entry, &next.limits)?;
                 Some((next, sql))
             });
@@ -217,7 +219,7 @@ async fn carry_over(
     {
         Ok(claimed) => match claimed.held {
             Held::Claim(_) => settled(CarriedOver::Claimed(next.entry, claimed)),
-            // The next message is a duplicate, and its transaction has ended with a flush.
+            // The next message is a duplicate. If it is marked for one flush, its transaction has ended with a flush.
             Held::Connection(_) => Settled::Committed(CarriedOver::Claimed(next.entry, claimed)),
         },
         Err(failure) => settled(CarriedOver::Connection(failure.connection)),

@@ -1,5 +1,6 @@
-//! Reads keys that have committed. A row that we can see may not be on disk yet, so a verdict may rest on it only after a
-//! flush. Both are in one transaction: a crash or a failover between the two then cannot go unnoticed, also behind a pooler.
+//! Reads keys that have committed. A row that is marked for one flush may be visible without being on disk, so a verdict may
+//! rest on it only after a flush. Read and flush are in one transaction: a crash or a failover between the two then cannot go
+//! unnoticed, also behind a pooler.
 
 use super::begin::{Limits, SLOW_CLAIM, Transaction};
 use super::rows::{Columns, existing, fingerprint};
@@ -27,10 +28,18 @@ impl Connection {
         if entries.iter().any(|entry| entry.former.is_some()) {
             (self, entries) = Box::pin(self.choose_keys(&entries, limits)).await?;
         }
+        self.read_and_flush(&entries, limits).await
+    }
+
+    async fn read_and_flush(
+        mut self,
+        entries: &[Arc<Entry>],
+        limits: &Limits,
+    ) -> Result<(Vec<RowClaim>, Self), Box<Failure>> {
         self.session.runs_statements = false;
         let begin = self.begin_sql(limits);
         let transaction = Transaction { connection: self };
-        transaction.read_and_flush(&begin, &entries, limits).await
+        transaction.end(&begin, entries, true, limits).await
     }
 
     /// Reads the rows of `entries`, without a flush. One round trip.
@@ -53,17 +62,36 @@ impl Connection {
 }
 
 impl Transaction {
-    /// Runs the SQL `before`, reads the rows of `entries`, and ends the transaction with a flush. It must have won no row.
-    /// One round trip.
-    pub(super) async fn read_and_flush(
+    /// Reads the rows of `entries` and ends the transaction, which must have won no row. The rows are on disk then.
+    ///
+    /// One round trip. It takes another if a row needs a flush although our own rows need none, as while the setting changes.
+    pub(super) async fn read_and_end(
+        self,
+        entries: &[Arc<Entry>],
+        limits: &Limits,
+    ) -> Result<(Vec<RowClaim>, Connection), Box<Failure>> {
+        let flushes = entries.iter().any(|it| it.fingerprint.needs_flush());
+        let (rows, connection) = self.end("", entries, flushes, limits).await?;
+        match !flushes && rows.iter().any(RowClaim::needs_flush) {
+            true => Box::pin(connection.read_and_flush(entries, limits)).await,
+            false => Ok((rows, connection)),
+        }
+    }
+
+    /// Runs the SQL `before`, reads the rows of `entries`, and ends the transaction. One round trip.
+    pub(super) async fn end(
         mut self,
         before: &str,
         entries: &[Arc<Entry>],
+        flushes: bool,
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Connection), Box<Failure>> {
         let connection = &mut self.connection;
         let (read, commit) = (connection.read_sql(entries), connection.commit_sql());
-        let flush = flush(&connection.shared.table().schema);
+        let flush = match flushes {
+            true => flush(&connection.shared.table().schema),
+            false => String::new(),
+        };
         let until = connection.first_answer(limits.until, SLOW_CLAIM);
         let sent = connection.rows(format!("{before}; {read}; {flush}; {commit}"));
         let error = match timeout_at(until, async { results(entries, &sent.await?) }).await {

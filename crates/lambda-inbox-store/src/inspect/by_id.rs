@@ -136,12 +136,13 @@ pub async fn booked(
         .bind(consumer.as_str())
         .fetch_all(&mut *transaction)
         .await?;
-    if !rows.is_empty() {
+    let rows = rows.into_iter();
+    let found: HashMap<_, _> = rows
+        .map(|(id, fingerprint)| (id, StoredFingerprint(fingerprint)))
+        .collect();
+    if found.values().any(StoredFingerprint::needs_flush) {
         execute(&mut transaction, &flush(schema)).await?;
     }
     transaction.commit().await?;
-    let rows = rows.into_iter();
-    Ok(rows
-        .map(|(id, fingerprint)| (id, StoredFingerprint(fingerprint)))
-        .collect())
+    Ok(found)
 }

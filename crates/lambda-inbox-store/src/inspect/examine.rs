@@ -1,7 +1,7 @@
 //! Facts about the database, for whoever looks for what is wrong with it. They judge nothing.
 
 use super::rights::{Lacking, lacking};
-use super::{Look, one, owners};
+use super::{Load, Look, one, owners};
 use crate::prune::retention::{CutOffs, Retention};
 use crate::prune::sql::consumers;
 use crate::sql::literal::Arguments;
@@ -52,6 +52,8 @@ pub struct DatabaseFacts {
     /// The consumer names that several functions use, each with a text that names them and their queues. `None` if the database
     /// was not asked, or cannot say.
     pub shared_names: Option<BTreeMap<String, String>>,
+    /// What the database's sessions do at the moment. `None` if the database was not asked.
+    pub load: Option<Load>,
 }
 
 /// The connections that a server has for its clients.
@@ -159,6 +161,7 @@ pub async fn examine(
         facts.unsent_seconds = look.value(unsent(schema)).await?;
     }
     facts.shared_names = look.shared_names().await?;
+    facts.load = Some(look.load().await?);
     facts.lacking = look.lacking(&facts.role, consumer_roles).await?;
     Ok(facts)
 }
@@ -189,9 +192,7 @@ impl Look<'_> {
     /// A role sees the times of its own sessions only, unless it may ask the function for those of others.
     async fn oldest_transaction(&mut self) -> sqlx::Result<Option<OpenTransaction>> {
         let function = format!("{}.open_transactions()", self.schema.quoted());
-        let sql =
-            format!("SELECT has_function_privilege(to_regprocedure('{function}'), 'EXECUTE')");
-        let transactions = match self.value(sql).await?.unwrap_or(false) {
+        let transactions = match self.may_call(&function).await? {
             true => function,
             false => "(SELECT * FROM pg_stat_activity WHERE datname = current_database() \
                  AND (backend_xmin IS NOT NULL OR backend_xid IS NOT NULL))"

@@ -8,6 +8,7 @@ mod examine;
 mod explain;
 mod failures;
 mod forget;
+mod load;
 mod owners;
 mod rights;
 mod search;
@@ -20,6 +21,7 @@ pub use examine::{
 pub use explain::{Explanation, FailedTry, OutboxFate, explain};
 pub use failures::{FailedMessages, Failures, failures};
 pub use forget::{Forgotten, forget};
+pub use load::Load;
 pub use owners::PARTITION_OWNERS;
 pub use rights::Lacking;
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
@@ -64,6 +66,13 @@ impl<'a> Look<'a> {
     async fn value<T: DeserializeOwned>(&mut self, sql: String) -> sqlx::Result<Option<T>> {
         let row: Option<HashMap<String, Option<T>>> = self.all(sql).await?.pop();
         Ok(row.and_then(|row| row.into_values().next()?))
+    }
+
+    /// Whether a function of the schema without arguments exists, and the role may call it.
+    async fn may_call(&mut self, function: &str) -> sqlx::Result<bool> {
+        let sql =
+            format!("SELECT has_function_privilege(to_regprocedure('{function}'), 'EXECUTE')");
+        Ok(self.value(sql).await?.unwrap_or(false))
     }
 
     /// SQL for the outbox, to follow FROM. Tables before version 4 have none, which reads as an empty one.

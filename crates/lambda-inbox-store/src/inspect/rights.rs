@@ -23,6 +23,7 @@ const CONSUMER: &[(&str, &str)] = &[
     ("SELECT", "inbox"),
     ("INSERT", "inbox"),
     ("EXECUTE", "is_first_row_of_a_claim()"),
+    ("EXECUTE", "flush()"),
     (
         "EXECUTE",
         "claim(text,text,text,timestamp with time zone,text,interval)",
@@ -56,6 +57,7 @@ const PRUNE: &[(&str, &str)] = &[
     ),
     ("DELETE", "outbox"),
     ("EXECUTE", "refuse_other_commits()"),
+    ("EXECUTE", "flush()"),
     ("EXECUTE", "open_transactions()"),
     ("SELECT", "inbox_by_time"),
     ("UPDATE (processed_at)", "inbox_by_time"),

@@ -7,7 +7,8 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 
 /// A version byte and a hash of the body, and perhaps more hashes that leave out padding or [some fields](Ignored).
-/// The first hash of a body never changes, because other releases compare it.
+/// The first hash of a body never changes, because other releases compare it. One more byte at the end
+/// [marks a row](Fingerprint::for_one_flush) that may commit without a flush.
 ///
 /// The hash is the SHA-256 of the [canonical form](Fingerprint::of_body) of a JSON body, and of the bytes of any other.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -36,12 +37,13 @@ impl Fingerprint {
     /// made with the same list of such fields.
     pub fn of_body_without(body: &str, ignored: &Ignored) -> Self {
         let mut fingerprint = Self::of_body(body);
+        if ignored.0.is_empty() {
+            return fingerprint;
+        }
         let paths: Vec<_> = ignored.0.iter().map(Vec::as_slice).collect();
         // The list is part of the hash, so hashes without other fields differ.
         let mut canonical = format!("{paths:?}").into_bytes();
-        if !paths.is_empty()
-            && canonical_json::write(without_bom(body), &paths, &mut canonical).is_some()
-        {
+        if canonical_json::write(without_bom(body), &paths, &mut canonical).is_some() {
             fingerprint = fingerprint.or(&canonical);
         }
         fingerprint
@@ -49,7 +51,7 @@ impl Fingerprint {
 
     /// The fingerprint of bytes from which differences without meaning have already been removed.
     pub fn of_bytes(bytes: &[u8]) -> Self {
-        let mut fingerprint = Vec::with_capacity(Self::WHOLE_BYTES);
+        let mut fingerprint = Vec::with_capacity(Self::WHOLE_BYTES + 1);
         fingerprint.push(Self::VERSION);
         fingerprint.extend(Sha256::digest(bytes));
         Self(fingerprint)
@@ -60,6 +62,18 @@ impl Fingerprint {
     pub fn or(mut self, bytes: &[u8]) -> Self {
         self.0.extend(Sha256::digest(bytes));
         self
+    }
+
+    /// Marks the row as one that may commit without a flush. Only for such rows do readers flush, so the others cost
+    /// nothing. Call it last. Earlier releases take the byte for a hash that equals none of theirs.
+    #[must_use]
+    pub fn for_one_flush(mut self) -> Self {
+        self.0.push(0);
+        self
+    }
+
+    pub(crate) fn needs_flush(&self) -> bool {
+        needs_flush(&self.0)
     }
 
     /// The bytes as stored: the version, then the hashes.
@@ -78,7 +92,12 @@ impl Fingerprint {
 
 fn hashes(fingerprint: &[u8]) -> impl Iterator<Item = &[u8]> {
     let after_version = fingerprint.get(1..).unwrap_or_default();
-    after_version.chunks(Fingerprint::HASH_BYTES)
+    after_version.chunks_exact(Fingerprint::HASH_BYTES)
+}
+
+/// `migrations/0009_one_flush.sql` has the same rule.
+fn needs_flush(fingerprint: &[u8]) -> bool {
+    fingerprint.len() % Fingerprint::HASH_BYTES == 2
 }
 
 /// Fields of a JSON body that do not count for its [`Fingerprint`], such as the time at which the producer sent it. Each is
@@ -98,6 +117,13 @@ impl Ignored {
 /// A fingerprint from the table, perhaps of another version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredFingerprint(pub(crate) Vec<u8>);
+
+impl StoredFingerprint {
+    /// Whether its row may be visible without being on disk.
+    pub(crate) fn needs_flush(&self) -> bool {
+        needs_flush(&self.0)
+    }
+}
 
 /// The version and the first eight bytes, in hexadecimal: enough to compare two of them by eye.
 fn abbreviated(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -140,6 +166,19 @@ mod tests {
     fn a_body_that_is_not_json_counts_byte_for_byte() {
         assert!(agree("a b", "a b"));
         assert!(!agree("a b", "a  b"));
+    }
+
+    #[test]
+    fn the_mark_for_one_flush_is_no_part_of_the_comparison() {
+        let marked = |body| {
+            Fingerprint::of_body(body)
+                .or(body.as_bytes())
+                .for_one_flush()
+        };
+        let stored = StoredFingerprint(marked("x").0);
+        assert!(stored.needs_flush() && !Fingerprint::of_body("x").or(b"y").needs_flush());
+        assert!(Fingerprint::of_body("x").agrees_with(&stored));
+        assert!(!marked("y").agrees_with(&stored));
     }
 
     #[test]

@@ -97,6 +97,10 @@ const HYPHENATED: usize = 36;
 /// Producers and people write one UUID in several ways. The SQL function `stored_id()` has the same rule.
 pub fn stored_id(id: &str) -> Cow<'_, str> {
     let trimmed = id.trim();
+    // SQS's own ids need no change.
+    if trimmed.len() == id.len() && !id.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Cow::Borrowed(id);
+    }
     match (trimmed.len(), Uuid::try_parse(trimmed)) {
         (HYPHENATED, Ok(uuid)) => Cow::Owned(uuid.hyphenated().to_string()),
         _ => Cow::Borrowed(id),

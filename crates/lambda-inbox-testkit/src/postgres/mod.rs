@@ -28,6 +28,7 @@ mod database;
 mod error;
 mod left_out;
 mod pgbouncer;
+mod power;
 mod server;
 mod supervisor;
 

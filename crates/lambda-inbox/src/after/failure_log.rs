@@ -59,7 +59,7 @@ fn row(record: &Record) -> Option<FailedMessage> {
         outcome: verdict.outcome.as_str(),
         sqlstate: verdict.sqlstate.clone(),
         error: verdict.reason.as_deref().unwrap_or_default().to_owned(),
-        receive_count: record.receives(),
+        receive_count: record.receives,
     })
 }
 

@@ -75,7 +75,7 @@ fn longest(message: &Record, queue: Rules) -> Duration {
     };
     let age = sent_at(&message.raw).and_then(|at| at.elapsed().ok());
     let age = age.unwrap_or_default();
-    let receives = receives_max.saturating_sub(message.receives() - 1);
+    let receives = receives_max.saturating_sub(message.receives - 1);
     let needed = queue.timeout.saturating_mul(receives);
     let left = (queue.retention / 4 * 3).saturating_sub(age);
     // A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
@@ -84,7 +84,7 @@ fn longest(message: &Record, queue: Rules) -> Duration {
 }
 
 fn pause(message: &Record, timeout: Duration, max: Duration) -> Option<Duration> {
-    let earlier = message.receives() - 1;
+    let earlier = message.receives - 1;
     match Wish::of(message) {
         Wish::After(asked) => Some(asked.min(PAUSE_MAX)),
         Wish::Later if earlier > 0 => {

@@ -28,7 +28,7 @@ pub(super) async fn postpone(batch: &Batch) {
     // Most often there is nothing to do: SQS itself sees to the second delivery.
     let is_needed = |record: &Record| match Wish::of(record) {
         Wish::AsTheQueueSays => false,
-        Wish::Later => record.receives() > 1,
+        Wish::Later => record.receives > 1,
         Wish::After(_) => true,
     };
     let (Some(arn), true) = (batch.queue_arn(), failed.any(is_needed)) else {

@@ -48,7 +48,7 @@ impl Worker<'_> {
         for (index, mut it) in std::mem::take(&mut self.unflushed).into_iter().enumerate() {
             let is_mismatch = it.verdict.outcome == Outcome::Mismatch;
             it.verdict = match rows.as_ref().map(|rows| rows.get(index)) {
-                Ok(Some(RowClaim::Existing { other_body }))
+                Ok(Some(RowClaim::Existing { other_body, .. }))
                     if other_body.is_some() == is_mismatch =>
                 {
                     it.verdict

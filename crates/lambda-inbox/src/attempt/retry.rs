@@ -72,7 +72,7 @@ pub(crate) async fn run(
     let mut leftover = None;
     loop {
         let turn = batch.turns.begin();
-        let has_time = batch.deadline.may_start() && stop_at(batch, &set, turn) > turn.began;
+        let has_time = batch.deadline.may_start() && stop_at(worker, &set, turn) > turn.began;
         let may_reconnect = has_time && !is_fresh;
         if let Setback::Database(error) = &setback
             && error.kind() == ErrorKind::Conflict

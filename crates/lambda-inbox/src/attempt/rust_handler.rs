@@ -54,7 +54,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             }
             Ok(())
         };
-        if let Err(fault) = supervise(|| stop_at(batch, set, turn), work).await {
+        if let Err(fault) = supervise(|| stop_at(worker, set, turn), work).await {
             return Err(failed::roll_back(worker, claim, set, fault, turn).await);
         }
         batch.turns.succeeded(turn);
@@ -111,8 +111,9 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let mut messages = Vec::with_capacity(decoded.len());
         let claimed = std::mem::take(&mut set.positions).into_iter().zip(rows);
         for ((position, row), message) in claimed.zip(decoded) {
+            let waits = row.needs_flush() && matches!(held, Held::Claim(_));
             match verdicts::not_won(batch, set, position, row) {
-                Some(verdict) if matches!(held, Held::Claim(_)) && !verdict.goes_back() => {
+                Some(verdict) if waits && !verdict.goes_back() => {
                     let span = Span::none();
                     worker.unflushed.push(Unflushed {
                         position,

@@ -40,7 +40,7 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
     let turn = batch.turns.begin();
     let limits = Limits {
         claim_wait: set.claim_wait,
-        until: stop_at(batch, set, turn),
+        until: stop_at(worker, set, turn),
         ..batch.deadline.limits()
     };
     let rows: Vec<FreshRow<'_>> = set.records(batch).map(row).collect();
@@ -90,7 +90,7 @@ fn row(record: &Record) -> FreshRow<'_> {
     FreshRow {
         entry: record.entry(),
         body,
-        receive_count: i32::try_from(record.receives()).unwrap_or(i32::MAX),
+        receive_count: i32::try_from(record.receives).unwrap_or(i32::MAX),
         group_id: group.map(String::as_str),
     }
 }

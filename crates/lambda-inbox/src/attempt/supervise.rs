@@ -1,7 +1,6 @@
 //! Runs a handler, which may fail, panic or never return. None of these ends the batch.
 
-use super::worker::Set;
-use crate::batch::Batch;
+use super::worker::{Set, Worker};
 use crate::batch::turns::{SUSPECT_FROM, Turn};
 use crate::handler::BulkError;
 use futures_util::FutureExt;
@@ -41,8 +40,9 @@ pub(super) async fn supervise(
 }
 
 /// When to stop a set's handler. For a single message this depends on how many others wait.
-pub(super) fn stop_at(batch: &Batch, set: &Set, turn: Turn) -> Instant {
-    let is_suspect = set.records(batch).all(|it| it.receives() >= SUSPECT_FROM);
+pub(super) fn stop_at(worker: &Worker<'_>, set: &Set, turn: Turn) -> Instant {
+    let batch = worker.batch;
+    let is_suspect = set.records(batch).all(|it| it.receives >= SUSPECT_FROM);
     let turn_ends = |waiting| match is_suspect {
         true => batch.turns.suspect_until(turn, waiting, &batch.deadline),
         false => None,
@@ -50,7 +50,8 @@ pub(super) fn stop_at(batch: &Batch, set: &Set, turn: Turn) -> Instant {
     if let Some((latest, sets_waiting)) = set.limit {
         return turn_ends(sets_waiting).map_or(latest, |at| at.min(latest));
     }
-    let waiting = batch.waiting();
+    // If this handler is stopped, verdicts that wait for the disk may need a new connection. They get the time of one message.
+    let waiting = batch.waiting() + usize::from(!worker.unflushed.is_empty());
     let for_this_connection = waiting.div_ceil(batch.settings.connections.get());
     batch
         .deadline

@@ -73,7 +73,7 @@ fn sets(batch: &Batch, positions: Vec<usize>) -> VecDeque<Set> {
         let record = &batch.records[position];
         match &record.refusal {
             None => by_receives
-                .entry(record.receives())
+                .entry(record.receives)
                 .or_default()
                 .push(position),
             Some(refusal) => batch.decide(position, refusal.clone()),

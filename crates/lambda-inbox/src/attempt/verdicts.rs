@@ -28,8 +28,10 @@ pub(super) fn not_won(batch: &Batch, set: &Set, position: usize, row: RowClaim) 
     Some(match row {
         RowClaim::Won => return None,
         // The row is ours: the COMMIT whose answer was lost did commit.
-        RowClaim::Existing { other_body: None } if in_doubt(set).is_some() => committed(record),
-        RowClaim::Existing { other_body } => {
+        RowClaim::Existing {
+            other_body: None, ..
+        } if in_doubt(set).is_some() => committed(record),
+        RowClaim::Existing { other_body, .. } => {
             existing(other_body, record.entry(), batch.settings.mismatch)
         }
         RowClaim::Busy => busy(set),

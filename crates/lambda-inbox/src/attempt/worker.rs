@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 /// Retry a failed connect only if it failed faster than this. Both attempts together then take about 5 s.
 const AGAIN_WITHIN: Duration = Duration::from_secs(1);
 
-/// How many more keys are read with that of a duplicate. Duplicates come together, and each read ends with a flush.
+/// How many more keys are read with that of a duplicate. Duplicates come together, and a read may end with a flush.
 const UPCOMING_MAX: usize = 100;
 
 /// Records that share one transaction. A message that runs by itself is a set of one.
@@ -40,7 +40,7 @@ pub(crate) struct Set {
 impl Set {
     pub(crate) fn new(batch: &Batch, positions: Vec<usize>) -> Self {
         Self {
-            is_new: positions.iter().all(|&it| batch.records[it].receives() < 2),
+            is_new: positions.iter().all(|&it| batch.records[it].receives < 2),
             positions,
             claim_wait: batch.settings.timing.claim_wait,
             last_verdict: None,
@@ -241,15 +241,13 @@ impl<'a> Worker<'a> {
     pub(super) async fn settle(&mut self, claim: Claim, set: &Set) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_new_lane = self.lane.is_empty();
-        // If the next handler never ends, there may be no time to confirm. That must not cost a message its last receives.
-        let takes_the_flush = self.batch.settings.one_flush
-            && set
-                .records(self.batch)
-                .all(|it| it.receives() < SUSPECT_FROM);
-        let next = self.next_entry().map(|entry| Next {
-            entry,
+        // A message that has come back twice must not risk one of its last receives on the next handler. Nor must it give up
+        // time so that others can be confirmed.
+        let is_young = |record: &Record| record.receives < SUSPECT_FROM;
+        let next = self.next_record().map(|next| Next {
+            entry: Arc::clone(next.entry()),
             limits,
-            takes_the_flush,
+            takes_the_flush: is_young(next) && set.records(self.batch).all(is_young),
         });
         let settled = claim.settle(self.batch.deadline.settle_until(), next).await;
         if is_new_lane && !matches!(settled, Settled::Committed(_) | Settled::Unflushed(_)) {
@@ -283,14 +281,12 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// The entry of the record that runs next, if it is certain to run.
-    fn next_entry(&mut self) -> Option<Arc<Entry>> {
+    /// The record that runs next, if it is certain to run.
+    fn next_record(&mut self) -> Option<&'a Record> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
         let runs = self.batch.deadline.may_start() && !self.is_behind_a_failure(next);
-        next.entry
-            .clone()
-            .filter(|_| runs && next.stored.get().is_none())
+        (runs && next.entry.is_some() && next.stored.get().is_none()).then_some(next)
     }
 
     /// The connection of the previous set. Gives up a claim that was made in advance and is not needed.

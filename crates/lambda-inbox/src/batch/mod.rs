@@ -68,7 +68,7 @@ impl Batch {
             let records = lane.iter().map(|&position| &self.records[position]);
             let receives = records
                 .filter(|it| it.refusal.is_none())
-                .map(Record::receives);
+                .map(|it| it.receives);
             match receives.max().unwrap_or_default() {
                 SUSPECT_FROM.. => (true, Reverse(0), random.hash_one(lane.front())),
                 receives => (false, Reverse(receives), 0),
@@ -116,7 +116,8 @@ impl Batch {
     /// Gives a verdict to the records that did not run, because there was no connection or no time. Counts all outcomes.
     pub(crate) fn close(&self, outage: Option<Outage>) {
         let untouched = outage.map_or_else(Verdict::no_time, Verdict::outage);
-        for (position, record) in self.records.iter().enumerate() {
+        let records = self.records.iter().enumerate();
+        for (position, record) in records.filter(|(_, it)| it.verdict.get().is_none()) {
             self.decide(
                 position,
                 record.refusal.as_ref().unwrap_or(&untouched).clone(),

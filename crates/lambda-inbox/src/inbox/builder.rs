@@ -98,7 +98,8 @@ impl InboxBuilder {
         /// runs again.
         ///
         /// Switch it on only after every function with this consumer's name runs a release that has this setting: an earlier
-        /// one acknowledges a duplicate whose key is not on disk yet. It has no effect behind a pooler.
+        /// one acknowledges a duplicate whose key is not on disk yet. It gains nothing behind a pooler, or for handlers of many
+        /// messages.
         one_flush(one_flush: bool) => one_flush;
         /// Sends what handlers have [published](crate::outbox::publish) before the response goes out, in two seconds at most.
         /// Without it, and after a failure, those messages wait for the outbox's next scheduled run.

@@ -30,6 +30,8 @@ const FETCHES_MAX: usize = 8;
 pub(crate) struct Record {
     /// As it came. If it does not decode, only what we need to report it.
     pub(crate) raw: Arc<SqsMessage>,
+    /// How often it has been delivered, this time included.
+    pub(crate) receives: u32,
     /// Records that share it run in order, and wait behind one that failed.
     pub(crate) group: Option<Arc<str>>,
     /// The body without its envelopes.
@@ -67,6 +69,7 @@ pub(crate) async fn find_keys(records: &mut [Record], settings: &Settings, deadl
 impl Record {
     pub(crate) fn new(raw: Arc<SqsMessage>) -> Self {
         Self {
+            receives: receive_count(&raw).get(),
             raw,
             group: None,
             content: Arc::default(),
@@ -83,11 +86,6 @@ impl Record {
             .message_id
             .as_deref()
             .filter(|id| !id.trim().is_empty())
-    }
-
-    /// How often it has been delivered, this time included.
-    pub(crate) fn receives(&self) -> u32 {
-        receive_count(&self.raw).get()
     }
 
     /// The innermost body.
@@ -167,12 +165,16 @@ impl Record {
         };
         let body = self.body().unwrap_or_default();
         let of_body = || Fingerprint::of_body_without(body, &settings.may_differ);
+        let fingerprint = found.fingerprint.unwrap_or_else(of_body);
         self.entry = Some(Arc::new(Entry {
             consumer: settings.consumer.clone(),
             key: found.key,
             sent_at: found.sent_at.or_else(|| sent_at(&self.raw)),
             status,
-            fingerprint: found.fingerprint.unwrap_or_else(of_body),
+            fingerprint: match settings.one_flush {
+                true => fingerprint.for_one_flush(),
+                false => fingerprint,
+            },
             transport_message_id: id,
             former: found.former,
         }));

@@ -32,10 +32,10 @@ async fn a_fresh_message_takes_one_round_trip_and_the_handlers_own_and_the_last_
 }
 
 #[tokio::test]
-async fn a_duplicate_takes_two_round_trips() {
+async fn duplicates_that_come_together_take_two_round_trips() {
     let world = World::new().await;
     let ids = ["m-1", "m-2", "m-3", "m-4", "m-5"];
-    assert_eq!(round_trips(&world, &ids, &ids).await, 5 * 2);
+    assert_eq!(round_trips(&world, &ids, &ids).await, 2);
 }
 
 /// No pings, and one round trip to set up a connection.

@@ -31,6 +31,8 @@ pub(crate) struct Case {
     pub(crate) publishes: bool,
     /// Whether a person takes an effect back in the end, has its key forgotten, and has the message run again.
     pub(crate) forgets: bool,
+    /// Whether a connection waits for the disk only once for each batch.
+    pub(crate) one_flush: bool,
     /// In the order of sending.
     pub(crate) messages: Vec<Sent>,
     pub(crate) queue_seed: u64,

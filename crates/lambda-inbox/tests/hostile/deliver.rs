@@ -128,6 +128,7 @@ pub(crate) fn service(
     let began = Instant::now();
     let inbox = inbox
         .connections(case.connections)
+        .one_flush(case.one_flush)
         .claim_wait(CLAIM_WAIT * patience)
         .settle_margin(SETTLE_MARGIN * patience)
         .reserve(RESERVE * patience)

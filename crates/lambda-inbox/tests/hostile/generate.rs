@@ -37,6 +37,7 @@ fn cases(menu: &Menu) -> impl Strategy<Value = Case> {
 
 fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
     let may_publish = menu.has("publish") && kind != Kind::Statement;
+    let chosen_flush = menu.one_flush;
     let may_forget = menu.has("forget");
     let message = (0..3_u8, programs(kind, menu));
     let message = message.prop_map(|(group, program)| Sent { group, program });
@@ -44,7 +45,7 @@ fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
         vec(message, 2..12),
         1..=3_usize,
         1..=10_usize,
-        any::<[bool; 3]>(),
+        any::<[bool; 4]>(),
         any::<u64>(),
     )
         .prop_map(
@@ -52,7 +53,7 @@ fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
                 mut messages,
                 connections,
                 batch_size,
-                [duplicates, publishes, forgets],
+                [duplicates, publishes, forgets, one_flush],
                 queue_seed,
             )| {
                 limit_hanging(kind, &mut messages);
@@ -68,6 +69,7 @@ fn cases_of(kind: Kind, menu: &Menu) -> BoxedStrategy<Case> {
                     duplicates,
                     publishes: publishes && may_publish,
                     forgets: forgets && may_forget,
+                    one_flush: chosen_flush.unwrap_or(one_flush),
                     messages,
                     queue_seed,
                 }

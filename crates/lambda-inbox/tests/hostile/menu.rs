@@ -37,6 +37,8 @@ pub(crate) struct Menu {
     only: Vec<String>,
     without: Vec<String>,
     kinds: Vec<String>,
+    /// `None` leaves it to chance.
+    pub(crate) one_flush: Option<bool>,
 }
 
 pub(crate) struct Arguments {
@@ -71,6 +73,7 @@ impl Arguments {
                 only: names("only", &steps),
                 without: names("without", &steps),
                 kinds: names("kinds", &KINDS),
+                one_flush: text("one_flush").map(|text| text == "on"),
             },
             seed,
             end: if in_haste { END } else { time + SHRINK_TIME },
@@ -91,7 +94,10 @@ impl Menu {
 
     /// The arguments that make the same menu again.
     pub(crate) fn arguments(&self) -> String {
+        let one_flush = self.one_flush.map(|on| if on { "on" } else { "off" });
+        let one_flush = Vec::from_iter(one_flush.map(str::to_owned));
         [
+            ("one-flush", &one_flush),
             ("only", &self.only),
             ("without", &self.without),
             ("kinds", &self.kinds),

@@ -76,6 +76,9 @@ fn shorter(case: &Case) -> Vec<Case> {
     if case.forgets {
         add(&|case| case.forgets = false);
     }
+    if case.one_flush {
+        add(&|case| case.one_flush = false);
+    }
     if case.connections > 1 {
         add(&|case| case.connections = 1);
     }

@@ -21,6 +21,9 @@ impl Display for Case {
         if self.publishes {
             write!(f, ", effects are published")?;
         }
+        if self.one_flush {
+            write!(f, ", one flush")?;
+        }
         if self.forgets {
             write!(f, ", a key is forgotten")?;
         }

@@ -26,6 +26,7 @@ pub(crate) const OUTSIDE: &[Lane] = &[
         &[
             (Fault::Restart, |it| server::restart(it, "INT").boxed()),
             (Fault::Crash, |it| server::restart(it, "QUIT").boxed()),
+            (Fault::PowerCut, |it| server::cut_power(it).boxed()),
             (Fault::DiskFull, |it| {
                 server::fill(it, Disk::NoFileGrows).boxed()
             }),

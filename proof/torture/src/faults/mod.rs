@@ -43,6 +43,8 @@ pub(crate) enum Fault {
     Restart,
     /// immediate shutdowns, with crash recovery
     Crash,
+    /// power cuts, which lose what Postgres has not flushed
+    PowerCut,
     /// times that Postgres could not extend a file
     DiskFull,
     /// times that it could write nothing, not even its write-ahead log

@@ -25,6 +25,15 @@ pub(super) async fn restart(world: &World, with: &str) -> Result<u64> {
     Ok(1)
 }
 
+/// In the middle of a batch, if we can: then some of its messages have committed and are not on disk.
+pub(super) async fn cut_power(world: &World) -> Result<u64> {
+    let hold = world.proxy.hold_before(b"/*flush later");
+    _ = timeout(WAIT, hold.held()).await;
+    hold.release();
+    world.cluster.cut_power().await?;
+    Ok(1)
+}
+
 pub(super) async fn fill(world: &World, disk: Disk) -> Result<u64> {
     let shim = &world.server_shim;
     let before = shim.get(Cell::RefusedWrites)?;

@@ -2,7 +2,7 @@
 
 use super::World;
 use super::service::{ACCOUNT, REGION, Service, arn};
-use crate::faults::Plant;
+use crate::faults::{Fault, Plant};
 use anyhow::Result;
 use sqlx::ConnectOptions;
 use std::path::PathBuf;
@@ -61,6 +61,10 @@ pub(crate) fn of_consumer(world: &World, service: Service, writer: &str) -> Vari
         ("LAMBDA_INBOX_RETRY_PAUSE_MAX_S", "30"),
     ];
     all.extend(plain.map(|(name, value)| (name, value.to_owned())));
+    // The older release acknowledges a duplicate without a flush, so it must not run beside this setting.
+    if !world.faults.has(Fault::OlderRelease) {
+        all.push(("LAMBDA_INBOX_ONE_FLUSH", "on".into()));
+    }
     all.extend(service.next().map(|next| ("NEXT_QUEUE", arn(next.name))));
     all.extend((world.plant == Some(Plant::Leak)).then(|| ("LEAK", "on".into())));
     all
