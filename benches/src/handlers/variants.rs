@@ -32,6 +32,11 @@ pub(crate) const VARIANTS: &[Variant] = &[
     fresh("powertools_redis", Peer(Powertools), 10),
     duplicates("baseline_duplicates", Loop, 10),
     duplicates("duplicates_per_message_k10", Ours(PerMessage(10)), 10),
+    duplicates(
+        "duplicates_per_message_k10_flush_each",
+        Ours(FlushEach(10)),
+        10,
+    ),
     duplicates("duplicates_10", Ours(Bulk), 10),
 ];
 

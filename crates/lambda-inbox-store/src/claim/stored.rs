@@ -12,7 +12,7 @@ use crate::sql::literal::Arguments;
 use crate::sql::statements::flush;
 use sqlx::postgres::PgRow;
 use std::sync::Arc;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 impl Connection {
     /// Finds out which of `entries` have committed, and waits until these are on disk. Those that have not are
@@ -56,7 +56,9 @@ impl Connection {
             .text(Some(first.consumer.as_str()))
             .texts(columns.sources.into_iter().map(Some))
             .texts(columns.message_ids.into_iter().map(Some))
-            .numbers(columns.sent_at.into_iter());
+            .numbers(columns.sent_at.iter().copied())
+            .number(columns.sent_at.iter().flatten().copied().min())
+            .number(columns.sent_at.iter().flatten().copied().max());
         self.shared.statements.fingerprints.with(&arguments)
     }
 }
@@ -92,7 +94,11 @@ impl Transaction {
             true => flush(&connection.shared.table().schema),
             false => String::new(),
         };
-        let until = connection.first_answer(limits.until, SLOW_CLAIM);
+        // A flush may wait for a standby. A read alone that takes long means that the connection is dead.
+        let until = match flushes {
+            true => connection.first_answer(limits.until, SLOW_CLAIM),
+            false => limits.until.min(Instant::now() + SLOW_CLAIM),
+        };
         let sent = connection.rows(format!("{before}; {read}; {flush}; {commit}"));
         let error = match timeout_at(until, async { results(entries, &sent.await?) }).await {
             Ok(Ok(rows)) => {

@@ -7,6 +7,9 @@ use std::time::Duration;
 const SAMPLES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(25);
 
+/// If the first samples find nobody at work, the database is far from its limit, and we stop.
+const IDLE_SAMPLES: usize = 3;
+
 /// SQL cannot ask how many cores the server has. So this query computes for about a tenth of a second and reads the clock all
 /// the time. If the clock jumps, another process had the core.
 const WITHOUT_CORE: &str = "SELECT coalesce(sum(gap) FILTER (WHERE gap > 0.0001) / nullif(sum(gap), 0), 0) AS share FROM (\
@@ -42,6 +45,9 @@ impl Look<'_> {
         let mut samples = Vec::new();
         for _ in 0..SAMPLES {
             samples.extend(self.all::<Load>(sample(sessions)).await?);
+            if samples == [Load::default(); IDLE_SAMPLES] {
+                break;
+            }
             tokio::time::sleep(PAUSE).await;
         }
         let mean = |of: fn(&Load) -> f64| samples.iter().map(of).sum::<f64>() / f64::from(SAMPLES);

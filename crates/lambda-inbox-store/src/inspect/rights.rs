@@ -59,6 +59,7 @@ const PRUNE: &[(&str, &str)] = &[
     ("EXECUTE", "refuse_other_commits()"),
     ("EXECUTE", "flush()"),
     ("EXECUTE", "open_transactions()"),
+    ("EXECUTE", "session_waits()"),
     ("SELECT", "inbox_by_time"),
     ("UPDATE (processed_at)", "inbox_by_time"),
     ("DELETE", "inbox_by_time"),

@@ -168,6 +168,15 @@ pub(super) fn this_row(table: &Table, source: &str, message_id: &str, sent_at: &
 fn fingerprints(table: &Table) -> Template {
     let inbox = table.quoted();
     let this = this_row(table, "asked.source", "asked.message_id", "asked.sent_at");
+    // Without the first and the last time as constants, the planner opens every partition.
+    let this = match table.layout {
+        Layout::Keyed => this,
+        Layout::TimeOrdered => format!(
+            "{this} AND i.sent_at BETWEEN {} AND {}",
+            time("?5"),
+            time("?6")
+        ),
+    };
     Template(format!(
         "SELECT (SELECT encode(i.fingerprint, 'hex') FROM {inbox} AS i WHERE {this}) AS fingerprint \
          FROM unnest(?2::text[], ?3::text[], ?4::int8[]) WITH ORDINALITY AS asked (source, message_id, sent_at, position) \

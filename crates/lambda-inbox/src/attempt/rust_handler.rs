@@ -113,7 +113,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         for ((position, row), message) in claimed.zip(decoded) {
             let waits = row.needs_flush() && matches!(held, Held::Claim(_));
             match verdicts::not_won(batch, set, position, row) {
-                Some(verdict) if waits && !verdict.goes_back() => {
+                Some(verdict) if waits => {
                     let span = Span::none();
                     worker.unflushed.push(Unflushed {
                         position,

@@ -77,8 +77,12 @@ async fn a_thousand_messages_take_two_round_trips_and_the_handlers_own() {
         .build()
         .unwrap()
         .bulk_handler(store_all);
-    let warm_up = batch([("w-1", "1"), ("w-2", "1")]);
-    assert_eq!(world.deliver(&service, MINUTE, warm_up).await, Ok(vec![]));
+    // Small and large sets have a statement each to prepare.
+    let ids: Vec<String> = (0..102).map(|n| format!("w-{n}")).collect();
+    for ids in [&ids[..2], &ids[2..]] {
+        let warm_up = batch(ids.iter().map(|id| (id.as_str(), "1")));
+        assert_eq!(world.deliver(&service, MINUTE, warm_up).await, Ok(vec![]));
+    }
     let (_, thousand) = numbered(1000);
 
     proxy.reset_round_trips();
@@ -87,13 +91,18 @@ async fn a_thousand_messages_take_two_round_trips_and_the_handlers_own() {
         Ok(vec![])
     );
     assert_eq!(proxy.round_trips(), 2 + 1);
-    assert_eq!((world.keys().await, world.effects().await), (1002, 1002));
+    assert_eq!((world.keys().await, world.effects().await), (1102, 1102));
 
-    // Duplicates never reach the handler.
-    proxy.reset_round_trips();
-    assert_eq!(world.deliver(&service, MINUTE, thousand).await, Ok(vec![]));
-    assert_eq!(proxy.round_trips(), 2);
-    assert_eq!(world.effects().await, 1002);
+    // Duplicates never reach the handler. The first time they pass for new, and a plain INSERT is tried and rolled back.
+    for round_trips in [2 + 2, 2] {
+        proxy.reset_round_trips();
+        assert_eq!(
+            world.deliver(&service, MINUTE, thousand.clone()).await,
+            Ok(vec![])
+        );
+        assert_eq!(proxy.round_trips(), round_trips);
+    }
+    assert_eq!(world.effects().await, 1102);
 }
 
 #[tokio::test]

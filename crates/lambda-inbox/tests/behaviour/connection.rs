@@ -249,3 +249,19 @@ async fn a_column_added_under_a_warm_function_costs_no_record() {
     );
     assert_eq!(world.effects().await, 2);
 }
+
+/// If the inbox waited for the answer until the deadline, both messages would go back.
+#[tokio::test]
+async fn a_connection_that_falls_silent_while_a_duplicate_is_read_is_given_up() {
+    let world = World::new().await;
+    let proxy = world.proxy().await;
+    let inbox = world.inbox_behind(&proxy).build().unwrap();
+    let service = inbox.text_handler(store_effect);
+    assert_eq!(
+        world.deliver(&service, MINUTE, one("m-1")).await,
+        Ok(vec![])
+    );
+    let _silence = proxy.hold_before(b"WITH ORDINALITY");
+    let answer = world.deliver(&service, MINUTE, many(["m-1", "m-2"])).await;
+    assert_eq!((answer, proxy.connections()), (Ok(vec![]), 2));
+}

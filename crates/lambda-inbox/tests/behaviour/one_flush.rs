@@ -262,6 +262,23 @@ async fn a_duplicate_is_on_disk_before_it_is_acknowledged() {
 }
 
 #[tokio::test]
+async fn a_duplicate_beside_a_new_message_is_on_disk_before_it_is_acknowledged() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    for (kind, serve) in &KINDS[1..] {
+        server.leave_unflushed(&["m-1"]).await;
+        let answer = invoke(&serve(server.world.inbox()), MINUTE, batch(&["m-1", "m-2"])).await;
+        assert_eq!(
+            (answer, server.world.outcomes()),
+            (Ok(vec![]), vec![Duplicate, Processed])
+        );
+        assert_eq!(server.after_a_power_cut().await, ["m-1", "m-2"], "{kind}");
+        run(&server.world, "TRUNCATE effect, lambda_inbox.inbox").await;
+    }
+}
+
+#[tokio::test]
 async fn a_duplicate_in_a_set_that_fails_is_on_disk_before_it_is_acknowledged() {
     async fn fail(_: &[Message<Value>], _: &mut PgConnection) -> Result<(), BulkError> {
         Err(BulkError::Whole("it fails".into()))
@@ -329,6 +346,7 @@ async fn nothing_is_acknowledged_before_a_synchronous_standby_has_it() {
         }
         run(world, "CHECKPOINT").await;
     };
+    assert_eq!(invoke(&service, MINUTE, batch(&["m-0"])).await, Ok(vec![]));
     require(
         "gone",
         "SELECT count(*) WHERE current_setting('synchronous_standby_names') <> ''",
@@ -342,7 +360,7 @@ async fn nothing_is_acknowledged_before_a_synchronous_standby_has_it() {
             back.as_ref().ok().is_none_or(|back| back == ids),
             "{back:?}"
         );
-        assert_eq!(world.effects().await, 1, "m-1 is visible");
+        assert_eq!(world.effects().await, 2, "m-0 and m-1 are visible");
     }
     require(
         "",
@@ -386,6 +404,11 @@ async fn one_flush_takes_no_more_round_trips() {
 #[tokio::test]
 async fn duplicates_are_found_on_tables_that_cannot_flush() {
     let world = World::new().await;
+    run(
+        &world,
+        include_str!("../../../../migrations/0006_one_shape.sql"),
+    )
+    .await;
     run(&world, "DROP FUNCTION lambda_inbox.flush()").await;
     let service = world
         .inbox()

@@ -62,8 +62,8 @@ async fn a_batch_of_any_size_takes_one_round_trip() {
     assert_eq!(world.effects().await, 11_008);
 
     // The statement undoes itself, and a claim by itself, which is rolled back, says what was there. The first such batch
-    // of a connection prepares that.
-    let again = batch([("w-0", r#"{"n":1}"#), ("w-1", r#"{"n":1}"#)]);
+    // of a connection prepares that, and tries a plain INSERT first.
+    let again = thousand.clone();
     assert_eq!(world.deliver(&service, MINUTE, again).await, Ok(vec![]));
     proxy.reset_round_trips();
     let answer = world.deliver(&service, MINUTE, thousand).await;
