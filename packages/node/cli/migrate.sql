@@ -845,6 +845,8 @@ BEGIN
     -- Only the beginning of the query counts, because the next message's key is further on in it.
     IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
         AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        AND current_setting('synchronous_commit') <> 'remote_apply'
     THEN
         -- An assignment takes less time than PERFORM.
         unused := set_config('synchronous_commit', 'off', true);
