@@ -58,9 +58,9 @@ GRANT EXECUTE ON FUNCTION lambda_inbox.open_transactions() TO "lambda_inbox_prun
 
 -- The same for what sessions wait for. By this the doctor sees whether the server is near its limit.
 CREATE OR REPLACE FUNCTION lambda_inbox.session_waits()
-RETURNS TABLE (pid integer, usename name, state text, backend_xid xid, wait_event_type text, wait_event text)
+RETURNS TABLE (pid integer, usename name, state text, backend_xid xid, wait_event_type text, wait_event text, query_start timestamptz)
 LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-    SELECT pid, usename, state, backend_xid, wait_event_type, wait_event FROM pg_stat_activity
+    SELECT pid, usename, state, backend_xid, wait_event_type, wait_event, query_start FROM pg_stat_activity
     WHERE datname = current_database()
 $$;
 REVOKE ALL ON FUNCTION lambda_inbox.session_waits() FROM PUBLIC;

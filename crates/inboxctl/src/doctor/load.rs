@@ -1,4 +1,4 @@
-//! Whether the database is near its limit at this moment, and what limits it. These are notes, because load comes and goes.
+//! Whether the database is near its limit at this moment, and what limits it. That is a note, because load comes and goes.
 
 use super::finding::{Finding, Severity, Spot};
 use super::report::Report;
@@ -18,7 +18,7 @@ const CORES: [&str; 2] = [
 const FLUSHES: [&str; 2] = [
     "Most of a message's time is the wait for the disk, or for a standby.",
     "# Use a bulk handler or an SQL statement, or read \"One flush\" in the guide \"How a batch runs\"\n\
-     # and then set LAMBDA_INBOX_ONE_FLUSH=on. If no COMMIT ends at all, look at the standby.",
+     # and then set LAMBDA_INBOX_ONE_FLUSH=on.",
 ];
 const READS: [&str; 2] = [
     "What the sessions need does not fit into the server's memory. That may be the keys, or your own tables.",
@@ -26,9 +26,10 @@ const READS: [&str; 2] = [
      # See the guide \"How long to keep keys\".",
 ];
 const LOCKS: [&str; 2] = [
-    "Transactions want the same rows, so they run one after the other. A larger server does not help.",
-    "SELECT pid, pg_blocking_pids(pid), application_name FROM pg_stat_activity WHERE wait_event_type = 'Lock';   -- who waits for whom\n\
-     -- If many messages change one row, sum them in a bulk handler.",
+    "Transactions want the same rows, or one that does not end holds them. A larger server does not help.",
+    "SELECT pid, application_name, state, now() - xact_start AS age FROM pg_stat_activity\n\
+     WHERE pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity) ORDER BY age DESC;   -- who holds them\n\
+     -- If the first is old, end it. If all are young, many messages change one row: sum them in a bulk handler.",
 ];
 
 pub(super) fn check(database: &DatabaseFacts) -> Report {
@@ -42,6 +43,11 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
             database.role
         ));
     }
+    // Other sessions wait for the locks of these, and that must not look like the cause.
+    if load.stalled > 0.5 {
+        report.findings.push(stalled(database));
+        return report;
+    }
     let finding = limit(&load).map(|[why, fix]| Finding {
         severity: Severity::Note,
         code: "near-the-limit",
@@ -53,6 +59,21 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
     });
     report.findings.extend(finding);
     report
+}
+
+fn stalled(database: &DatabaseFacts) -> Finding {
+    Finding {
+        severity: Severity::Warning,
+        code: "standby-does-not-answer",
+        subject: database.database.clone(),
+        spot: Spot::default(),
+        seen: "A COMMIT has waited for a synchronous standby for more than two seconds.".to_owned(),
+        why: "No message is acknowledged before the standby has it. Messages come back, and use up their receives.".to_owned(),
+        fix: "SELECT application_name, state, sync_state, flush_lag FROM pg_stat_replication;   -- which standbys are there\n\
+              -- Pause the consumer, and bring the standby back. Do not end the sessions that wait:\n\
+              -- their work would then count as committed, and a failover would lose it."
+            .to_owned(),
+    }
 }
 
 /// Why the database is at its limit, and what to do.

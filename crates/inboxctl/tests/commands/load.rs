@@ -2,6 +2,7 @@
 
 use crate::support::World;
 use lambda_inbox_store::{Duty, Role, Schema, grant};
+use lambda_inbox_testkit::postgres::{Cluster, TestDatabase};
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -66,5 +67,37 @@ async fn sessions_that_wait_for_one_row_are_found_if_the_role_may_see_them() {
     assert!(
         report.contains("near-the-limit") && report.contains("pg_blocking_pids"),
         "{report}"
+    );
+}
+
+#[tokio::test]
+async fn a_standby_that_does_not_answer_is_found_and_not_taken_for_a_lock() {
+    let cluster = Cluster::builder().setting("synchronous_commit", "local");
+    let cluster = cluster.start().await.unwrap();
+    let database = TestDatabase::create_on(&cluster.options()).await.unwrap();
+    let mut world = World::on(database).await;
+    world.run(&["migrate", "--yes"]).good();
+    world.sql("CREATE TABLE stock AS SELECT 1 AS count").await;
+    world
+        .sql("ALTER SYSTEM SET synchronous_standby_names = 'gone'")
+        .await;
+    world.sql("SELECT pg_reload_conf(), pg_sleep(1)").await;
+    // The setting counts once the checkpointer has read it.
+    world.sql("CHECKPOINT").await;
+    let _waiting = crowd(
+        &world,
+        6,
+        "SET synchronous_commit = on; UPDATE stock SET count = 3",
+    )
+    .await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let found = world.run(&["doctor", "--json"]).findings();
+    assert!(
+        found.iter().any(|code| code == "standby-does-not-answer"),
+        "{found:?}"
+    );
+    assert!(
+        !found.iter().any(|code| code == "near-the-limit"),
+        "{found:?}"
     );
 }

@@ -106,7 +106,10 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn empty() -> Self {
-        let database = TestDatabase::create().await.unwrap();
+        Self::on(TestDatabase::create().await.unwrap()).await
+    }
+
+    pub(crate) async fn on(database: TestDatabase) -> Self {
         let connection = database.connect().await.unwrap();
         Self {
             database,

@@ -3,12 +3,15 @@
 use super::by_id::{BookedKey, key_columns, spellings};
 use super::failures::is_log_used;
 use super::search::{Found, Search};
-use super::{Look, one, utc};
+use super::{Look, one, rows, utc};
 use crate::key::stored_id;
 use crate::prune::sql::consumers;
+use crate::sql::execute;
 use crate::sql::literal::Arguments;
+use crate::sql::statements::flush;
 use crate::tables::time_ordered::{self, table_name};
 use crate::tables::{Layout, Schema};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::time::Duration;
@@ -112,10 +115,36 @@ pub async fn explain(
         explanation.keys = found.rows;
         explanation.keys_searched_back_to = found.reached;
     }
+    look.flush_if_needed(&explanation.keys).await?;
     Ok(explanation)
 }
 
 impl Look<'_> {
+    /// People delete a letter if its key is there. So a key that is marked for one flush must be on disk first.
+    async fn flush_if_needed(&mut self, keys: &[BookedKey]) -> sqlx::Result<()> {
+        for key in keys {
+            let (table, time) = match key.layout == Layout::Keyed.name() {
+                true => (self.schema.table("inbox"), "true"),
+                false => (table_name(self.schema), "sent_at = ?4::timestamptz"),
+            };
+            let sql = format!(
+                "SELECT FROM {table} WHERE consumer = (SELECT ?1) AND source = ?2 AND message_id = ?3 AND {time} \
+                   AND octet_length(fingerprint) % 32 = 2"
+            );
+            let arguments = Arguments::default()
+                .text(Some(&key.consumer))
+                .text(Some(&key.source))
+                .text(Some(&key.message_id))
+                .text(key.sent_at.as_deref());
+            let marked: Vec<IgnoredAny> =
+                rows(self.connection, self.limit, sql, &arguments).await?;
+            if !marked.is_empty() {
+                return execute(self.connection, &flush(self.schema)).await;
+            }
+        }
+        Ok(())
+    }
+
     /// Begins the explanation with what costs nothing.
     async fn outbox(&mut self, id: &str) -> sqlx::Result<Explanation> {
         let outbox = self.outbox_or_empty().await?;

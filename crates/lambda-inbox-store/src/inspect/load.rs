@@ -24,6 +24,8 @@ pub struct Load {
     pub running: f64,
     /// They waited until their COMMIT was on disk, or on a standby.
     pub flushing: f64,
+    /// They waited for a synchronous standby, in a query that had begun more than two seconds before.
+    pub stalled: f64,
     /// They waited for pages that were not in the server's memory.
     pub reading: f64,
     /// They waited for another transaction's lock.
@@ -55,6 +57,7 @@ impl Look<'_> {
         Ok(Load {
             running,
             flushing: mean(|it| it.flushing),
+            stalled: mean(|it| it.stalled),
             reading: mean(|it| it.reading),
             locked: mean(|it| it.locked),
             hidden: mean(|it| it.hidden),
@@ -71,6 +74,7 @@ fn sample(sessions: &str) -> String {
     format!(
         "SELECT count(*) FILTER (WHERE state = 'active' AND wait_event IS NULL) AS running, \
            count(*) FILTER (WHERE lower(wait_event) IN ('walwrite', 'walsync', 'syncrep', 'xactsync')) AS flushing, \
+           count(*) FILTER (WHERE wait_event = 'SyncRep' AND query_start < now() - interval '2 s') AS stalled, \
            count(*) FILTER (WHERE lower(wait_event) IN ('datafileread', 'bufferio', 'aioiocompletion')) AS reading, \
            count(*) FILTER (WHERE wait_event_type = 'Lock') AS locked, \
            count(*) FILTER (WHERE state IS NULL AND backend_xid IS NOT NULL) AS hidden \

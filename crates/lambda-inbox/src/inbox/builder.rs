@@ -15,7 +15,7 @@ use crate::redelivery::Redelivery;
 use crate::settings::{MismatchPolicy, OutagePolicy, OutcomeHook, S3TestEvents, Settings};
 use crate::snapstart;
 use lambda_inbox_connect::Connector;
-use lambda_inbox_store::{Consumer, Ignored, Layout, Schema, Store, Table};
+use lambda_inbox_store::{Consumer, Ignored, Layout, Profile, Schema, Store, Table};
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -204,6 +204,11 @@ impl InboxBuilder {
             && !envelopes.contains(&envelope)
         {
             envelopes.push(envelope);
+        }
+        if self.one_flush && self.table.profile == Profile::Pooled {
+            tracing::warn!(
+                "LAMBDA_INBOX_ONE_FLUSH gains nothing behind a pooler: each message still waits for the disk"
+            );
         }
         let settings = Settings {
             consumer,

@@ -9,6 +9,7 @@ use lambda_inbox::sqlx::{self, AssertSqlSafe, PgConnection};
 use lambda_inbox::{
     BulkError, Connector, Handler, HandlerError, InboxBuilder, InboxService, Message,
 };
+use lambda_inbox_store::inspect::explain;
 use lambda_inbox_store::{Consumer, Schema, booked};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{Cluster, TestDatabase, is_left_out};
@@ -294,7 +295,7 @@ async fn a_duplicate_in_a_set_that_fails_is_on_disk_before_it_is_acknowledged() 
 }
 
 #[tokio::test]
-async fn what_has_committed_and_the_redrive_find_is_on_disk() {
+async fn what_has_committed_the_redrive_and_explain_find_is_on_disk() {
     let Some(server) = Server::start().await else {
         return;
     };
@@ -313,6 +314,12 @@ async fn what_has_committed_and_the_redrive_find_is_on_disk() {
     let found = booked(&mut admin, &Schema::default(), &consumer, &["m-3"]).await;
     assert!(found.unwrap().contains_key("m-3"));
     assert_eq!(server.after_a_power_cut().await, ["m-1", "m-2", "m-3"]);
+
+    server.leave_unflushed(&["m-4"]).await;
+    let mut admin = server.world.admin().await;
+    let found = explain(&mut admin, &Schema::default(), "m-4", None, MINUTE).await;
+    assert_eq!(found.unwrap().keys.len(), 1);
+    assert_eq!(server.after_a_power_cut().await.last().unwrap(), "m-4");
 }
 
 #[tokio::test]
