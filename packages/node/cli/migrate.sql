@@ -836,6 +836,20 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
+-- If an administrator migrates, flush() must not get that role's rights, and the tables' owner must be able to migrate next.
+DO $$
+DECLARE
+    owner regrole := (SELECT relowner FROM pg_class WHERE oid = '"lambda_inbox".inbox'::regclass);
+BEGIN
+    IF owner <> (SELECT relowner FROM pg_class WHERE oid = '"lambda_inbox".inbox_flush'::regclass) THEN
+        EXECUTE format('ALTER SEQUENCE "lambda_inbox".inbox_flush OWNER TO %s', owner);
+    END IF;
+    EXECUTE format('ALTER FUNCTION "lambda_inbox".flush OWNER TO %s', owner);
+    EXECUTE format('ALTER FUNCTION "lambda_inbox".flush_published OWNER TO %s', owner);
+EXCEPTION WHEN insufficient_privilege THEN
+    RAISE WARNING 'inbox_flush, flush() and flush_published() could not be given to %: migrate as % next time too', owner, current_user;
+END $$;
+
 -- Runs when a transaction with a claim commits: see files 3 and 6.
 CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
 LANGUAGE plpgsql AS $_______________________________________________________________$
