@@ -837,7 +837,7 @@ BEGIN
 END $_______________________________________________________________$;
 
 -- If an administrator migrates, flush() must not get that role's rights, and the tables' owner must be able to migrate next.
-DO $$
+DO $_______________________________________________________________$
 DECLARE
     owner regrole := (SELECT relowner FROM pg_class WHERE oid = '"lambda_inbox".inbox'::regclass);
 BEGIN
@@ -848,7 +848,7 @@ BEGIN
     EXECUTE format('ALTER FUNCTION "lambda_inbox".flush_published OWNER TO %s', owner);
 EXCEPTION WHEN insufficient_privilege THEN
     RAISE WARNING 'inbox_flush, flush() and flush_published() could not be given to %: migrate as % next time too', owner, current_user;
-END $$;
+END $_______________________________________________________________$;
 
 -- Runs when a transaction with a claim commits: see files 3 and 6.
 CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
