@@ -9,6 +9,9 @@ PACKAGES = [("node", "pg"), ("python", "psycopg")]
 FORMATS = ROOT / "crates/lambda-inbox/tests/formats"
 # The release has booked all but the last.
 BOOKED = json.loads((FORMATS / "event.json").read_text(encoding="utf-8"))["Records"][:-1]
+SOURCES = json.loads((FORMATS / "sources.json").read_text(encoding="utf-8"))
+# A record whose invocation has died runs alone.
+WAKE = [{"lambdaInbox": "parked"}] * 2
 
 
 class Formats(unittest.TestCase):
@@ -27,3 +30,33 @@ class Formats(unittest.TestCase):
                         new = record(attributes={"payment-id": language})
                         self.assertEqual(consumer.deliver([*BOOKED, new, new]), [], consumer.logged())
                         self.assertEqual(database.one("SELECT balance FROM account"), 1)
+
+    def test_each_record_that_version_10_has_kept_runs_once(self) -> None:
+        for language, client in PACKAGES:
+            with self.subTest(language):
+                database = Database(FORMATS / "10.sql")
+                self.addCleanup(database.drop)
+                consumer = Consumer(language, client, database.url)
+                self.addCleanup(consumer.stop)
+                self.assertEqual(self.booked_after(WAKE, consumer, database), 2, "the due and the running record")
+                self.assertEqual(self.booked_after(SOURCES, consumer, database), 3, "also the failing one")
+                database.connection.execute("UPDATE lambda_inbox.inbox_parked SET status = 'due'")
+                self.assertEqual(self.booked_after(WAKE, consumer, database), 10, "also the parked ones")
+                self.assertEqual(self.booked_after(SOURCES, consumer, database), 10)
+                self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.inbox_parked"), 0)
+
+    def test_a_reader_that_version_10_has_noted_is_named_to_the_next(self) -> None:
+        for language, client in PACKAGES:
+            with self.subTest(language):
+                database = Database(FORMATS / "10.sql")
+                self.addCleanup(database.drop)
+                database.connection.execute("UPDATE lambda_inbox.inbox_reader SET last_seen = now()")
+                consumer = Consumer(language, client, database.url, function="receipts")
+                self.addCleanup(consumer.stop)
+                self.assertEqual(consumer.deliver([record()]), [])
+                self.assertIn("till reads arn:", consumer.logged())
+
+    def booked_after(self, events: list[dict], consumer: Consumer, database: Database) -> int:
+        for event in events:
+            self.assertEqual(consumer.invoke(event), {"batchItemFailures": []}, consumer.logged())
+        return database.one("SELECT balance FROM account")

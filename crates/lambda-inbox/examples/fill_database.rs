@@ -6,7 +6,8 @@ use lambda_inbox::outbox::{Outgoing, publish};
 use lambda_inbox::sqlx::postgres::PgConnectOptions;
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
-use lambda_inbox::{BoxError, HandlerError, Inbox, InboxEvent, Message};
+use lambda_inbox::{BoxError, HandlerError, Inbox, InboxEvent, InboxService, Message};
+use serde_json::value::RawValue;
 use std::time::UNIX_EPOCH;
 use tower::ServiceExt;
 
@@ -22,6 +23,22 @@ async fn handle(message: &Message<String>, tx: &mut PgConnection) -> Result<(), 
     Ok(())
 }
 
+async fn judge(record: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
+    match record.body.as_str() {
+        "declined" => Err("the card was declined".into()),
+        body if body.contains("poison") => Err(HandlerError::permanent("there is no such account")),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether the invocation has succeeded.
+async fn deliver(service: InboxService, event: &str) -> Result<bool, BoxError> {
+    let mut context = Context::default();
+    context.deadline = (UNIX_EPOCH.elapsed()?.as_secs() + 60) * 1000;
+    let event = LambdaEvent::new(InboxEvent::from_json(event)?, context);
+    Ok(service.oneshot(event).await.is_ok())
+}
+
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let options: PgConnectOptions = std::env::var("DATABASE_URL")?.parse()?;
@@ -35,11 +52,16 @@ async fn main() -> Result<(), BoxError> {
         inbox().layout(Layout::TimeOrdered),
     ] {
         let inbox = inbox.connections(1).failure_log(true).build()?;
-        let event = InboxEvent::from_json(include_str!("../tests/formats/event.json"))?;
-        let mut context = Context::default();
-        context.deadline = (UNIX_EPOCH.elapsed()?.as_secs() + 60) * 1000;
-        let event = LambdaEvent::new(event, context);
-        inbox.text_handler(handle).oneshot(event).await?;
+        let event = include_str!("../tests/formats/event.json");
+        assert!(deliver(inbox.text_handler(handle), event).await?);
+    }
+    let events: Vec<&RawValue> =
+        serde_json::from_str(include_str!("../tests/formats/sources.json"))?;
+    // The others are for the packages.
+    for event in &events[..5] {
+        let service = inbox().one_flush(true).build()?.text_handler(judge);
+        let is_done = deliver(service, event.get()).await?;
+        assert_eq!(is_done, !event.get().contains("aws:kafka"));
     }
     let claim = "BEGIN; SELECT lambda_inbox.claim('payments', 'from-sql')";
     for sql in [claim, "COMMIT"] {

@@ -5,13 +5,22 @@ use lambda_inbox::Outcome::{Duplicate, Processed};
 use lambda_inbox::key::KeyStrategy;
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
-use lambda_inbox_store::inspect::examine;
+use lambda_inbox_store::inspect::{Which, examine, retry_parked};
 use lambda_inbox_store::{LATEST_VERSION, Pruner, Retention};
 use lambda_inbox_testkit::postgres::TestDatabase;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const WITHOUT_PARTITIONS: &str = include_str!("../formats/2-without-partitions.sql");
-const TABLES: [&str; 4] = ["inbox", "inbox_by_time", "inbox_failure", "outbox"];
+const VERSION_10: &str = include_str!("../formats/10.sql");
+const TABLES: [&str; 6] = [
+    "inbox",
+    "inbox_by_time",
+    "inbox_failure",
+    "outbox",
+    "inbox_reader",
+    "inbox_parked",
+];
 
 #[tokio::test]
 async fn a_database_of_version_2_opens_whole() {
@@ -25,7 +34,52 @@ async fn a_database_of_version_2_without_partitions_opens_whole() {
 
 #[tokio::test]
 async fn a_database_of_version_5_opens_whole() {
-    opens_whole(include_str!("../formats/5.sql"), &TABLES).await;
+    opens_whole(include_str!("../formats/5.sql"), &TABLES[..4]).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_10_opens_whole() {
+    opens_whole(VERSION_10, &TABLES).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_10_has_kept_runs_once() {
+    let world = World::on(restore(VERSION_10).await).await;
+    let service = world
+        .inbox()
+        .build()
+        .unwrap()
+        .text_handler(store_id::<String>);
+    let deliver = async |events: &[Value]| {
+        for event in events {
+            let answer = world.deliver(&service, MINUTE, event.clone()).await;
+            assert_eq!(answer, Ok(vec![]));
+        }
+        world.effects().await
+    };
+    let sources: Vec<Value> =
+        serde_json::from_str(include_str!("../formats/sources.json")).unwrap();
+    // A record whose invocation has died runs alone.
+    let wake = vec![json!({"lambdaInbox": "parked"}); 2];
+
+    assert_eq!(deliver(&wake).await, 2, "the due and the running record");
+    assert_eq!(deliver(&sources).await, 3, "also the failing one");
+    let (mut admin, schema) = (world.admin().await, Schema::default());
+    let retried = retry_parked(&mut admin, &schema, Which::default(), MINUTE).await;
+    assert_eq!(retried.unwrap(), 7);
+    assert_eq!(deliver(&wake).await, 10, "also the parked ones");
+    assert_eq!(deliver(&sources).await, 10);
+    let left = "SELECT count(*) FROM lambda_inbox.inbox_parked";
+    assert_eq!(world.count(left).await, 0);
+}
+
+#[tokio::test]
+async fn a_reader_that_version_10_has_noted_is_named_to_the_next() {
+    let world = World::on(restore(VERSION_10).await).await;
+    let recently = "UPDATE lambda_inbox.inbox_reader SET last_seen = now()";
+    run(&mut world.admin().await, recently).await;
+    let warned = "SELECT count(*) WHERE lambda_inbox.note_reader('payments', 'receipts', 'copies') LIKE '%till reads arn:%'";
+    assert_eq!(world.count(warned).await, 1);
 }
 
 #[tokio::test]
