@@ -1,4 +1,4 @@
-//! An event's way to its response without a database. Only `fuzz/` and the tests compile this.
+//! An event's way to its response without a database. Only `tests/fuzz/` and the tests compile this.
 
 use crate::deadline::Deadline;
 use crate::outcome::Verdict;

@@ -1,4 +1,4 @@
-//! Each kind of input that has failed a target in `fuzz/`, from a fixed seed.
+//! Each kind of input that has failed a target in `tests/fuzz/`, from a fixed seed.
 
 use super::Reading;
 use crate::envelope::{BoxFuture, PayloadResolver, S3Pointer};

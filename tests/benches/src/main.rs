@@ -126,7 +126,7 @@ async fn bench(arguments: &Arguments) -> Result<()> {
 fn target() -> PathBuf {
     match std::env::var_os("CARGO_TARGET_DIR") {
         Some(folder) if !folder.is_empty() => folder.into(),
-        _ => Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("target"),
+        _ => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target"),
     }
 }
 

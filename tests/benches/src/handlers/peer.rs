@@ -1,4 +1,4 @@
-//! What people would use instead, in Python and Node. The programs are in `benches/peers`.
+//! What people would use instead, in Python and Node. The programs are in `tests/benches/peers`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -62,7 +62,7 @@ impl Peer {
 async fn with_redis(peer: &str, arena: &mut Arena) -> Result<Command> {
     let mut command = python(peer)?;
     command.env("REDIS_PORT", arena.redis_port().await?.to_string());
-    command.env("PYTHONPATH", source("../../packages/python"));
+    command.env("PYTHONPATH", source("../../../packages/python"));
     Ok(command)
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::server::Server;
 
 const SHOPS: usize = 100;
-const TABLES: &str = include_str!("../../../examples/payments/schema.sql");
+const TABLES: &str = include_str!("../../../../examples/payments/schema.sql");
 const ACCOUNTS: &str = "
     INSERT INTO account (id, balance) SELECT 'till', 1000000000
     UNION ALL SELECT 'shop-' || n, 0 FROM generate_series(0, 99) AS n";

@@ -52,7 +52,7 @@ fn cargo_build(package: &str, features: &str) -> Result<PathBuf> {
     let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["build", "--release", "--message-format"])
         .args(["json-render-diagnostics", "--manifest-path"])
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("Cargo.toml"))
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml"))
         .args(["-p", package, "--bin", package, "--features", features])
         .stderr(Stdio::inherit())
         .output()
