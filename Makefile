@@ -20,36 +20,36 @@ test-postgres: ## The same on PostgreSQL VERSION=14 to 18, whatever is installed
 	@POSTGRES_VERSION=$(VERSION) scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
 
 test-valkey: ## The tests of the inbox on Redis, on Valkey (needs cargo-nextest, and valkey-server or micromamba)
-	@server=$$(scripts/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test --profile valkey $(ARGS)
+	@server=$$(scripts/dev/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test --profile valkey $(ARGS)
 
 hostile: ## Random handlers that try to break the promise (ARGS="--minutes 30"; ARGS=--help tells more)
-	@scripts/with-postgres --redis scripts/hostile $(ARGS)
+	@scripts/with-postgres --redis scripts/dev/hostile $(ARGS)
 
 torture: ## The real programs under random faults (Linux; ARGS=long has 100,000 messages; ARGS=--help tells more)
 	@scripts/with-postgres --redis true
-	@scripts/torture $(ARGS)
+	@scripts/dev/torture $(ARGS)
 
 test-brokers: ## The real binary behind Kafka, RabbitMQ and ActiveMQ (Debian or Ubuntu; ARGS=kafka runs anywhere)
-	@scripts/with-postgres scripts/test-brokers $(ARGS)
+	@scripts/with-postgres scripts/dev/test-brokers $(ARGS)
 
 test-localstack: ## The real binaries on LocalStack: queues, mappings, the template (no Docker, no account)
-	@scripts/with-postgres scripts/localstack test $(ARGS)
+	@scripts/with-postgres scripts/dev/localstack test $(ARGS)
 
 test-packages: ## The packages for Node and Python with each database client, and consumers that are killed (needs npm)
 	@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl
-	@scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/test-packages $(ARGS)
+	@scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/test-packages $(ARGS)
 
 test-ui: ## `inboxctl ui` in Chromium, in front of a real consumer (needs npm)
-	@scripts/with-postgres scripts/test-ui $(ARGS)
+	@scripts/with-postgres scripts/dev/test-ui $(ARGS)
 
 test-install: ## The quickstart and each install line, outside of the checkout, from a bare clone of the last commit (needs npm)
 	@scripts/with-postgres python3 -B -m unittest discover --start-directory tests/install $(ARGS)
 
 dist: ## The packages for npm, pip and cargo, and a wheel with inboxctl, in target/dist (needs npm)
-	@scripts/dist $(ARGS)
+	@scripts/dev/dist $(ARGS)
 
 localstack: ## The examples on a LocalStack of your own, until Ctrl-C (no Docker; LOCALSTACK_PORT=4566 chooses the port)
-	@env -u DATABASE_URL scripts/with-postgres scripts/localstack up
+	@env -u DATABASE_URL scripts/with-postgres scripts/dev/localstack up
 
 deploy: ## The template's two stacks, into your AWS account; never tried on AWS itself (ARGS="SourceQueue=fifo"; see docs/guide/deploying.md)
 	@scripts/deploy $(ARGS)
@@ -64,7 +64,7 @@ lint: ## Format, linters and type checkers, docs, dependencies, spelling, unchan
 	@scripts/lint $(ARGS)
 
 docs: ## The documentation as a book, with its links checked
-	@scripts/docs
+	@scripts/dev/docs
 
 audit: ## Known vulnerabilities of the dependencies (needs the network)
 	@scripts/tool cargo-deny check advisories

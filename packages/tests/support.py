@@ -17,7 +17,7 @@ import psycopg
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SERVER = os.environ["DATABASE_URL"]
-# Where scripts/test-packages installs what the clients need.
+# Where scripts/dev/test-packages installs what the clients need.
 MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 
 

@@ -1,4 +1,4 @@
-"""scripts/check-landed, in a folder that has no git history."""
+"""scripts/dev/check-landed, in a folder that has no git history."""
 
 import pathlib
 import shutil
@@ -11,7 +11,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 class Landed(unittest.TestCase):
     def check(self, root: pathlib.Path, complaint: str, *arguments: str) -> None:
-        result = subprocess.run([root / "scripts/check-landed", *arguments], capture_output=True, text=True, check=False)
+        result = subprocess.run([root / "scripts/dev/check-landed", *arguments], capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, 1 if complaint else 0, result.stderr)
         self.assertIn(complaint, result.stderr)
 
@@ -19,9 +19,9 @@ class Landed(unittest.TestCase):
         for name in ("crates/lambda-inbox-store/migrations/0001_first.sql", "released/0.1/rust/tests/first.rs"):
             with self.subTest(name), tempfile.TemporaryDirectory() as folder:
                 root, file = pathlib.Path(folder), pathlib.Path(folder, name)
-                for path in (root / "scripts", root / "released", file.parent):
+                for path in (root / "scripts/dev", root / "released", file.parent):
                     path.mkdir(parents=True)
-                shutil.copy(ROOT / "scripts/check-landed", root / "scripts")
+                shutil.copy(ROOT / "scripts/dev/check-landed", root / "scripts/dev")
                 (root / "released/SHA256SUMS").touch()
 
                 file.write_text("first")

@@ -1,4 +1,4 @@
-//! The real binaries under faults and under load. `scripts/torture` builds and starts it; see `README.md`.
+//! The real binaries under faults and under load. `scripts/dev/torture` builds and starts it; see `README.md`.
 
 mod cuts;
 mod faults;
@@ -23,7 +23,7 @@ use world::program;
 
 /// Runs the real binaries under faults, and checks that no message is lost, doubled or out of order.
 #[derive(Parser)]
-#[command(bin_name = "scripts/torture")]
+#[command(bin_name = "scripts/dev/torture")]
 struct Options {
     #[arg(default_value = "short")]
     form: Form,
@@ -114,7 +114,7 @@ async fn main() -> Result<()> {
     }
     ensure!(
         program::path(world::shim::LIBRARY)?.exists(),
-        "start this program with scripts/torture"
+        "start this program with scripts/dev/torture"
     );
     let seed = options
         .seed
@@ -204,7 +204,7 @@ async fn run_storm(options: &Options, seed: u64, sources: &[Source]) -> Result<b
             "the older release is not built: run `git fetch --unshallow`, or say --without older-release"
         );
         println!(
-            "Left out: the older release, which takes minutes to build; `scripts/torture storm` has it"
+            "Left out: the older release, which takes minutes to build; `scripts/dev/torture storm` has it"
         );
         faults.retain(|it| *it != Fault::OlderRelease);
     }

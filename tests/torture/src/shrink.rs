@@ -62,7 +62,7 @@ mod tests {
         .await;
         assert_eq!(
             case.to_string(),
-            "scripts/torture storm --seed 7 --messages 5000 --only freeze,prune"
+            "scripts/dev/torture storm --seed 7 --messages 5000 --only freeze,prune"
         );
     }
 }

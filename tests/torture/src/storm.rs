@@ -137,7 +137,7 @@ impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "scripts/torture storm --seed {} --messages {}",
+            "scripts/dev/torture storm --seed {} --messages {}",
             self.seed, self.messages
         )?;
         if !self.sources.is_empty() {

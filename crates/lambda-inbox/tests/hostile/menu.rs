@@ -1,4 +1,4 @@
-//! What the run was asked for, by environment variables that `scripts/hostile` sets.
+//! What the run was asked for, by environment variables that `scripts/dev/hostile` sets.
 
 use crate::act::ACTS;
 use lambda_inbox_testkit::source::Source;

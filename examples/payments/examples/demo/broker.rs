@@ -1,4 +1,4 @@
-//! A private broker with one topic or queue. `scripts/broker` runs it and its usual client, so that no client is compiled here.
+//! A private broker with one topic or queue. `scripts/dev/broker` runs it and its usual client, so that no client is compiled here.
 //!
 //! The tests in `tests/brokers` include this file.
 
@@ -10,7 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use lambda_inbox_testkit::source::{Item, Source};
 use serde_json::{Value, from_value, json};
 
-const SCRIPT: &str = "scripts/broker";
+const SCRIPT: &str = "scripts/dev/broker";
 
 /// The broker ends with this value, or with this process. Each method blocks until the broker has answered.
 #[derive(Debug)]

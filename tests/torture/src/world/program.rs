@@ -18,7 +18,7 @@ pub(crate) const PRUNE: &str = "lambda-inbox-prune";
 /// The last value of a name counts.
 pub(crate) type Variables = Vec<(&'static str, String)>;
 
-/// `scripts/torture` copies all binaries into one folder.
+/// `scripts/dev/torture` copies all binaries into one folder.
 pub(crate) fn path(name: &str) -> Result<PathBuf> {
     Ok(std::env::current_exe()?.with_file_name(name))
 }

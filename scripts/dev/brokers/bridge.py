@@ -1,4 +1,4 @@
-"""Starts a broker, and does what standard input says. Run it with scripts/broker.
+"""Starts a broker, and does what standard input says. Run it with scripts/dev/broker.
 
 A command is one line of JSON, such as ["receive", 10], and gets one line of JSON as its answer.
 
