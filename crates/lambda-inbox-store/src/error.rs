@@ -1,6 +1,6 @@
 //! We classify errors by SQLSTATE and stage, never by text: the server translates its texts, and they change.
 
-use crate::tables::{POOLER_FOUND, time_ordered};
+use crate::schema::{POOLER_FOUND, TIME_ORDERED};
 use lambda_inbox_connect::{ConnectError, sources};
 use sqlx::error::DatabaseError;
 use sqlx::postgres::{PgDatabaseError, PgErrorPosition};
@@ -137,7 +137,7 @@ impl StoreError {
     pub fn lacks_a_partition(&self) -> bool {
         // check_violation. A CHECK constraint would name the partition, not its parent.
         let table = self.answer().and_then(DatabaseError::table);
-        self.sqlstate().as_deref() == Some("23514") && table == Some(time_ordered::TABLE)
+        self.sqlstate().as_deref() == Some("23514") && table == Some(TIME_ORDERED)
     }
 
     fn answer(&self) -> Option<&dyn DatabaseError> {
@@ -186,7 +186,7 @@ impl fmt::Display for StoreError {
     }
 }
 
-/// See [`Table::check`](crate::tables::Table::check).
+/// See [`Table::check`](crate::schema::Table::check).
 const DIVISION_BY_ZERO: &str = "22012";
 
 const INCOMPLETE: &str = "the inbox's table lacks its primary key, or the trigger that lets only the inbox commit, as \

@@ -17,13 +17,12 @@
 mod claim;
 mod connection;
 mod error;
-mod failure_log;
 pub mod inspect;
 mod key;
+mod notes;
 pub mod outbox;
-mod parked;
 mod prune;
-mod readers;
+mod schema;
 mod sql;
 mod tables;
 
@@ -33,20 +32,21 @@ pub use claim::{
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};
-pub use failure_log::{FailedMessage, FailureLogError};
 pub use inspect::by_id::booked;
 pub use key::{
     Consumer, Entry, Fingerprint, FormerKey, Ignored, Key, KeyError, PART_BYTES_MAX, Status,
     StoredFingerprint, stored_id, without_bom,
 };
-pub use parked::{FailedRecord, ParkedRow, Parking, ParkingError};
+pub use notes::failure_log::{FailedMessage, FailureLogError};
+pub use notes::parked::{FailedRecord, ParkedRow, Parking, ParkingError};
 pub use prune::{
     BatchRowsError, ConsumerPruned, GRACE, PartitionPruned, PruneError, PruneReport, Pruner,
     PrunerBuilder, Retention, Stopped, TablePruned, TimeOrderedPruned,
 };
+pub use schema::{Layout, Profile, Schema, SchemaError, Table};
 pub use tables::partitions::{ReopenError, reopen_day};
 pub use tables::{
-    DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION, Layout, LayoutError,
-    MigrateError, Migrated, PartitionsError, Profile, Role, RoleError, Schema, SchemaError, Table,
-    TimeOrdered, create_time_ordered, grant, migrate, migration_script,
+    DAYS_AHEAD, DAYS_BACK, Difference, Duty, GrantError, LATEST_VERSION, LayoutError, MigrateError,
+    Migrated, PartitionsError, Role, RoleError, TimeOrdered, create_time_ordered, grant, migrate,
+    migration_script,
 };

@@ -3,10 +3,11 @@
 
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
+use crate::schema::Profile;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
-use crate::sql::statements::{PreparedStatement, Statements};
-use crate::tables::Profile;
+use crate::sql::statements::Statements;
+use crate::sql::template::PreparedStatement;
 use sqlx::AssertSqlSafe;
 use sqlx::postgres::PgRow;
 use std::fmt;

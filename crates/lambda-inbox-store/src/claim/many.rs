@@ -8,7 +8,8 @@ use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
 use crate::key::Entry;
 use crate::sql::sets::Insert;
-use crate::sql::statements::{PreparedStatement, Statements};
+use crate::sql::statements::Statements;
+use crate::sql::template::PreparedStatement;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout_at;
@@ -54,7 +55,12 @@ impl Connection {
                 return Err(transaction.failed(error, limits).await);
             }
         };
-        transaction.connection.shared.caution.note(are_new, &rows);
+        let were_all_won = rows.iter().all(|row| *row == RowClaim::Won);
+        transaction
+            .connection
+            .shared
+            .caution
+            .note(are_new, were_all_won);
         let held = match part.transaction_id {
             Some(id) => Held::Claim(Claim::new(transaction.connection, id)),
             None if rows.iter().any(RowClaim::needs_flush) => {

@@ -6,7 +6,6 @@ mod begin;
 mod failure;
 mod former;
 mod many;
-mod plain;
 mod roll_back;
 mod rows;
 mod settle;
@@ -15,7 +14,6 @@ mod with_effect;
 
 pub use begin::Limits;
 pub use failure::{BoundaryViolation, Failure};
-pub(crate) use plain::Caution;
 pub use settle::{CarriedOver, Next, Settled};
 pub use with_effect::{FreshRow, Statement, StatementError};
 

@@ -5,7 +5,7 @@ use super::begin::{Limits, Transaction};
 use super::{Claim, Failure};
 use crate::connection::{Connection, answer_to_something_else, has_mark};
 use crate::error::{ErrorKind, StoreError};
-use crate::tables::Profile;
+use crate::schema::Profile;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 

@@ -3,9 +3,9 @@
 use super::RowClaim;
 use crate::error::{Stage, StoreError};
 use crate::key::{Entry, Key, Status, StoredFingerprint, TransactionId, epoch_milliseconds};
+use crate::schema::Layout;
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
-use crate::tables::Layout;
 use sqlx::Row;
 use sqlx::postgres::PgRow;
 use std::collections::HashMap;

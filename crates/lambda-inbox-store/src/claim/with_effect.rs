@@ -7,9 +7,9 @@ use super::{CarriedOver, Claim, Claimed, Failure, Held, Hints, RowClaim, Settled
 use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
 use crate::key::{Entry, Status, without_bom};
+use crate::schema::{Profile, Table};
 use crate::sql::milliseconds;
 use crate::sql::sets::{Insert, NOTHING_FRESH, composed};
-use crate::tables::{Profile, Table};
 use sqlx::{AssertSqlSafe, SqlSafeStr, SqlStr};
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
@@ -271,7 +271,8 @@ impl Connection {
         let claims = self
             .send_in_one_session(&statement.on_conflict, rows, limits)
             .await?;
-        self.shared.caution.note(are_new, &claims);
+        let were_all_won = claims.iter().all(|row| *row == RowClaim::Won);
+        self.shared.caution.note(are_new, were_all_won);
         Ok(claims)
     }
 

@@ -4,7 +4,7 @@
 //! This costs nothing behind PgBouncer. But RDS Proxy then reserves the session for this client, so we log how to give
 //! the role what it lacks.
 
-use crate::tables::Table;
+use crate::schema::Table;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
 /// The settings that a role needs behind a pooler, with values that suit most functions.

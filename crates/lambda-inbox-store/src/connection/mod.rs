@@ -5,14 +5,15 @@
 //! connection is only used again after [`Connection::keep`], which we call if its transaction is known to be over. In
 //! every other case the socket is closed.
 
+mod caution;
 pub(crate) mod depth;
 mod missing_settings;
 
-use crate::claim::Caution;
+use self::caution::Caution;
 use crate::connection::missing_settings::{Missing, missing_settings};
 use crate::error::{Stage, StoreError};
+use crate::schema::{Profile, Schema, Table};
 use crate::sql::statements::Statements;
-use crate::tables::{Profile, Schema, Table};
 use futures_util::TryStreamExt;
 use lambda_inbox_connect::Connector;
 use sqlx::postgres::PgRow;

@@ -3,8 +3,8 @@
 use super::Look;
 use super::status::Count;
 use crate::prune::sql::consumers;
-use crate::tables::Schema;
-use crate::tables::time_ordered::{self, table_name};
+use crate::schema::{Schema, time_ordered_table};
+use crate::tables::time_ordered;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::collections::BTreeMap;
@@ -86,7 +86,7 @@ pub async fn activity(
     );
     let by_time = match has_time_ordered {
         true => {
-            look.all(mixed(&table_name(schema), "sent_at", bars))
+            look.all(mixed(&time_ordered_table(schema), "sent_at", bars))
                 .await?
         }
         false => Vec::new(),

@@ -2,10 +2,10 @@
 
 use super::{Look, rows, utc};
 use crate::key::{Consumer, StoredFingerprint, stored_id};
+use crate::schema::{Layout, Schema};
 use crate::sql::execute;
 use crate::sql::literal::Arguments;
 use crate::sql::statements::flush;
-use crate::tables::{Layout, Schema};
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::collections::HashMap;

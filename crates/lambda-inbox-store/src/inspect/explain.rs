@@ -6,11 +6,11 @@ use super::search::{Found, Search};
 use super::{Look, one, rows, utc};
 use crate::key::stored_id;
 use crate::prune::sql::consumers;
+use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::execute;
 use crate::sql::literal::Arguments;
 use crate::sql::statements::flush;
-use crate::tables::time_ordered::{self, table_name};
-use crate::tables::{Layout, Schema};
+use crate::tables::time_ordered;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
@@ -123,7 +123,7 @@ pub async fn explain(
 pub(super) fn key_condition(schema: &Schema, key: &BookedKey) -> (String, Arguments) {
     let (table, time) = match key.layout == Layout::Keyed.name() {
         true => (schema.table("inbox"), "true"),
-        false => (table_name(schema), "sent_at = ?4::timestamptz"),
+        false => (time_ordered_table(schema), "sent_at = ?4::timestamptz"),
     };
     let arguments = Arguments::default()
         .text(Some(&key.consumer))
@@ -209,7 +209,7 @@ impl Look<'_> {
             return Ok(Found::default());
         }
         let search = Search {
-            table: &table_name(self.schema),
+            table: &time_ordered_table(self.schema),
             time: "sent_at",
             is_by_consumer: false,
             columns: &key_columns(Layout::TimeOrdered),

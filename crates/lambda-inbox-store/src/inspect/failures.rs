@@ -1,8 +1,8 @@
 //! Which messages failed lately, and why.
 
 use super::{one, rows, utc};
+use crate::schema::Schema;
 use crate::sql::literal::Arguments;
-use crate::tables::Schema;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::time::Duration;

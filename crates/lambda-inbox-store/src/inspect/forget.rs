@@ -2,10 +2,9 @@
 
 use super::Look;
 use super::by_id::{BookedKey, spellings};
+use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::execute;
 use crate::tables::ddl::{Patience, begin, finish};
-use crate::tables::time_ordered::table_name;
-use crate::tables::{Layout, Schema};
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgConnection};
 use std::time::Duration;
@@ -77,7 +76,7 @@ async fn delete(
     let mut deleted = 0;
     for key in keys {
         let (table, time, value) = match key.layout == Layout::TimeOrdered.name() {
-            true => (table_name(schema), "sent_at", key.sent_at.as_ref()),
+            true => (time_ordered_table(schema), "sent_at", key.sent_at.as_ref()),
             false => (
                 schema.table("inbox"),
                 "processed_at",

@@ -42,10 +42,10 @@ pub use {
 };
 
 use crate::prune::sql::IN_INDEX_ORDER;
+use crate::schema::Schema;
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
+use crate::sql::template::Template;
 use crate::sql::{has_table, milliseconds};
-use crate::tables::Schema;
 use serde::de::DeserializeOwned;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};

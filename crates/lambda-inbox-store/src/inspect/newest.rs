@@ -4,9 +4,9 @@ use super::by_id::{BookedKey, key_columns};
 use super::status::COUNT_MAX;
 use super::{Look, rows};
 use crate::prune::sql::consumers;
+use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::literal::Arguments;
-use crate::tables::time_ordered::{self, table_name};
-use crate::tables::{Layout, Schema};
+use crate::tables::time_ordered;
 use sqlx::PgConnection;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub async fn newest_keys(
             "SELECT DISTINCT ON (consumer) {} FROM (SELECT * FROM {} ORDER BY sent_at DESC LIMIT {ROWS_MAX}) AS i \
              ORDER BY consumer, i.sent_at DESC",
             key_columns(Layout::TimeOrdered),
-            table_name(schema),
+            time_ordered_table(schema),
         );
         keys.extend(look.all(sql).await?);
     }

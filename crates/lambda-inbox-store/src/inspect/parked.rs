@@ -3,10 +3,10 @@
 use super::by_id::spellings;
 use super::status::{COUNT_MAX, Count};
 use super::{Look, one, rows, utc};
+use crate::schema::Schema;
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
+use crate::sql::template::Template;
 use crate::sql::{fetch, milliseconds};
-use crate::tables::Schema;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::time::Duration;

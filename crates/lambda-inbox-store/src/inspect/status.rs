@@ -3,12 +3,12 @@
 use super::failures::is_log_used;
 use super::{Look, one, utc};
 use crate::prune::sql::consumers;
+use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
+use crate::sql::template::Template;
 use crate::sql::{fetch, has_table};
 use crate::tables::script::version_sql;
-use crate::tables::time_ordered::{self, table_name};
-use crate::tables::{Layout, Schema};
+use crate::tables::time_ordered;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use std::time::Duration;
@@ -256,7 +256,7 @@ fn by_time(schema: &Schema) -> String {
          GROUP BY consumer",
         Layout::TimeOrdered.name(),
         utc("max(processed_at)"),
-        table_name(schema),
+        time_ordered_table(schema),
         further = COUNT_MAX + 1,
     )
 }

@@ -1,9 +1,9 @@
 //! What a person decides about messages.
 
 use super::{AGAIN, BY_INDEX};
+use crate::schema::Schema;
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
-use crate::tables::Schema;
+use crate::sql::template::Template;
 use sqlx::{AssertSqlSafe, PgConnection};
 use std::time::Duration;
 

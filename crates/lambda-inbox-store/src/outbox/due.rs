@@ -4,10 +4,10 @@
 //! clean up, and two senders never have the same row.
 
 use super::{BY_INDEX, OutboxRow};
+use crate::schema::{Profile, Schema, Table};
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
-use crate::sql::statements::Template;
-use crate::tables::{Profile, Schema, Table};
+use crate::sql::template::Template;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! What became of the messages that somebody tried to send.
 
+use crate::schema::Schema;
 use crate::sql::execute;
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
-use crate::tables::Schema;
+use crate::sql::template::Template;
 use sqlx::PgConnection;
 
 /// When to try a row again that could not be sent. Less than the time between two scheduled runs. A row that was refused

@@ -1,7 +1,7 @@
 //! Stores messages in the transaction of the effect.
 
 use super::{AGAIN, OutboxRow};
-use crate::tables::Schema;
+use crate::schema::Schema;
 use sqlx::{AssertSqlSafe, PgConnection};
 
 /// Stores a message in the caller's transaction. Returns `false` and stores nothing if its id is there already. One round trip, or

@@ -1,8 +1,8 @@
 //! What has not been sent yet.
 
 use super::BY_INDEX;
+use crate::schema::Schema;
 use crate::sql::{fetch, milliseconds};
-use crate::tables::Schema;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ pub use report::{
 };
 pub use retention::{GRACE, Retention};
 
-use crate::tables::Schema;
+use crate::schema::Schema;
 use crate::tables::partitions::PartitionsError;
 use sqlx::PgConnection;
 use std::time::Duration;

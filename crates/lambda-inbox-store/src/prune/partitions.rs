@@ -10,12 +10,12 @@
 use super::report::{PartitionPruned, Stopped, TimeOrderedPruned};
 use super::retention::CutOffs;
 use super::run::Run;
+use crate::schema::time_ordered_table;
 use crate::sql::{execute, milliseconds};
 use crate::tables::ddl::{begin, finish, pauses};
 use crate::tables::partitions::{
     Partition, PartitionsError, State, attach_sql, create_ahead, is_wait, partitions,
 };
-use crate::tables::time_ordered::table_name;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, FromRow};
 use std::time::Duration;
@@ -130,7 +130,7 @@ impl Run<'_> {
         execute(self.connection, &set).await?;
         let sql = format!(
             "ALTER TABLE {} DETACH PARTITION {} {word}",
-            table_name(self.schema),
+            time_ordered_table(self.schema),
             self.quoted(partition)
         );
         let detached = execute(self.connection, &sql).await;
@@ -153,7 +153,7 @@ impl Run<'_> {
         let (sql, fate) = if young == 0 && partition.is_old {
             (format!("DROP TABLE {name}"), Fate::Dropped(rows))
         } else {
-            let parent = table_name(self.schema);
+            let parent = time_ordered_table(self.schema);
             let attach = attach_sql(&parent, &name, &partition.lower, &partition.upper);
             let fate = if partition.is_old {
                 Fate::Kept

@@ -2,7 +2,7 @@
 //! a choice. A scan of the whole table would find the same rows, but take far too long with a hundred million keys.
 
 use super::sql;
-use crate::tables::Schema;
+use crate::schema::Schema;
 use crate::tables::migrate;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::postgres::{PgArguments, Postgres};

@@ -4,7 +4,7 @@ use super::report::{PruneReport, Stopped};
 use super::retention::CutOffs;
 use super::sql::IN_INDEX_ORDER;
 use super::{PruneError, Pruner};
-use crate::tables::Schema;
+use crate::schema::Schema;
 use crate::tables::ddl::{self, LOCK_WAIT, Patience, finish, lock_key};
 use crate::tables::partitions::is_wait;
 use crate::tables::time_ordered;

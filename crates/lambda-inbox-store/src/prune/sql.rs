@@ -1,8 +1,7 @@
 //! The prune's statements. Each delete finds its rows by an index, oldest first, and starts where the one before
 //! stopped. So it does not read the dead rows of earlier batches again.
 
-use crate::tables::Schema;
-use crate::tables::time_ordered::table_name;
+use crate::schema::{Schema, time_ordered_table};
 
 /// The most rows that a dry run counts.
 pub(super) const COUNT_MAX: i64 = 1_000_000;
@@ -131,13 +130,13 @@ impl Log {
 pub(super) fn oldest_sent(schema: &Schema) -> String {
     format!(
         "SELECT extract(epoch FROM now() - sent_at)::float8 FROM {} ORDER BY sent_at LIMIT 1",
-        table_name(schema)
+        time_ordered_table(schema)
     )
 }
 
 /// The server's estimate of the rows of both tables of keys, partitions included; nothing is scanned.
 pub(super) fn rows_left(schema: &Schema) -> String {
-    let (inbox, by_time) = (schema.table("inbox"), table_name(schema));
+    let (inbox, by_time) = (schema.table("inbox"), time_ordered_table(schema));
     format!(
         "SELECT coalesce(sum(greatest(c.reltuples, 0)), 0)::int8 FROM pg_class AS c \
          WHERE c.oid IN (to_regclass('{inbox}'), to_regclass('{by_time}')) AND c.relkind = 'r' \

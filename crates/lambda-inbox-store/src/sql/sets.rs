@@ -1,9 +1,8 @@
 //! The statements that claim a whole set, with or without the user's statement behind them.
 
-use super::statements::{
-    HANDLER_LOCK_TIMEOUT, PreparedStatement, Template, numbered, this_row, time, unique,
-};
-use crate::tables::{Profile, Table};
+use super::parts::{HANDLER_LOCK_TIMEOUT, this_row, time, unique};
+use super::template::{PreparedStatement, Template, numbered};
+use crate::schema::{Profile, Table};
 
 /// How the keys of a set are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

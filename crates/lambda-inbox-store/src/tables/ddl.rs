@@ -1,8 +1,8 @@
 //! Transactions for DDL and for the prune. They do not use the role's settings: its time zone or date style could move
 //! a cut-off, and its timeouts could let DDL hold up the claims.
 
+use crate::schema::Schema;
 use crate::sql::{execute, milliseconds};
-use crate::tables::Schema;
 use lambda_inbox_connect::sqlstate;
 use sqlx::PgConnection;
 use std::time::Duration;

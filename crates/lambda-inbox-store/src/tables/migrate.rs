@@ -4,8 +4,8 @@
 //! All of it is one transaction of simple queries. So it works through a pooler too, and neither a lock
 //! nor half a schema can be left behind. The price is that no migration can use `CREATE INDEX CONCURRENTLY`.
 
+use crate::schema::Schema;
 use crate::sql::{execute, fetch};
-use crate::tables::Schema;
 use crate::tables::ddl::{DdlWaits, OTHERS, TABLE_USERS, begin_ddl, finish, fix, pauses};
 use crate::tables::script::{upgrade_sql, versions_sql};
 use lambda_inbox_connect::sqlstate;

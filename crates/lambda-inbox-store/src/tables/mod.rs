@@ -1,10 +1,9 @@
-//! Which table a consumer's keys are in, and whether there is a pooler in front of the server.
+//! Creates and changes the tables: migrations, partitions and roles.
 
 pub(crate) mod ddl;
 mod migrate;
 pub(crate) mod partitions;
 mod roles;
-pub(crate) mod schema;
 pub(crate) mod script;
 pub(crate) mod shape;
 pub(crate) mod time_ordered;
@@ -12,106 +11,6 @@ pub(crate) mod time_ordered;
 pub use migrate::{MigrateError, Migrated, migrate};
 pub use partitions::{DAYS_AHEAD, DAYS_BACK, PartitionsError};
 pub use roles::{Duty, GrantError, Role, RoleError, grant};
-pub use schema::{Schema, SchemaError};
 pub use script::{LATEST_VERSION, migration_script};
 pub use shape::Difference;
 pub use time_ordered::{LayoutError, TimeOrdered, create_time_ordered};
-
-/// How the rows of the inbox are ordered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Layout {
-    /// By key: right for every key, and the default.
-    #[default]
-    Keyed,
-    /// By the time at which SQS received the message, then by key, in a separate table with a partition for each day.
-    /// Claims touch the same few pages however many keys are kept. One key with two times would be two rows, so use it
-    /// only for keys that always have the same time: the MessageId on standard queues.
-    ///
-    /// One young key keeps its whole partition, so give consumers with very different retentions schemas of their own.
-    TimeOrdered,
-}
-
-impl Layout {
-    /// The layout of this name; `None` if there is none.
-    pub fn named(name: &str) -> Option<Self> {
-        [Self::Keyed, Self::TimeOrdered]
-            .into_iter()
-            .find(|layout| layout.name() == name)
-    }
-
-    pub(crate) fn table(self) -> &'static str {
-        match self {
-            Self::Keyed => "inbox",
-            Self::TimeOrdered => time_ordered::TABLE,
-        }
-    }
-
-    /// The name in settings.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Keyed => "keyed",
-            Self::TimeOrdered => "time-ordered",
-        }
-    }
-}
-
-/// Whether there is a pooler between the process and the server.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Profile {
-    /// No pooler. The session is ours, so its settings and prepared statements stay.
-    #[default]
-    Direct,
-    /// RDS Proxy, or PgBouncer in transaction mode: each transaction may run in another session. We prepare no
-    /// statement by name. Timeouts are the role's, and we set only those that it lacks.
-    Pooled,
-}
-
-/// [`Table::check`] fails with this SQLSTATE if there is a pooler that nobody has declared.
-pub(crate) const POOLER_FOUND: &str = "2201G";
-
-/// A consumer's table. A [`Schema`] alone stands for its keyed table, without a pooler.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Table {
-    /// Where the table is.
-    pub schema: Schema,
-    /// How its rows are ordered.
-    pub layout: Layout,
-    /// Whether there is a pooler in front of the server.
-    pub profile: Profile,
-}
-
-impl Table {
-    /// The name, ready to stand in a statement.
-    pub(crate) fn quoted(&self) -> String {
-        self.schema.table(self.layout.table())
-    }
-
-    /// SQL that divides by zero if the table lacks its primary key, or the trigger that lets only the inbox commit.
-    ///
-    /// Without a declared pooler it also fails, with [`POOLER_FOUND`], if the session lacks an option that we sent when we
-    /// connected. Then a pooler has dropped it, and the next transaction may run in another client's session.
-    pub(crate) fn check(&self) -> String {
-        let (inbox, name) = (self.quoted(), self.layout.table());
-        let direct = match self.profile {
-            Profile::Direct => {
-                ", width_bucket(0::float8, 0, 1, (current_setting('default_transaction_read_only') = 'on')::int)"
-            }
-            Profile::Pooled => "",
-        };
-        format!(
-            "SELECT 1 / count(*){direct} FROM pg_trigger JOIN pg_constraint ON conrelid = tgrelid AND contype = 'p' \
-             WHERE tgrelid = '{inbox}'::regclass AND tgname = '{name}_commit' AND tgenabled = 'A'"
-        )
-    }
-}
-
-impl From<Schema> for Table {
-    fn from(schema: Schema) -> Self {
-        Self {
-            schema,
-            ..Self::default()
-        }
-    }
-}

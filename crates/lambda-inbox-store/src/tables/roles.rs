@@ -1,8 +1,8 @@
 //! Creates a database role for each function, with the rights that its statements need and no more.
 
+use crate::schema::{NOT_ORDINARY, Schema, ordinary};
 use crate::sql::execute;
 use crate::tables::ddl::lock_key;
-use crate::tables::schema::{NOT_ORDINARY, Schema, ordinary};
 use sqlx::PgConnection;
 use std::time::Duration;
 

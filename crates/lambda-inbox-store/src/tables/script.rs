@@ -4,9 +4,8 @@
 //! We replace the schema's name in the text. With a `search_path` instead, a CREATE that forgot its schema could land in the
 //! user's. With a template language, the files would no longer be SQL.
 
-use crate::tables::Schema;
+use crate::schema::{Schema, dollar_quote};
 use crate::tables::ddl::{DdlWaits, begin_ddl_sql};
-use crate::tables::schema::dollar_quote;
 
 /// Forward only. A number that has been released never changes.
 ///

@@ -3,8 +3,7 @@
 //! `shape.txt` has a line for each column, constraint and index. A test compares it with a new schema. Names of constraints
 //! and indexes do not count, nor do further indexes that refuse no row.
 
-use crate::tables::Schema;
-use crate::tables::time_ordered;
+use crate::schema::{Schema, TIME_ORDERED};
 use serde::{Deserialize, Serialize};
 
 const SHAPE: &str = include_str!("shape.txt");
@@ -59,7 +58,7 @@ pub(crate) fn differences(parts: &[Part]) -> Vec<Difference> {
     let compare = |(table, expected): (&str, Vec<&str>)| {
         let found = parts.iter().filter(|it| it.table == table);
         let found: Vec<&str> = found.map(|it| it.part.as_str()).collect();
-        if found.is_empty() && table == time_ordered::TABLE {
+        if found.is_empty() && table == TIME_ORDERED {
             return None;
         }
         let missing = without(&expected, &found);

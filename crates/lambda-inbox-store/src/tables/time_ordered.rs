@@ -6,14 +6,11 @@
 //! created on demand, because most inboxes never need it. It has no second index, which would double what a claim writes.
 //! A migration that changes the keyed table must change this one too.
 
+use crate::schema::{Schema, time_ordered_table};
 use crate::sql::{execute, has_table};
-use crate::tables::Schema;
 use crate::tables::ddl::{DdlWaits, OTHERS, begin_ddl, finish, fix};
 use crate::tables::partitions::{self, PartitionsError};
 use sqlx::PgConnection;
-
-/// The table of the time-ordered layout.
-pub(crate) const TABLE: &str = "inbox_by_time";
 
 /// What [`create_time_ordered`] did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,12 +45,7 @@ pub async fn create_time_ordered(
 
 /// Whether there is a time-ordered table.
 pub(crate) async fn exists(connection: &mut PgConnection, schema: &Schema) -> sqlx::Result<bool> {
-    has_table(connection, &table_name(schema)).await
-}
-
-/// The table's name, quoted.
-pub(crate) fn table_name(schema: &Schema) -> String {
-    schema.table(TABLE)
+    has_table(connection, &time_ordered_table(schema)).await
 }
 
 /// Creates the table if it is missing. Returns whether it did.
@@ -74,7 +66,7 @@ async fn find_or_create(connection: &mut PgConnection, schema: &Schema) -> sqlx:
 /// The same columns as `inbox`, but the send time is never null. No second index: the prune drops partitions, and an
 /// index by `processed_at` would double what a claim writes.
 fn create_sql(schema: &Schema) -> String {
-    let (table, schema) = (table_name(schema), schema.quoted());
+    let (table, schema) = (time_ordered_table(schema), schema.quoted());
     format!(
         "CREATE TABLE {table} (\
            consumer             text        COLLATE \"C\" NOT NULL, \
@@ -90,10 +82,6 @@ fn create_sql(schema: &Schema) -> String {
          SELECT {schema}.let_only_the_inbox_commit('{table}')"
     )
 }
-
-/// The same storage settings as the keyed table.
-pub(crate) const STORAGE: &str = "WITH (autovacuum_vacuum_scale_factor = 0.02, \
-     autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.02)";
 
 /// The time-ordered table could not be created.
 #[derive(thiserror::Error)]

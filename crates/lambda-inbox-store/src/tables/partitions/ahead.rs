@@ -1,11 +1,10 @@
 //! Creating partitions before they are needed.
 
 use super::existing::partitions_sql;
-use super::{DAYS_AHEAD, DAYS_BACK, PartitionsError, is_wait};
+use super::{DAYS_AHEAD, DAYS_BACK, PartitionsError, STORAGE, is_wait};
+use crate::schema::{Schema, TIME_ORDERED, time_ordered_table};
 use crate::sql::execute;
-use crate::tables::Schema;
 use crate::tables::ddl::{DDL_STATEMENT, LOCK_WAIT, Patience, begin, finish, lock_key, pauses};
-use crate::tables::time_ordered::{STORAGE, TABLE, table_name};
 use sqlx::{AssertSqlSafe, PgConnection};
 use tokio::time::sleep;
 
@@ -60,7 +59,7 @@ async fn find_and_create(
     let Some((day, lower, upper)) = missing else {
         return Ok(None);
     };
-    let name = format!("{TABLE}_{day}");
+    let name = format!("{TIME_ORDERED}_{day}");
     execute(connection, &create_sql(schema, &name, &lower, &upper)).await?;
     hand_over(connection, schema, &name).await?;
     Ok(Some(name))
@@ -73,7 +72,7 @@ async fn hand_over(connection: &mut PgConnection, schema: &Schema, name: &str) -
                AND pg_get_userbyid(relowner) <> current_user AND has_schema_privilege(relowner, relnamespace, 'CREATE')";
     let query = sqlx::query_scalar(sql)
         .persistent(false)
-        .bind(table_name(schema));
+        .bind(time_ordered_table(schema));
     let owner: Option<String> = query.fetch_optional(&mut *connection).await?;
     if let Some(owner) = owner {
         let sql = format!("ALTER TABLE {}.{name} OWNER TO {owner}", schema.quoted());
@@ -114,9 +113,9 @@ pub(crate) fn days_covered_sql(schema: &Schema) -> String {
 /// block them. The new table is empty and nobody else sees it, so there is nothing to scan. If an interrupted run
 /// detached a table of this name and did not drop it, we attach it again.
 ///
-/// Source: PostgreSQL documentation, ALTER TABLE, "ATTACH PARTITION".
+/// Source: PostgreSQL documentation, ALTER TIME_ORDERED, "ATTACH PARTITION".
 pub(super) fn create_sql(schema: &Schema, name: &str, lower: &str, upper: &str) -> String {
-    let parent = table_name(schema);
+    let parent = time_ordered_table(schema);
     let partition = format!("{}.{name}", schema.quoted());
     let midnight = |day| format!("{day} 00:00:00+00");
     let attach = attach_sql(&parent, &partition, &midnight(lower), &midnight(upper));

@@ -1,9 +1,8 @@
 //! Lists the partitions. We read their bounds from the catalogue, not from their names, because someone may have
 //! renamed one.
 
-use crate::tables::Schema;
+use crate::schema::{Schema, TIME_ORDERED, time_ordered_table};
 use crate::tables::partitions::DAYS_BACK;
-use crate::tables::time_ordered::{TABLE, table_name};
 use sqlx::{AssertSqlSafe, PgConnection};
 
 /// Whether a partition is attached to the table.
@@ -46,7 +45,7 @@ pub(crate) async fn partitions(
              to_date(right(c.relname::text, 8), 'YYYYMMDD')::timestamptz AS lower, \
              to_date(right(c.relname::text, 8), 'YYYYMMDD')::timestamptz + interval '24 hours' AS upper \
            FROM pg_class AS c WHERE c.relnamespace = to_regnamespace('{}') \
-           AND c.relkind = 'r' AND NOT c.relispartition AND c.relname ~ '^{TABLE}_[0-9]{{8}}$'), \
+           AND c.relkind = 'r' AND NOT c.relispartition AND c.relname ~ '^{TIME_ORDERED}_[0-9]{{8}}$'), \
          every AS MATERIALIZED (\
            SELECT name, is_half_detached, false AS is_detached, lower, upper FROM attached \
            UNION ALL SELECT name, false, true, lower, upper FROM detached) \
@@ -92,6 +91,6 @@ pub(crate) fn partitions_sql(schema: &Schema) -> String {
          WHERE i.inhparent = to_regclass('{}')",
         bound("FROM"),
         bound("TO"),
-        table_name(schema)
+        time_ordered_table(schema)
     )
 }

@@ -16,6 +16,10 @@ pub use reopen::{ReopenError, reopen_day};
 use crate::tables::ddl::{ANYBODY, fix};
 use lambda_inbox_connect::sqlstate;
 
+/// The same storage settings as the keyed table.
+const STORAGE: &str = "WITH (autovacuum_vacuum_scale_factor = 0.02, \
+     autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.02)";
+
 /// How many days ahead of today partitions are created. Maintenance may fail for so long before claims fail.
 pub const DAYS_AHEAD: u32 = 7;
 

@@ -6,10 +6,9 @@
 use super::ahead::create_sql;
 use super::existing::{State, partitions, partitions_sql};
 use super::remedy;
+use crate::schema::{Schema, TIME_ORDERED, time_ordered_table};
 use crate::sql::execute;
-use crate::tables::Schema;
 use crate::tables::ddl::{DdlWaits, begin_ddl, finish};
-use crate::tables::time_ordered::{TABLE, table_name};
 use lambda_inbox_connect::sqlstate;
 use sqlx::{AssertSqlSafe, PgConnection};
 
@@ -78,7 +77,7 @@ async fn find_or_create(
     if is_future.fetch_one(&mut *connection).await? {
         return Err(ReopenError::Future(day.to_owned()));
     }
-    let name = format!("{TABLE}_{}", day.replace('-', ""));
+    let name = format!("{TIME_ORDERED}_{}", day.replace('-', ""));
     // The prune can drop only what its role owns, and an administrator may be the one who asks.
     let sql = format!(
         "{}; ALTER TABLE {}.{name} OWNER TO {owner}",
@@ -134,7 +133,7 @@ async fn quoted_owner(
     let sql = "SELECT relowner::regrole::text FROM pg_class WHERE oid = to_regclass($1)";
     let query = sqlx::query_scalar(sql)
         .persistent(false)
-        .bind(table_name(schema));
+        .bind(time_ordered_table(schema));
     let owner = query.fetch_optional(connection).await?;
     owner.ok_or_else(|| ReopenError::NoTable(schema.clone()))
 }

@@ -3,10 +3,10 @@
 
 use crate::connection::Connection;
 use crate::key::{Consumer, Key};
+use crate::schema::{Profile, Schema};
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
-use crate::sql::statements::Template;
-use crate::tables::{Profile, Schema};
+use crate::sql::template::Template;
 use lambda_inbox_connect::sqlstate;
 use sqlx::AssertSqlSafe;
 use sqlx::postgres::PgRow;

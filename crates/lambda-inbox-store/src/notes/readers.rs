@@ -3,7 +3,7 @@
 use crate::connection::Connection;
 use crate::key::Consumer;
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
+use crate::sql::template::Template;
 use sqlx::Row;
 use tokio::time::Instant;
 

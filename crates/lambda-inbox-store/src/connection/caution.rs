@@ -1,7 +1,6 @@
 //! When a set is claimed by a plain INSERT. That is faster if all keys are new. If one is not, the work is done twice, and the
 //! server logs an error.
 
-use super::RowClaim;
 use crate::sql::sets::Insert;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -17,7 +16,7 @@ pub(crate) struct Caution(AtomicU32);
 
 impl Caution {
     /// How to claim this many keys. `are_new` if SQS delivers all of them for the first time.
-    pub(super) fn choose(&self, are_new: bool, keys: usize) -> Insert {
+    pub(crate) fn choose(&self, are_new: bool, keys: usize) -> Insert {
         match are_new && keys >= KEYS_MIN && self.0.load(Relaxed) == 0 {
             true => Insert::Plain,
             false => Insert::OnConflict,
@@ -25,11 +24,11 @@ impl Caution {
     }
 
     /// Learns from the result of a claim.
-    pub(super) fn note(&self, are_new: bool, rows: &[RowClaim]) {
+    pub(crate) fn note(&self, are_new: bool, were_all_won: bool) {
         if !are_new {
             return;
         }
-        match rows.iter().all(|row| *row == RowClaim::Won) {
+        match were_all_won {
             true => self
                 .0
                 .store(self.0.load(Relaxed).saturating_sub(1), Relaxed),
@@ -38,7 +37,7 @@ impl Caution {
     }
 
     /// A set of first deliveries had a known key.
-    pub(super) fn raise(&self) {
+    pub(crate) fn raise(&self) {
         self.0.store(CALM_SETS, Relaxed);
     }
 }

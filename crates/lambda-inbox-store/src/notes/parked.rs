@@ -2,12 +2,12 @@
 //!
 //! Each call is one round trip and its own transaction. It returns the connection if that is still usable.
 
+use super::failure_log::FailureLogError;
 use crate::connection::Connection;
-use crate::failure_log::FailureLogError;
 use crate::key::Consumer;
+use crate::schema::Profile;
 use crate::sql::literal::Arguments;
-use crate::sql::statements::Template;
-use crate::tables::Profile;
+use crate::sql::template::Template;
 use lambda_inbox_connect::sqlstate;
 use sqlx::Row;
 use sqlx::postgres::PgRow;

@@ -1,0 +1,5 @@
+//! What a consumer writes between the transactions of its messages.
+
+pub(crate) mod failure_log;
+pub(crate) mod parked;
+mod readers;
