@@ -1,5 +1,6 @@
 //! What commands print: for people, or as JSON.
 
+use lambda_inbox_functions::inspect::Count;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -59,6 +60,15 @@ pub(crate) fn time(text: &str) -> String {
 /// `1 message`, `2 messages`.
 pub(crate) fn counted(count: u64, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Marks a count that is a lower bound or an estimate.
+pub(crate) fn count(count: Count) -> String {
+    match count {
+        Count::Exactly(count) => count.to_string(),
+        Count::AtLeast(count) => format!("{count}+"),
+        Count::About(count) => format!("~{count}"),
+    }
 }
 
 #[cfg(test)]

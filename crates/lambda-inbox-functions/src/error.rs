@@ -134,7 +134,7 @@ pub enum FunctionError {
     /// A command about parked records did nothing.
     #[cfg(feature = "sqs")]
     #[error(transparent)]
-    Parked(#[from] crate::parked::ParkedError),
+    Parked(#[from] ParkedError),
     /// The function's time was up.
     #[error(
         "it was not done within the function's time; what had been finished stays, and running it \
@@ -214,3 +214,53 @@ pub(crate) fn duration(field: &'static str, text: &str) -> Result<Duration, Func
         value: text.to_owned(),
     })
 }
+
+/// A command about parked records did nothing.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum ParkedError {
+    /// The tables are of an earlier version.
+    #[error(
+        "there is no table for parked records yet: run the migrate function, or `inboxctl migrate`"
+    )]
+    NoTable,
+    /// A statement failed.
+    #[error(
+        "the parked records cannot be used; if the role may not use their table, run the migrate function, or `inboxctl migrate`"
+    )]
+    Database(#[from] sqlx::Error),
+    /// The command has neither ids nor `all` with a consumer, or it has both.
+    #[error("nothing was changed: give either `ids`, or `consumer` and `all`")]
+    NoChoice,
+    /// An id names no record.
+    #[error("nothing was changed: there is no parked record {0:?}; see `inboxctl parked list`")]
+    Unknown(String),
+    /// An id names several records.
+    #[error(
+        "nothing was changed: {id:?} names several records; take the ID of the one you mean: {found}"
+    )]
+    Unclear {
+        /// The id.
+        id: String,
+        /// Their rows' ids, with their consumers.
+        found: String,
+    },
+    /// The source still delivers the record.
+    #[error(
+        "nothing was changed: {0:?} is not parked yet; its source still delivers it, and it is parked if it goes on failing"
+    )]
+    Failing(String),
+    /// If a copy of the record has committed, its key may be gone.
+    #[error(
+        "nothing was changed: a record of {0:?} has waited longer than keys are kept, so it would be booked twice if a copy was \
+         booked meanwhile; look into your own tables, then say --older-than-keys"
+    )]
+    OlderThanKeys(String),
+    /// An invocation has the record.
+    #[error(
+        "nothing was changed: {0:?} is running now; try again when the function's timeout has passed"
+    )]
+    Running(String),
+}
+
+lambda_inbox_connect::debug_is_text!(ParkedError);

@@ -1,9 +1,8 @@
 //! `inboxctl parked`
 
-use super::status::count;
 use crate::ask::ask;
 use crate::call::{Common, Error};
-use crate::print::{self, counted, harmless, table, time};
+use crate::print::{self, count, counted, harmless, table, time};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use lambda_inbox_connect::chain;

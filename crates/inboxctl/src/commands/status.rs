@@ -2,8 +2,8 @@
 
 use crate::call::{Common, Error};
 use crate::commands::parked::{self, WithParked};
-use crate::print::{self, table, time};
-use lambda_inbox_functions::inspect::{AskStatus, Count, Status};
+use crate::print::{self, count, table, time};
+use lambda_inbox_functions::inspect::{AskStatus, Status};
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -94,12 +94,4 @@ fn text(status: &Status) -> String {
         );
     }
     text
-}
-
-pub(super) fn count(count: Count) -> String {
-    match count {
-        Count::Exactly(count) => count.to_string(),
-        Count::AtLeast(count) => format!("{count}+"),
-        Count::About(count) => format!("~{count}"),
-    }
 }

@@ -1,7 +1,7 @@
 //! The Redis or Valkey that a function keeps its keys in.
 
-use super::deployment::Place;
 use super::file::Written;
+use super::place::Place;
 
 /// The parameter that says what a full server does.
 pub(super) const POLICY: &str = "maxmemory-policy";

@@ -1,6 +1,8 @@
 //! What people can paste to change a setting: a command for a live resource, otherwise lines for the tool that they deploy with.
 
-use super::deployment::{Function, Mapping, Place, Setting};
+use super::parts::{Function, Mapping};
+use super::place::Place;
+use super::setting::Setting;
 use lambda_inbox_connect::facts::{INVOCATIONS_PER_POLLER, MAXIMUM_CONCURRENCY, MAXIMUM_POLLERS};
 
 /// A setting in the words of each tool. `{}` stands for its value.

@@ -14,11 +14,14 @@ pub(crate) mod finding;
 mod fix;
 mod load;
 mod parked;
+pub(crate) mod parts;
+mod place;
 mod print;
 mod pull_request;
 mod redis;
 pub(crate) mod report;
 pub(crate) mod rules;
+pub(crate) mod setting;
 mod shape;
 mod shared_names;
 mod source;
@@ -148,7 +151,7 @@ impl Doctor {
         if let Some(facts) = &facts {
             report.add(database::check(facts, common.function.is_none()));
             report.findings.extend(parked::check(common).await);
-        } else if functions.any(deployment::Function::is_on_postgres) {
+        } else if functions.any(parts::Function::is_on_postgres) {
             let line = "the database: name the function lambda-inbox-operate in --function, or set DATABASE_URL and leave out --template";
             report.not_checked.push(line.to_owned());
         }

@@ -1,90 +1,13 @@
-//! What is deployed: queues, functions and what connects them. It is the same model for a template, a Terraform plan and a live
-//! account, so there is one set of rules.
-//!
-//! `None` and [`Setting::Unknown`] mean that we could not find out. Rules say nothing about such a value; the reader has put
-//! a line into [`Deployment::not_checked`] instead.
+//! The parts of a deployment: mappings, functions, queues, alarms and databases.
 
 use super::cache::Cache;
 use super::file::Written;
-use super::stream::StreamMapping;
+use super::place::Place;
+use super::setting::Setting;
 use lambda_inbox_connect::facts::{INVOCATIONS_PER_POLLER, MAXIMUM_POLLERS_DEFAULT};
 use lambda_inbox_connect::table::REDIS_URL;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// A setting that need not be there.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Setting<T> {
-    #[default]
-    Unknown,
-    /// It is not set, and AWS has no default for it.
-    Unset,
-    Is(T),
-}
-
-impl<T> Setting<T> {
-    pub(crate) fn value(&self) -> Option<&T> {
-        match self {
-            Self::Is(value) => Some(value),
-            Self::Unset | Self::Unknown => None,
-        }
-    }
-
-    /// The value that holds, given what AWS takes if nothing is set. `None` if we do not know.
-    pub(crate) fn or(self, default: T) -> Option<T> {
-        match self {
-            Self::Is(value) => Some(value),
-            Self::Unset => Some(default),
-            Self::Unknown => None,
-        }
-    }
-}
-
-/// Where a thing is configured, so that a fix can name it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// In the account. The text is the command that changes it, up to the option.
-    Account(String),
-    /// In a SAM or CloudFormation template: the keys that lead to its properties.
-    Template(Vec<String>),
-    /// In a CDK app: the construct's path.
-    Cdk(String),
-    /// In a Terraform module: the address without keys, such as `module.shop.aws_sqs_queue.orders`.
-    Terraform(String),
-    /// SAM makes it for `SqsSubscription`, and takes no settings for it.
-    Subscription,
-    /// We know its name and nothing else.
-    #[default]
-    Elsewhere,
-}
-
-/// Everything that the rules look at.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Deployment {
-    /// Those of SQS.
-    pub(crate) mappings: Vec<Mapping>,
-    pub(crate) streams: Vec<StreamMapping>,
-    /// Every function that is known to exist, also those that read no queue.
-    pub(crate) functions: Vec<Function>,
-    /// Every queue of a template or a plan, also those that no function reads.
-    pub(crate) queues: Vec<Queue>,
-    pub(crate) alarms: Vec<Alarm>,
-    pub(crate) databases: Vec<Database>,
-    /// The template, and the line of the first key that it has twice.
-    pub(crate) key_twice: Option<(Written, usize)>,
-    /// What the findings rest on, and may be otherwise when it is deployed.
-    pub(crate) assumed: Vec<String>,
-    /// What could not be found out, and how to let the doctor see it. One short line each.
-    pub(crate) not_checked: Vec<String>,
-}
-
-impl Deployment {
-    /// The function of each mapping, whatever its source.
-    pub(crate) fn readers(&self) -> impl Iterator<Item = &Function> {
-        let streams = self.streams.iter().map(|it| &it.common);
-        self.mappings.iter().chain(streams).map(|it| &it.function)
-    }
-}
 
 /// An event source mapping: Lambda reads the queue and calls the function.
 #[derive(Clone, Debug, Default)]

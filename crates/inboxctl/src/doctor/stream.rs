@@ -1,7 +1,9 @@
 //! A mapping of a source other than SQS: Kinesis, DynamoDB, Kafka or Amazon MQ. Its rules are not those of a queue.
 
-use super::deployment::{Function, Mapping, Place, Queue, Setting};
 use super::file::{Written, number, text};
+use super::parts::{Function, Mapping, Queue};
+use super::place::Place;
+use super::setting::Setting;
 use serde_json::Value;
 use std::time::Duration;
 

@@ -2,7 +2,8 @@
 
 use super::{Account, is_missing};
 use crate::call::Error;
-use crate::doctor::deployment::{Alarm, Function, Place};
+use crate::doctor::parts::{Alarm, Function};
+use crate::doctor::place::Place;
 use aws_sdk_cloudwatch::types::{AlarmType, MetricAlarm};
 
 impl Account {

@@ -4,9 +4,10 @@ mod alarms;
 mod queues;
 mod streams;
 
-use super::deployment::{
-    Deployment, Environment, Function, Mapping, Place, Setting, are_apart, pollers_max,
-};
+use super::deployment::Deployment;
+use super::parts::{Environment, Function, Mapping, are_apart, pollers_max};
+use super::place::Place;
+use super::setting::Setting;
 use crate::call::{Error, region};
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::operation::get_function_configuration::GetFunctionConfigurationOutput;

@@ -2,7 +2,9 @@
 
 use super::Account;
 use crate::call::Error;
-use crate::doctor::deployment::{Place, Queue, Redrive, Setting};
+use crate::doctor::parts::{Queue, Redrive};
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use aws_sdk_cloudwatch::primitives::DateTime;
 use aws_sdk_cloudwatch::types::{Dimension, Statistic};
 use lambda_inbox::address::name_of;

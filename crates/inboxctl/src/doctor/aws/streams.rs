@@ -1,8 +1,9 @@
 //! A function's mappings of Kinesis, DynamoDB, Kafka and Amazon MQ.
 
 use super::{Account, is_enabled, number};
-use crate::doctor::deployment::{Function, Setting};
 use crate::doctor::file::Written;
+use crate::doctor::parts::Function;
+use crate::doctor::setting::Setting;
 use crate::doctor::stream::{Destination, Kind, StreamMapping, source_name};
 use aws_sdk_lambda::types::{EventSourceMappingConfiguration, EventSourcePosition};
 use lambda_inbox_connect::chain;

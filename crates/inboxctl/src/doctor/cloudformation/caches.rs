@@ -4,8 +4,8 @@ use super::properties::Properties;
 use super::stacks::Template;
 use super::unknown::{distinct, origin_of};
 use crate::doctor::cache::{Cache, Eviction, POLICY, is_default_group};
-use crate::doctor::deployment::Setting;
 use crate::doctor::file::text;
+use crate::doctor::setting::Setting;
 use lambda_inbox_connect::table::REDIS_URL;
 use serde_json::Value;
 

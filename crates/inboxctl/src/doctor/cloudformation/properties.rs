@@ -4,8 +4,10 @@ use super::intrinsics::function;
 use super::loops::{MADE_BY, PREFIX};
 use super::stacks::Template;
 use super::unknown::{origin_of, shown, unknown};
-use crate::doctor::deployment::{Environment, Place, Setting};
 use crate::doctor::file::{Written, entries, flag, number, text};
+use crate::doctor::parts::Environment;
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 

@@ -3,11 +3,12 @@
 use super::properties::Properties;
 use super::stacks::Template;
 use super::unknown::{MARK, origin, origin_of, shown};
-use crate::doctor::deployment::{
-    Alarm, Database, Function, Mapping, Place, Queue, Redrive, Setting, account, function_name,
-    pollers_max,
-};
 use crate::doctor::file::{entries, text};
+use crate::doctor::parts::{
+    Alarm, Database, Function, Mapping, Queue, Redrive, account, function_name, pollers_max,
+};
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use lambda_inbox_connect::facts::{
     BATCH_DEFAULT, RECEIVES_DEFAULT, RETENTION_DEFAULT, TIMEOUT_DEFAULT, VISIBILITY_DEFAULT,
 };

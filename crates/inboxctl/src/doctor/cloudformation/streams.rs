@@ -3,8 +3,9 @@
 use super::properties::Properties;
 use super::stacks::Template;
 use super::unknown::{distinct, origin, shown};
-use crate::doctor::deployment::{Function, Setting};
 use crate::doctor::file::{entries, items, text};
+use crate::doctor::parts::Function;
+use crate::doctor::setting::Setting;
 use crate::doctor::stream::{
     Destination, Kind, StreamMapping, kinesis_retention, limit, source_name,
 };

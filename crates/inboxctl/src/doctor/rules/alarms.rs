@@ -1,7 +1,9 @@
 //! Alarms on a metric that never moves. They look healthy and never ring.
 
 use super::{Finding, Severity};
-use crate::doctor::deployment::{Alarm, Deployment, Mapping, Place, Queue};
+use crate::doctor::deployment::Deployment;
+use crate::doctor::parts::{Alarm, Mapping, Queue};
+use crate::doctor::place::Place;
 use lambda_inbox_connect::facts::AGE_IGNORES_RECEIVES;
 use std::collections::BTreeSet;
 

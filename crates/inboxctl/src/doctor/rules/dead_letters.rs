@@ -1,8 +1,10 @@
 //! Where messages go that fail too often, and for how long they stay there.
 
 use super::{Finding, Mapping, Severity, show};
-use crate::doctor::deployment::{Place, Queue, Setting};
 use crate::doctor::fix::{REDRIVE, RETENTION, redrive_policy};
+use crate::doctor::parts::Queue;
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use lambda_inbox_connect::facts;
 
 const RETENTION_MAX: u64 = facts::RETENTION_MAX.as_secs();

@@ -1,8 +1,10 @@
 //! Whether keys are kept for as long as their messages can come back, and what they are made of.
 
 use super::{Finding, Mapping, Severity, show};
-use crate::doctor::deployment::{Deployment, Function, Setting};
+use crate::doctor::deployment::Deployment;
+use crate::doctor::parts::Function;
 use crate::doctor::report::Report;
+use crate::doctor::setting::Setting;
 use crate::doctor::stream::{Kind, StreamMapping};
 use lambda_inbox_connect::table::{SOURCE_RETENTION, STREAMS};
 use lambda_inbox_connect::{chain, facts::DEDUPLICATION_WINDOW};

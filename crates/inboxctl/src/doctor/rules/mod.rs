@@ -14,9 +14,11 @@ mod way;
 pub(crate) use connections::connections;
 pub(crate) use way::{support_ends, to_sqs};
 
-use super::deployment::{Deployment, Mapping, Place};
+use super::deployment::Deployment;
 use super::finding::{Finding, Severity};
 use super::fix::{ENABLE, READ_FAILURES};
+use super::parts::Mapping;
+use super::place::Place;
 use super::report::Report;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Several mappings on one queue. SQS gives each message to one of them.
 
 use super::{Finding, Mapping, Severity};
-use crate::doctor::deployment::Place;
+use crate::doctor::place::Place;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 

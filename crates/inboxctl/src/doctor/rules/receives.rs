@@ -1,8 +1,10 @@
 //! How long a message is hidden while it is worked on, and how often it is tried.
 
 use super::{Finding, Mapping, Severity, show};
-use crate::doctor::deployment::{Place, Redrive, Setting};
 use crate::doctor::fix::{REDRIVE, RETENTION, VISIBILITY, redrive_policy};
+use crate::doctor::parts::Redrive;
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use lambda_inbox_connect::facts::{
     RECEIVES_ADVISED, RECEIVES_MAX, RETENTION_MAX, TIMEOUTS_ADVISED, VISIBILITY_MAX,
 };

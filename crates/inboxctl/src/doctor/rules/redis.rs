@@ -2,9 +2,11 @@
 
 use super::{Finding, Mapping, Severity, show};
 use crate::doctor::cache::{Cache, ELASTICACHE_DEFAULT, Eviction, KEEPS_KEYS, POLICY};
-use crate::doctor::deployment::{Deployment, Function, Place};
+use crate::doctor::deployment::Deployment;
 use crate::doctor::finding::Spot;
 use crate::doctor::fix::{NO_EVICTION, PARAMETER_GROUP};
+use crate::doctor::parts::Function;
+use crate::doctor::place::Place;
 use lambda_inbox_connect::table::{REDIS_URL, RETENTION};
 
 /// The codes that a template and a live server share.

@@ -4,10 +4,12 @@
 //! Source: AWS Lambda Developer Guide, "services-kinesis-errors", "kafka-retry-configurations" and "kafka-on-failure-destination".
 
 use super::{Finding, Severity, redis, show, way};
-use crate::doctor::deployment::{Deployment, Place, Setting};
+use crate::doctor::deployment::Deployment;
 use crate::doctor::fix::{
     BISECT, BUCKET, ENABLE, FROM_THE_START, NO_AGE_MAX, NO_TUMBLING, RETRIES_MAX,
 };
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use crate::doctor::stream::{Destination, Kind, StreamMapping};
 use lambda_inbox_connect::table::{LAYOUT, PARK_AFTER_S};
 use std::time::Duration;

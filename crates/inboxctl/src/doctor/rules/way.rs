@@ -1,8 +1,10 @@
 //! A consumer's database, and how it is told to reach it.
 
 use super::{Finding, Mapping, Severity};
-use crate::doctor::deployment::{Deployment, Function, Setting};
+use crate::doctor::deployment::Deployment;
 use crate::doctor::finding::Spot;
+use crate::doctor::parts::Function;
+use crate::doctor::setting::Setting;
 use lambda_inbox_connect::facts::POSTGRES_14_SUPPORT_END;
 
 const POOLED: &str = "LAMBDA_INBOX_DB_POOLED";

@@ -5,11 +5,13 @@ mod plan;
 mod references;
 mod streams;
 
-use super::deployment::{
-    Alarm, Database, Deployment, Environment, Function, Mapping, Queue, Redrive, Setting,
-    are_apart, function_name, pollers_max,
-};
+use super::deployment::Deployment;
 use super::file::{File, entries, flag, items, number, text};
+use super::parts::{
+    Alarm, Database, Environment, Function, Mapping, Queue, Redrive, are_apart, function_name,
+    pollers_max,
+};
+use super::setting::Setting;
 use lambda_inbox_connect::facts::{
     BATCH_DEFAULT, RETENTION_DEFAULT, TIMEOUT_DEFAULT, VISIBILITY_DEFAULT,
 };

@@ -4,8 +4,9 @@
 //! `null`.
 
 use super::references::{block, follow, parts};
-use crate::doctor::deployment::{Place, Setting};
 use crate::doctor::file::{File, Written, items, number};
+use crate::doctor::place::Place;
+use crate::doctor::setting::Setting;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::plan::Resource;
 use super::references::block;
 use super::{QUEUE, function_of};
-use crate::doctor::deployment::Setting;
 use crate::doctor::file::{flag, items, number, text};
+use crate::doctor::setting::Setting;
 use crate::doctor::stream::{
     Destination, Kind, StreamMapping, kinesis_retention, limit, source_name,
 };
