@@ -1,30 +1,10 @@
 //! The parts of a header that say who sent what to whom. Everything else in it is syntax.
 
-use std::fmt;
-
 use crate::text::PADDING;
-use crate::{Excerpt, InvalidValue, Party};
+use crate::{Excerpt, InvalidValue, Party, Standard};
 
 /// Digits of ISA13 (X12 data element I12, N0 9/9).
 const DIGITS: usize = 9;
-
-/// The standard an interchange is written in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Standard {
-    /// ASC X12: ISA to IEA.
-    X12,
-    /// UN/EDIFACT (ISO 9735), any syntax version: UNB to UNZ, optionally led by UNA.
-    Edifact,
-}
-
-impl fmt::Display for Standard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::X12 => "X12",
-            Self::Edifact => "EDIFACT",
-        })
-    }
-}
 
 /// What an interchange is for.
 ///

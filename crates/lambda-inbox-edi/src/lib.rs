@@ -90,14 +90,16 @@ pub mod scan;
 mod segments;
 mod service;
 mod signs;
+mod standard;
 mod text;
 mod values;
 mod x12;
 
 pub use blind::line_end_blind;
 pub use error::{EdiError, Excerpt, HeaderFault, InvalidValue};
-pub use interchange::{Interchange, Standard, Usage, x12_control_number};
+pub use interchange::{Interchange, Usage, x12_control_number};
 pub use key::KeyOptions;
 pub use padding::{padded_header, without_padding};
 pub use party::Party;
 pub use scan::{first_header, identities, identity};
+pub use standard::Standard;

@@ -20,6 +20,7 @@
 //! `PAYMENT_QUEUE` and `STOCK_QUEUE`. The rest of the environment is that of every consumer. With `LAMBDA_INBOX_SEND_OUTBOX=on`
 //! each step sends its messages at once. `lambda-inbox-operate` sends the rest.
 
+mod messages;
 mod order;
 mod payment;
 mod stock;

@@ -1,27 +1,10 @@
 //! Orders: the first step, and the last.
 
 use crate::Queues;
-use crate::payment::PaymentMessage;
+use crate::messages::{OrderMessage, PaymentMessage};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{Handler, HandlerError, Message};
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Order {
-    pub(crate) id: i64,
-    pub(crate) customer: i64,
-    pub(crate) item: i64,
-    pub(crate) price: i64,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "snake_case")]
-pub(crate) enum OrderMessage {
-    Placed(Order),
-    Confirmed { id: i64 },
-    Cancelled { id: i64 },
-}
 
 pub(crate) struct Orders(pub(crate) Queues);
 

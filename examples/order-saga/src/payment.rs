@@ -1,19 +1,10 @@
 //! Payments: the customer pays before the goods are packed, and gets the money back if there are none.
 
 use crate::Queues;
-use crate::order::{Order, OrderMessage};
-use crate::stock::Reserve;
+use crate::messages::{OrderMessage, PaymentMessage, Reserve};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{Handler, HandlerError, Message};
-use serde::{Deserialize, Serialize};
-
-#[derive(Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "snake_case")]
-pub(crate) enum PaymentMessage {
-    Charge(Order),
-    Refund(Order),
-}
 
 pub(crate) struct Payments(pub(crate) Queues);
 

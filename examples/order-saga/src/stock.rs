@@ -1,17 +1,10 @@
 //! Stock: the step that can fail for good, after the customer has paid.
 
 use crate::Queues;
-use crate::order::{Order, OrderMessage};
-use crate::payment::PaymentMessage;
+use crate::messages::{OrderMessage, PaymentMessage, Reserve};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{Handler, HandlerError, Message};
-use serde::{Deserialize, Serialize};
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Reserve {
-    pub(crate) order: Order,
-}
 
 pub(crate) struct Stock(pub(crate) Queues);
 

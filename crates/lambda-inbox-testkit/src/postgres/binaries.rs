@@ -1,14 +1,12 @@
 //! Distributions hide the server's binaries outside PATH and put wrappers into it, so we try out each one that
 //! we find. If `POSTGRES_BIN` names their folder, we look nowhere else.
 
+use super::error::MAJOR_MIN;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::PostgresError;
 use super::account::{Account, output_of};
-
-/// The first version that the inbox works with.
-pub(super) const MAJOR_MIN: u32 = 14;
 
 /// Folders with one sub-folder per installed version, and how its name begins.
 const USUAL_PLACES: [(&str, &str); 5] = [

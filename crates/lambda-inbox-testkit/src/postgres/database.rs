@@ -8,7 +8,7 @@ use sqlx::{AssertSqlSafe, Connection};
 
 use super::PostgresError;
 use super::error::has_code;
-use super::server;
+use super::{server, shared};
 
 const NAME_PREFIX: &str = "lambda_inbox_test_";
 /// Timeout for the clean-up when a value is dropped, so that a lost server cannot hang a test run.
@@ -43,7 +43,7 @@ impl TestDatabase {
     /// [`PostgresError::Url`], [`PostgresError::Connect`] and [`PostgresError::MayNotCreate`] for
     /// the one of `DATABASE_URL`.
     pub async fn create() -> Result<Self, PostgresError> {
-        Self::create_on(&server::options().await?).await
+        Self::create_on(&shared::options().await?).await
     }
 
     /// Creates a database on a server of your choice, such as a [`Cluster`](super::Cluster) with

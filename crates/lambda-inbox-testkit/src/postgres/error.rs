@@ -2,6 +2,9 @@
 
 use std::io;
 
+/// The first version that the inbox works with.
+pub(super) const MAJOR_MIN: u32 = 14;
+
 /// Why there is no test database, or why a question to it failed.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
@@ -12,7 +15,7 @@ pub enum PostgresError {
          that variable, in PATH or in the usual places; install it (Debian, Ubuntu: apt-get install postgresql; Fedora: \
          dnf install postgresql-server; macOS: brew install postgresql@17), or set DATABASE_URL to a \
          server whose role may create databases",
-        super::binaries::MAJOR_MIN
+        MAJOR_MIN
     )]
     NotInstalled,
     /// The process runs as root, as which PostgreSQL refuses to run, and no other user was found.

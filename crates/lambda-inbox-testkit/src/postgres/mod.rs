@@ -32,6 +32,7 @@ mod left_out;
 mod pgbouncer;
 mod power;
 mod server;
+mod shared;
 mod supervisor;
 
 pub use activity::OpenTransaction;

@@ -1,21 +1,9 @@
-//! The server on which this process creates its databases.
+//! How to reach a server: a connection, a password, or a URL.
 
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Connection};
-use tokio::sync::OnceCell;
 
-use super::{Cluster, PostgresError};
-
-/// Never dropped: its server stops when the process ends.
-static SHARED: OnceCell<Cluster> = OnceCell::const_new();
-
-/// The server of `DATABASE_URL`, else this process's private one, which the first caller starts.
-pub(super) async fn options() -> Result<PgConnectOptions, PostgresError> {
-    match std::env::var("DATABASE_URL") {
-        Ok(url) if !url.is_empty() => url.parse().map_err(PostgresError::Url),
-        _ => Ok(SHARED.get_or_try_init(Cluster::start).await?.options()),
-    }
-}
+use super::PostgresError;
 
 pub(super) async fn connect(options: &PgConnectOptions) -> Result<PgConnection, PostgresError> {
     PgConnection::connect_with(options)
