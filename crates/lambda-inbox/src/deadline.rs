@@ -186,7 +186,7 @@ impl Deadline {
     /// Whether there is enough time left to start a record.
     pub(crate) fn may_start(&self) -> bool {
         #[cfg(feature = "poll")]
-        if crate::stop::is_stopping() {
+        if crate::process::stop::is_stopping() {
             return false;
         }
         self.lambda.is_none_or(|lambda| {

@@ -1,9 +1,11 @@
 //! Errors of a whole invocation. A record's failure is an [`Outcome`](crate::Outcome), not an error.
 
-use crate::source::event::EventError;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::Consumer;
 use lambda_runtime::Diagnostic;
+
+/// A boxed error of any kind.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The invocation failed: Lambda returns the whole batch to the queue. Messages that had
 /// committed are duplicates when SQS delivers them again.
@@ -92,4 +94,67 @@ impl From<InboxError> for Diagnostic {
             error_message: chain(&error),
         }
     }
+}
+
+/// The invocation's event cannot be processed.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum EventError {
+    /// The event is a string, a number, a list or null.
+    #[error("the event is not a JSON object")]
+    NotAnObject,
+    /// `Records` is not a list.
+    #[error("the event's \"Records\" is not a list")]
+    RecordsNotAList,
+    /// The list is called `records`, as in many hand-made test events.
+    #[error("the event has \"records\" where SQS sends \"Records\", with a capital R")]
+    LowerCaseRecords,
+    /// The event has no `Records`.
+    #[error("the event is {what}")]
+    Unrecognised {
+        /// What it looks like.
+        what: &'static str,
+    },
+    /// The records are from another service.
+    #[error("the event's records are from {}", printable(.event_source))]
+    OtherSource {
+        /// Their `eventSource`.
+        event_source: String,
+    },
+    /// The event lacks a field that AWS always sends for its source.
+    #[error("the event is from {event_source}, but lacks {field}")]
+    Lacks {
+        /// Its `eventSource`.
+        event_source: String,
+        /// The field.
+        field: &'static str,
+    },
+    /// The mapping has a tumbling window.
+    #[error(
+        "the event is of a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0"
+    )]
+    Window,
+    /// The time-ordered layout needs a time that AWS has set.
+    #[error(
+        "the time-ordered layout cannot take Kafka, RabbitMQ or ActiveMQ, because their times are the producers'; set \
+         LAMBDA_INBOX_LAYOUT to keyed"
+    )]
+    Layout,
+    /// The inbox is on Redis, and the event is of a stream or a broker.
+    #[cfg(feature = "redis")]
+    #[error(
+        "an inbox on Redis reads SQS only, because it cannot park a record that keeps failing; take Postgres for this source"
+    )]
+    Redis,
+}
+
+lambda_inbox_connect::debug_is_text!(EventError);
+
+/// Enough of a source to recognise it, without characters that could break a log line.
+fn printable(source: &str) -> String {
+    source
+        .chars()
+        .filter(|c| c.is_ascii_graphic())
+        .take(40)
+        .collect()
 }

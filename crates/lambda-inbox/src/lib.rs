@@ -47,59 +47,49 @@
 #[doc(hidden)]
 pub mod address;
 mod after;
-mod attempt;
 mod batch;
 mod deadline;
 #[cfg(feature = "emf")]
 pub mod emf;
 pub mod envelope;
 mod error;
-mod event_file;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod handler;
+mod host;
 mod inbox;
+mod json;
 pub mod key;
-mod log;
 pub mod metrics;
 pub mod outbox;
 mod outcome;
-mod parking;
-#[cfg(feature = "poll")]
-mod poll;
+mod postgres;
+mod process;
 mod record;
-#[cfg(feature = "sqs")]
-mod redelivery;
 #[cfg(feature = "redis")]
 pub mod redis;
-mod run;
 mod service;
 mod settings;
-mod snapstart;
 mod source;
-mod span;
 #[cfg(feature = "sqs")]
 #[doc(hidden)]
 pub mod sqs;
-#[cfg(feature = "poll")]
-mod stop;
-mod tools;
 
 pub use deadline::Clock;
-pub use error::{InboxError, Outage};
+pub use error::{BoxError, EventError, InboxError, Outage};
 #[cfg(feature = "sqs")]
 pub use handler::RetryAfter;
-pub use handler::{BoxError, BulkError, BulkHandler, Handler, HandlerError, Permanent};
+pub use handler::message::Message;
+pub use handler::{BulkError, BulkHandler, Handler, HandlerError, Permanent};
+pub use host::run;
 pub use inbox::{BuildError, EnvError, Inbox, InboxBuilder};
 pub use lambda_inbox_connect::Connector;
 pub use lambda_inbox_store::{Consumer, StatementError};
-pub use log::install_log;
 pub use outcome::{Outcome, Report};
-pub use record::message::Message;
-pub use run::run;
+pub use process::log::install_log;
 pub use service::InboxService;
 pub use settings::{MismatchPolicy, OutagePolicy, S3TestEvents};
-pub use source::event::{EventError, InboxEvent};
+pub use source::event::InboxEvent;
 
 /// The inbox's tables. The deployment creates them; a consumer never does.
 pub mod tables {

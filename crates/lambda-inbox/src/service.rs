@@ -1,15 +1,14 @@
 //! One invocation from the event to the response, as the tower service that Lambda's runtime calls.
 
-use crate::attempt::retry::Attempt;
-use crate::attempt::{lanes, together};
-use crate::batch::Batch;
+use crate::batch::{Batch, response};
 use crate::deadline::Deadline;
-use crate::error::{InboxError, Outage};
-use crate::record::{Record, find_keys};
+use crate::error::{EventError, InboxError, Outage};
+use crate::postgres::retry::Attempt;
+use crate::postgres::{in_sets, one_by_one, parking};
+use crate::record::{Delivery, Record, find_keys, read};
 use crate::settings::Settings;
-use crate::source::event::{EventError, InboxEvent};
-use crate::source::{self, Delivery, sqs};
-use crate::{after, metrics, parking};
+use crate::source::event::InboxEvent;
+use crate::{after, metrics};
 use aws_lambda_events::sqs::SqsBatchResponse;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -25,7 +24,7 @@ use tracing::Instrument;
 /// events of Kinesis, DynamoDB, Kafka or Amazon MQ it fails unless each record has committed or is parked.
 ///
 /// It wraps the handler, not the runtime. You can add tower layers of your own; they see the undecoded event and the
-/// response. Run it with [`run`](crate::run()).
+/// response. Run it with [`run`](crate::host()).
 ///
 /// # Cancellation
 /// If a call is dropped, its connections are closed, so that the server rolls back. A COMMIT that has been sent is
@@ -59,7 +58,7 @@ impl InboxService {
     async fn invoke(self, event: LambdaEvent<InboxEvent>) -> Result<SqsBatchResponse, InboxError> {
         let consumer = self.settings.consumer.clone();
         let deadline = Deadline::new(event.context.deadline, self.settings.timing.clone());
-        let mut records = match source::read(event.payload) {
+        let mut records = match read(event.payload) {
             Ok(Delivery::Sqs(records)) => records,
             #[cfg(feature = "redis")]
             Ok(Delivery::Whole(_)) if matches!(self.handler, Handling::Redis(_)) => {
@@ -77,7 +76,7 @@ impl InboxService {
         let batch = self.run(records, deadline).await;
         after::run(&batch).instrument(batch.span.clone()).await;
         batch.check()?;
-        Ok(sqs::response(&batch.records))
+        Ok(response(&batch.records))
     }
 
     /// For a source that takes no single record back, the invocation fails unless each has committed or is parked. An empty
@@ -143,8 +142,8 @@ impl InboxService {
             let may_share = !batch.are_due() && !batch.is_watched();
             let ran = match &self.handler {
                 Handling::Postgres(handler) => match handler.takes_many() && may_share {
-                    false => lanes::run(&**handler, &batch).await,
-                    true => together::run(&**handler, &batch).await,
+                    false => one_by_one::run(&**handler, &batch).await,
+                    true => in_sets::run(&**handler, &batch).await,
                 },
                 #[cfg(feature = "redis")]
                 Handling::Redis(rounds) => rounds.run(&batch).await,

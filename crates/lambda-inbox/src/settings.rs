@@ -5,7 +5,7 @@ use crate::envelope::{Envelope, Resolver};
 use crate::key::KeyStrategy;
 use crate::outcome::Report;
 #[cfg(feature = "sqs")]
-use crate::redelivery::Redelivery;
+use crate::sqs::redelivery::Redelivery;
 use lambda_inbox_store::{Consumer, Ignored, Store, Table};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;

@@ -49,8 +49,8 @@ async fn send(batch: &Batch, ids: &[String]) {
         let search = Search {
             only: Some(ids),
             #[cfg(feature = "poll")]
-            leaves_failed: crate::poll::queue_url()
-                .map_or(Duration::ZERO, |_| crate::poll::LEAVES_FAILED),
+            leaves_failed: crate::process::queue_url()
+                .map_or(Duration::ZERO, |_| crate::postgres::sweep::LEAVES_FAILED),
             ..Search::default()
         };
         let sent = send_all(connection.session(), table, search, send_until).await;

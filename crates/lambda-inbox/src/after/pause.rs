@@ -2,8 +2,8 @@
 
 use crate::outcome::Outcome;
 use crate::record::Record;
-use crate::redelivery::PAUSE_MAX;
 use crate::sqs::Rules;
+use crate::sqs::redelivery::PAUSE_MAX;
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -37,7 +37,7 @@ impl Wish {
             (None, Outcome::NotStarted) if verdict.is_outage() => Self::Later,
             // Another process can have it now.
             #[cfg(feature = "poll")]
-            (None, Outcome::NotStarted) if crate::stop::is_stopping() => {
+            (None, Outcome::NotStarted) if crate::process::stop::is_stopping() => {
                 Self::After(Duration::ZERO)
             }
             // Poison and mismatches need not stay longer in the queue, nor hold up their group. The others did not fail

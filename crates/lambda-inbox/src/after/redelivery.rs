@@ -43,7 +43,7 @@ pub(super) async fn postpone(batch: &Batch) {
         let queue = redelivery.queues.queue(&arn.into())?;
         let pauses = pauses(&batch.records, queue.rules().await?, redelivery.pause_max);
         #[cfg(feature = "poll")]
-        crate::poll::let_go(|receipt| pauses.iter().any(|(it, _)| it == receipt)).await;
+        crate::sqs::hidden::let_go(|receipt| pauses.iter().any(|(it, _)| it == receipt)).await;
         queue.hide(&pauses).await
     };
     let reason = match timeout_at(until, work).await {

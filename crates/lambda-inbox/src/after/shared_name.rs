@@ -50,7 +50,7 @@ fn is_due(settings: &Settings, queue: &str) -> bool {
 fn function_name() -> Option<String> {
     let name = AWS_LAMBDA_FUNCTION_NAME.in_env();
     #[cfg(feature = "poll")]
-    if name.is_none() && crate::poll::queue_url().is_some() {
+    if name.is_none() && crate::process::queue_url().is_some() {
         let program = std::path::PathBuf::from(std::env::args_os().next()?);
         return Some(program.file_name()?.to_string_lossy().into_owned());
     }

@@ -5,17 +5,23 @@
 //! We do not drop a copy up front, because it may succeed after the first has failed.
 
 mod report;
+mod response;
+pub(crate) mod span;
+pub(crate) mod supervise;
 pub(crate) mod turns;
+mod verdicts;
+
+pub(crate) use self::response::response;
 
 use self::report::report;
 use self::turns::{SUSPECT_FROM, Turn, Turns};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
+use crate::metrics;
 use crate::outbox::Published;
 use crate::outcome::Verdict;
 use crate::record::Record;
 use crate::settings::{OutagePolicy, Settings};
-use crate::{metrics, span};
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

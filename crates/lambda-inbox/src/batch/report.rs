@@ -1,15 +1,15 @@
 //! Tells people about a verdict: the log, and the outcome hook.
 
-use crate::event_file;
 use crate::outcome::{Mark, Outcome, Report, Verdict};
+use crate::process;
 use crate::record::Record;
 use crate::settings::Settings;
 use lambda_inbox_store::Consumer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub(super) fn report(settings: &Settings, position: usize, record: &Record, verdict: &Verdict) {
-    match event_file::is_running() {
-        true => event_file::print(record, verdict),
+    match process::runs_a_file() {
+        true => print(record, verdict),
         false => log(&settings.consumer, record, verdict),
     }
     if let Some(hook) = &settings.hook {
@@ -51,5 +51,18 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
         (Outcome::Failed | Outcome::Poison | Outcome::Unknown | Outcome::Mismatch, _) => {
             line!(warn, "record reported to SQS");
         }
+    }
+}
+
+/// The same for a person who runs an event from a file.
+fn print(record: &Record, verdict: &Verdict) {
+    let (id, outcome) = (record.id().unwrap_or("(none)"), verdict.outcome.as_str());
+    match (verdict.outcome, &verdict.reason) {
+        (Outcome::Duplicate, _) => println!("{id}: duplicate skipped"),
+        (Outcome::Mismatch, _) => println!(
+            "{id}: mismatch: its key was processed with another body; for a new message, change the messageId, or your own key"
+        ),
+        (_, Some(reason)) => println!("{id}: {outcome}: {reason}"),
+        (_, None) => println!("{id}: {outcome}"),
     }
 }

@@ -15,7 +15,7 @@ pub use sns::{SnsAttribute, SnsEnvelope};
 pub(crate) use offloaded::{ResolveError, Resolver};
 pub(crate) use s3_test_event::is_s3_test_event;
 
-use crate::record::raw::Raw;
+use crate::source::raw::Raw;
 
 /// A service that wraps messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -3,7 +3,7 @@
 //! Sources: the Amazon SQS Extended Client Libraries for Java (both generations) and Python, which write these
 //! pointers.
 
-use crate::record::raw::Raw;
+use crate::source::raw::Raw;
 use futures_util::FutureExt;
 use serde::Deserialize;
 use std::collections::HashSet;

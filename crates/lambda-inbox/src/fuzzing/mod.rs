@@ -1,10 +1,12 @@
 //! An event's way to its response without a database. Only `tests/fuzz/` and the tests compile this.
 
+use crate::batch::response;
 use crate::deadline::Deadline;
+use crate::handler::body;
 use crate::outcome::Verdict;
-use crate::record::{Record, body, find_keys, jsonb};
-use crate::source::{self, Delivery, sqs};
-use crate::{BoxError, Inbox, InboxEvent};
+use crate::postgres::jsonb;
+use crate::record::{self, Delivery, Record, find_keys};
+use crate::{BoxError, Inbox, InboxEvent, source};
 use lambda_inbox_store::Entry;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -33,7 +35,7 @@ pub async fn read<T: DeserializeOwned>(
     let settings = &inbox.settings;
     let deadline = Deadline::new(0, settings.timing.clone());
     let (Delivery::Sqs(mut records) | Delivery::Whole(mut records)) =
-        source::read(InboxEvent::from_json(event)?)?;
+        record::read(InboxEvent::from_json(event)?)?;
     find_keys(&mut records, settings, &deadline).await;
     let reading = |record: &Record| {
         let refusal = record.refusal.clone().or_else(|| {
@@ -51,7 +53,7 @@ pub async fn read<T: DeserializeOwned>(
         }
     };
     let readings = records.iter().map(reading).collect();
-    let reported = sqs::response(&records).batch_item_failures.into_iter();
+    let reported = response(&records).batch_item_failures.into_iter();
     Ok((readings, reported.map(|it| it.item_identifier).collect()))
 }
 

@@ -1,7 +1,8 @@
 //! The user's code for a whole batch.
 
-use crate::handler::{BoxError, HandlerError};
-use crate::record::message::Message;
+use super::HandlerError;
+use super::message::Message;
+use crate::error::BoxError;
 use sqlx::PgConnection;
 use std::future::Future;
 

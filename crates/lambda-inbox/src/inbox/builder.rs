@@ -6,14 +6,14 @@ pub use error::BuildError;
 
 use crate::deadline::{Clock, Timing};
 use crate::envelope::{Envelope, PayloadResolver, Resolver};
+use crate::host::snapstart;
 use crate::inbox::Inbox;
+use crate::json::pointer::Pointer;
 use crate::key::KeyStrategy;
-use crate::key::pointer::Pointer;
 use crate::outcome::Report;
-#[cfg(feature = "sqs")]
-use crate::redelivery::Redelivery;
 use crate::settings::{Backend, MismatchPolicy, OutagePolicy, OutcomeHook, S3TestEvents, Settings};
-use crate::snapstart;
+#[cfg(feature = "sqs")]
+use crate::sqs::redelivery::Redelivery;
 use lambda_inbox_connect::Connector;
 use lambda_inbox_store::{Consumer, Ignored, Layout, Profile, Schema, Store, Table};
 use std::fmt;

@@ -107,7 +107,7 @@ fn for_sqs<T>(
     parse: fn(&str) -> Option<T>,
 ) -> Result<Option<T>, EnvError> {
     #[cfg(feature = "poll")]
-    if crate::poll::queue_url().is_some() {
+    if crate::process::queue_url().is_some() {
         return env.get(setting, parse).map(Some);
     }
     env.given(setting, parse)

@@ -6,10 +6,8 @@ pub(crate) mod environment;
 pub use builder::{BuildError, InboxBuilder};
 pub use environment::EnvError;
 
-use crate::attempt::rust_handler::RustHandler;
-use crate::handler::BulkHandler;
-use crate::handler::Handler;
-use crate::record::body;
+use crate::handler::{BulkHandler, Handler, body};
+use crate::postgres::rust_handler::RustHandler;
 use crate::service::InboxService;
 use crate::settings::Settings;
 use aws_lambda_events::sqs::SqsMessage;

@@ -3,7 +3,7 @@
 
 use super::Subject;
 use crate::envelope::sns_message;
-use crate::record::raw::Raw;
+use crate::source::raw::Raw;
 use md5::Md5;
 use serde_json::Value;
 use sha1_smol::Sha1;

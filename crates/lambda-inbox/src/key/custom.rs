@@ -2,7 +2,7 @@
 
 use super::{KeyProblem, Keyed, Subject};
 use crate::envelope::{EventBridgeEnvelope, SnsEnvelope};
-use crate::handler::BoxError;
+use crate::error::BoxError;
 use aws_lambda_events::sqs::SqsMessage;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

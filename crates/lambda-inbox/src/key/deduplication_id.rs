@@ -3,7 +3,7 @@
 
 use super::body_hash::Hash;
 use super::{KeyProblem, Keyed, Subject, Weak};
-use crate::record::decode::queue_name;
+use crate::source::decode::queue_name;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -2,7 +2,7 @@
 
 use super::attribute::check_scope;
 use super::{Key, KeyProblem, Keyed, StrategyError, Subject};
-use crate::key::pointer::{NotFound, Pointer};
+use crate::json::pointer::{NotFound, Pointer};
 use serde_json::value::RawValue;
 
 /// Keys by a value in a JSON body, at a JSON pointer (RFC 6901) such as `/order/id`.

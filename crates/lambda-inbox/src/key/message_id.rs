@@ -1,7 +1,7 @@
 //! The default key.
 
 use super::{KeyProblem, Keyed, Subject};
-use crate::record::raw::Raw;
+use crate::source::raw::Raw;
 use lambda_inbox_store::Fingerprint;
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;

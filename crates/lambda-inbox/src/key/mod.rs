@@ -45,7 +45,7 @@ mod envelope;
 mod failure;
 mod json_pointer;
 mod message_id;
-pub(crate) mod pointer;
+mod tools;
 mod weak;
 
 pub use attribute::Attribute;
@@ -60,11 +60,12 @@ pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
 pub(crate) use message_id::{OUTBOX_ID, by_message_id};
-pub(crate) use weak::{Weak, is_nil};
+pub(crate) use weak::Weak;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};
-use crate::handler::BoxError;
-use crate::record::raw::Raw;
+use crate::error::BoxError;
+use crate::source::is_nil;
+use crate::source::raw::Raw;
 use aws_lambda_events::sqs::SqsMessage;
 use lambda_inbox_store::{Fingerprint, FormerKey};
 use std::borrow::Cow;
@@ -272,7 +273,7 @@ impl Keyed {
             sent_at: None,
             fingerprint: None,
             former: None,
-            weak: weak::is_nil(value).then_some(Weak::Nil),
+            weak: is_nil(value).then_some(Weak::Nil),
         })
     }
 }

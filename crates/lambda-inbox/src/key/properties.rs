@@ -4,7 +4,7 @@ use super::{
     Attribute, DeduplicationId, EventBridge, JsonPointer, Key, KeyStrategy, MessageId, Sns,
 };
 use crate::envelope::{Envelope, Unwrapped, unwrap};
-use crate::record::decode::{decode, salvage};
+use crate::source::decode::{decode, salvage};
 use aws_lambda_events::sqs::SqsMessage;
 use futures_util::FutureExt;
 use proptest::prelude::*;

@@ -4,7 +4,6 @@
 use super::message_id::{by_message_id, by_outbox_id, outbox_id, stamped};
 use super::{EventBridge, KeyProblem, Keyed, Sns, Subject};
 use lambda_inbox_store::FormerKey;
-use uuid::Uuid;
 
 /// Why an id does not tell messages apart.
 #[derive(Clone, Copy, Debug)]
@@ -70,10 +69,4 @@ pub(super) fn replace(found: Keyed, message: &Subject<'_>) -> Result<Keyed, KeyP
         key: given.key,
         ..found
     })
-}
-
-/// Whether a value is the all-zero UUID: with or without hyphens, in braces, or as a URN.
-pub(crate) fn is_nil(value: &str) -> bool {
-    let value = value.trim().trim_matches(['{', '}']);
-    value.ends_with("0000") && Uuid::try_parse(value).is_ok_and(|uuid| uuid.is_nil())
 }

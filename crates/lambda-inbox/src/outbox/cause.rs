@@ -4,8 +4,8 @@
 //! service must then recognise what it already has. So the id comes from the message that is handled and from the number of the
 //! publication, and is the same in each run.
 
-use crate::record::message::idempotency_key;
-use crate::record::raw::Raw;
+use crate::handler::message::idempotency_key;
+use crate::source::raw::Raw;
 use lambda_inbox_store::Entry;
 use std::time::SystemTime;
 use uuid::{Builder, Uuid};

@@ -47,9 +47,10 @@ pub(crate) use relay::send_all;
 pub(crate) use scope::{Published, Scope};
 
 use crate::address::Address;
-use crate::handler::{Advice, BoxError};
+use crate::error::BoxError;
+use crate::handler::Advice;
+use crate::handler::message::Message;
 use crate::key::OUTBOX_ID as ID;
-use crate::record::message::Message;
 use cause::Cause;
 use lambda_inbox_connect::facts::{self, ATTRIBUTES_MAX, DELAY_MAX, MESSAGE_BYTES_MAX};
 use lambda_inbox_connect::sqlstate;

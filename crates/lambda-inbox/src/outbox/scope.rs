@@ -1,7 +1,7 @@
 //! What [`publish`](super::publish) knows about the handler that calls it.
 
 use super::cause::Cause;
-use crate::record::raw::Raw;
+use crate::source::raw::Raw;
 use lambda_inbox_connect::table::{SCHEMA, TRACE_ID};
 use lambda_inbox_store::{Entry, Profile, Schema, Table};
 use sqlx::PgConnection;

@@ -1,14 +1,13 @@
 //! The user's code, without a connection.
 
-use crate::attempt::supervise::{Fault, supervise};
-use crate::attempt::verdicts;
 use crate::batch::Batch;
+use crate::batch::supervise::{Fault, supervise};
 use crate::batch::turns::SUSPECT_FROM;
 use crate::handler::HandlerError;
+use crate::handler::body::Decode;
+use crate::handler::message::Message;
 use crate::outcome::Verdict;
 use crate::record::Record;
-use crate::record::body::Decode;
-use crate::record::message::Message;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::future::Future;
@@ -137,11 +136,11 @@ async fn take_turn(
             batch.turns.succeeded(turn);
             Verdict::processed()
         }
-        Err(Fault::Failed(error)) => verdicts::returned(&error),
-        Err(Fault::Panicked(text)) => verdicts::panicked(&text),
+        Err(Fault::Failed(error)) => Verdict::returned(&error),
+        Err(Fault::Panicked(text)) => Verdict::panicked(&text),
         Err(Fault::Stopped) => {
             batch.turns.stopped();
-            verdicts::stopped(&batch.deadline, turn.began.elapsed())
+            Verdict::stopped(&batch.deadline, turn.began.elapsed())
         }
     }
 }

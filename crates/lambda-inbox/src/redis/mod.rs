@@ -33,7 +33,8 @@ pub(crate) use rounds::Rounds;
 pub(crate) use server::Server;
 
 use self::handler::Decoding;
-use crate::record::body::{self, Decode};
+use crate::handler::body;
+use crate::handler::body::Decode;
 use crate::service::InboxService;
 use crate::settings::Settings;
 use aws_lambda_events::sqs::SqsMessage;

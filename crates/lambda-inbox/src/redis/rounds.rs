@@ -6,11 +6,10 @@
 use super::handler::Run;
 use super::server::{Request, Server};
 use super::step::{Answer, Step};
-use crate::attempt::verdicts;
-use crate::batch::Batch;
+use crate::batch::{Batch, span};
 use crate::error::Outage;
+use crate::metrics;
 use crate::outcome::{Outcome, Verdict};
-use crate::{metrics, span};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -250,7 +249,7 @@ impl<'a> State<'a> {
                 Ok(Answer::Done(stored)) => {
                     let entry = self.batch.records[position].entry();
                     let other = (!entry.fingerprint.agrees_with(stored)).then(|| stored.clone());
-                    let verdict = verdicts::existing(other, entry, self.batch.settings.mismatch);
+                    let verdict = Verdict::existing(other, entry, self.batch.settings.mismatch);
                     self.done.insert(position, verdict);
                 }
             }

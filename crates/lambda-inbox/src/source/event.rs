@@ -3,8 +3,9 @@
 //! A typed event fails as a whole: one record that does not fit would send the other nine back too. So we check only
 //! the event's shape here, and decode each record on its own.
 
-use super::json::Object;
-use crate::record::raw::Raw;
+use super::raw::Raw;
+use crate::error::EventError;
+use crate::json::object::Object;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
@@ -37,14 +38,14 @@ impl InboxEvent {
     }
 
     /// The event's text, if it is an object. serde also reads a struct from a list of its values.
-    pub(super) fn object(&self) -> Result<&str, EventError> {
+    pub(crate) fn object(&self) -> Result<&str, EventError> {
         let text = Some(self.0.get()).filter(|text| text.starts_with('{'));
         text.ok_or(EventError::NotAnObject)
     }
 }
 
 /// The raw records of an SQS event.
-pub(super) fn records<'a>(event: &Object<'a>) -> Result<Vec<&'a RawValue>, EventError> {
+pub(crate) fn records<'a>(event: &Object<'a>) -> Result<Vec<&'a RawValue>, EventError> {
     let records = event.list("Records").ok_or_else(|| refusal(event))?;
     match foreign_source(&records) {
         Some(event_source) => Err(EventError::OtherSource { event_source }),
@@ -83,69 +84,6 @@ fn foreign_source(records: &[&RawValue]) -> Option<String> {
 }
 
 const SQS: &str = "aws:sqs";
-
-/// The invocation's event cannot be processed.
-#[derive(Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum EventError {
-    /// The event is a string, a number, a list or null.
-    #[error("the event is not a JSON object")]
-    NotAnObject,
-    /// `Records` is not a list.
-    #[error("the event's \"Records\" is not a list")]
-    RecordsNotAList,
-    /// The list is called `records`, as in many hand-made test events.
-    #[error("the event has \"records\" where SQS sends \"Records\", with a capital R")]
-    LowerCaseRecords,
-    /// The event has no `Records`.
-    #[error("the event is {what}")]
-    Unrecognised {
-        /// What it looks like.
-        what: &'static str,
-    },
-    /// The records are from another service.
-    #[error("the event's records are from {}", printable(.event_source))]
-    OtherSource {
-        /// Their `eventSource`.
-        event_source: String,
-    },
-    /// The event lacks a field that AWS always sends for its source.
-    #[error("the event is from {event_source}, but lacks {field}")]
-    Lacks {
-        /// Its `eventSource`.
-        event_source: String,
-        /// The field.
-        field: &'static str,
-    },
-    /// The mapping has a tumbling window.
-    #[error(
-        "the event is of a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0"
-    )]
-    Window,
-    /// The time-ordered layout needs a time that AWS has set.
-    #[error(
-        "the time-ordered layout cannot take Kafka, RabbitMQ or ActiveMQ, because their times are the producers'; set \
-         LAMBDA_INBOX_LAYOUT to keyed"
-    )]
-    Layout,
-    /// The inbox is on Redis, and the event is of a stream or a broker.
-    #[cfg(feature = "redis")]
-    #[error(
-        "an inbox on Redis reads SQS only, because it cannot park a record that keeps failing; take Postgres for this source"
-    )]
-    Redis,
-}
-
-lambda_inbox_connect::debug_is_text!(EventError);
-
-/// Enough of a source to recognise it, without characters that could break a log line.
-fn printable(source: &str) -> String {
-    source
-        .chars()
-        .filter(|c| c.is_ascii_graphic())
-        .take(40)
-        .collect()
-}
 
 #[cfg(test)]
 mod tests {

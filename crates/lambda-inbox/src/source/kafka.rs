@@ -3,7 +3,7 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-msk.html>
 
 use super::item::{Item, decode, encode};
-use super::json::{Lacks, Object};
+use crate::json::object::{Lacks, Object};
 
 pub(super) fn items(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
     let partitions = event.object("records");

@@ -1,46 +1,24 @@
-//! Where records come from, and what the source is told. The event itself says which source it is.
+//! Reads the events of the six sources. The event itself says which source it is.
 
+pub(crate) mod decode;
 pub(crate) mod event;
 pub(crate) mod item;
-pub(crate) mod json;
 mod kafka;
 mod mq;
+mod nil;
 mod packed;
-pub(crate) mod sqs;
+pub(crate) mod raw;
 mod streams;
 
-use self::event::{EventError, InboxEvent};
+pub(crate) use self::nil::is_nil;
+
 use self::item::Item;
-use self::json::Object;
-use crate::record::Record;
-
-/// What an event brings.
-pub(crate) enum Delivery {
-    /// SQS takes single records back.
-    Sqs(Vec<Record>),
-    /// The other sources deliver the whole batch again, unless every record is done. It is empty if a person only wants
-    /// parked records to run.
-    Whole(Vec<Record>),
-}
-
-/// The records, in the order of arrival. Drops the event's text, which may be 6 MB.
-///
-/// # Errors
-/// [`EventError`] if the event is from no source that Lambda polls.
-pub(crate) fn read(event: InboxEvent) -> Result<Delivery, EventError> {
-    if let Some(usual) = event.messages() {
-        return Ok(Delivery::Sqs(sqs::records(usual)));
-    }
-    let event = Object::read(event.object()?);
-    match items(&event)? {
-        Some(items) => Ok(Delivery::Whole(item::records(items))),
-        None => sqs::read_one_by_one(&event).map(Delivery::Sqs),
-    }
-}
+use crate::error::EventError;
+use crate::json::object::Object;
 
 /// `None` if the event is not from one of the other five sources. Cold code is compiled for size, and consumers of SQS link it too.
 #[cold]
-fn items(event: &Object<'_>) -> Result<Option<Vec<Item>>, EventError> {
+pub(crate) fn items(event: &Object<'_>) -> Result<Option<Vec<Item>>, EventError> {
     if event.text("lambdaInbox").as_deref() == Some("parked") {
         return Ok(Some(Vec::new()));
     }

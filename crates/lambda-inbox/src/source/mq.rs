@@ -3,9 +3,9 @@
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-mq.html>
 
+use super::is_nil;
 use super::item::{Item, encode};
-use super::json::{Lacks, Object};
-use crate::key::is_nil;
+use crate::json::object::{Lacks, Object};
 
 pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
     const QUEUES: &str = "rmqMessagesByQueue";

@@ -4,8 +4,8 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-ddb.html>
 
 use super::item::{Item, decode, encode};
-use super::json::{Lacks, Object};
 use super::packed::unpack;
+use crate::json::object::{Lacks, Object};
 use serde_json::Value;
 
 /// Parts of a packed record share its `eventID`, also if Lambda has unpacked them. So those after the first get a number.

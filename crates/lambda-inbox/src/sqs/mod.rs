@@ -2,7 +2,10 @@
 
 mod attributes;
 mod client;
+#[cfg(feature = "poll")]
+pub(crate) mod hidden;
 mod queue;
+pub(crate) mod redelivery;
 
 pub(crate) use attributes::Rules;
 pub use attributes::{Attributes, RETENTION_DEFAULT};

@@ -1,0 +1,62 @@
+//! The verdicts that are the same on each engine.
+
+use crate::deadline::Deadline;
+use crate::handler::HandlerError;
+use crate::outcome::{Mark, Outcome, Verdict};
+use crate::settings::MismatchPolicy;
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::{Entry, StoredFingerprint};
+use std::time::Duration;
+
+impl Verdict {
+    /// The handler did not end in time.
+    pub(crate) fn stopped(deadline: &Deadline, ran: Duration) -> Self {
+        let mark = match ran < deadline.fair_turn() {
+            true => Mark::Hurried,
+            false => Mark::None,
+        };
+        let (ran, why) = (ran.as_secs_f64(), deadline.why_stopped());
+        Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).marked(mark)
+    }
+
+    pub(crate) fn duplicate() -> Self {
+        Self::new(Outcome::Duplicate, "committed by an earlier delivery")
+    }
+
+    /// The key was already committed.
+    pub(crate) fn existing(
+        other_body: Option<StoredFingerprint>,
+        entry: &Entry,
+        policy: MismatchPolicy,
+    ) -> Self {
+        let Some(other) = other_body else {
+            return Self::duplicate();
+        };
+        let reason = format!(
+            "the same key was committed for another body (fingerprint {other}, this one has {}): the \
+         key is too coarse, or its numbers start over (see the mismatch policy)",
+            entry.fingerprint
+        );
+        let verdict = Self::new(Outcome::Mismatch, reason);
+        match policy {
+            MismatchPolicy::Report => verdict,
+            MismatchPolicy::Skip => verdict.marked(Mark::Skipped),
+        }
+    }
+
+    /// What a handler's error says by itself.
+    pub(crate) fn returned(error: &HandlerError) -> Self {
+        let outcome = match error.is_permanent() {
+            true => Outcome::Poison,
+            false => Outcome::Failed,
+        };
+        Self {
+            retry_pause: error.retry_pause(),
+            ..Self::new(outcome, chain(error.error()))
+        }
+    }
+
+    pub(crate) fn panicked(text: &str) -> Self {
+        Self::failed(format!("the handler panicked: {text}")).marked(Mark::HandlerBug)
+    }
+}

@@ -1,0 +1,68 @@
+//! Turns a message's body into the type that the handler takes.
+
+use crate::json::misfit::misfit;
+use crate::source::decode::DecodeError;
+use crate::source::raw::Raw;
+use lambda_inbox_store::without_bom;
+use serde::de::DeserializeOwned;
+
+/// Takes a record and its innermost body. A failure is permanent, because the same bytes fail again.
+pub(crate) type Decode<T> = fn(&Raw, Option<&str>) -> Result<T, DecodeError>;
+
+/// A JSON body, as any type that serde can read.
+pub(crate) fn json<T: DeserializeOwned>(_: &Raw, body: Option<&str>) -> Result<T, DecodeError> {
+    let body = without_bom(body.ok_or(DecodeError::NoBody)?);
+    serde_json::from_str(body).map_err(|error| DecodeError::Body {
+        problem: misfit::<T>(body, &error),
+        line: error.line(),
+        column: error.column(),
+    })
+}
+
+/// The innermost body, byte for byte.
+pub(crate) fn text(_: &Raw, body: Option<&str>) -> Result<String, DecodeError> {
+    body.map(str::to_owned).ok_or(DecodeError::NoBody)
+}
+
+/// The innermost body, also if it is no text. A tombstone's is empty.
+pub(crate) fn bytes(record: &Raw, body: Option<&str>) -> Result<Vec<u8>, DecodeError> {
+    Ok(innermost(record, body).unwrap_or_default().to_vec())
+}
+
+pub(crate) fn innermost<'a>(record: &'a Raw, body: Option<&'a str>) -> Option<&'a [u8]> {
+    let text = body.filter(|_| !record.is_a_tombstone());
+    record.binary().or(text.map(str::as_bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use aws_lambda_events::sqs::SqsMessage;
+
+    #[derive(Debug, serde::Deserialize)]
+    struct Payment {
+        #[expect(dead_code, reason = "only its decoding matters")]
+        amount: u64,
+    }
+
+    #[test]
+    fn a_body_that_does_not_fit_is_told_without_quoting_it() {
+        let cases = [
+            (
+                Some(r#"{"amount":"4111-secret"}"#),
+                "field `amount`: expected u64",
+            ),
+            (Some(r#"{"secret":1}"#), "field `amount` is missing"),
+            (Some("secret"), "not valid JSON"),
+            (Some(r#"{"amount":"#), "ends too early"),
+            (Some(""), "ends too early"),
+            (None, "no body"),
+        ];
+        for (body, text) in cases {
+            let error = json::<Payment>(&SqsMessage::default().into(), body);
+            let error = error.unwrap_err().to_string();
+            assert!(error.contains(text), "{body:?}: {error}");
+            assert!(!error.contains("secret"), "{body:?}: {error}");
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! For tools that must read a record as a consumer does.
+
+use crate::envelope::{Envelope, is_s3_test_event};
+use crate::error::BoxError;
+use crate::key::{Key, KeyStrategy, by_message_id};
+use crate::source::decode::decode;
+use serde_json::value::RawValue;
+
+impl KeyStrategy {
+    /// The same as [`key_of`](Self::key_of), for a raw entry of an event's `Records`. Made for `inboxctl`, and not stable.
+    ///
+    /// # Errors
+    /// If the record is no SQS message, or has no such key. The text never quotes the body.
+    #[doc(hidden)]
+    pub async fn key_of_record(
+        &self,
+        record: &RawValue,
+        envelopes: &[Envelope],
+    ) -> Result<Key, BoxError> {
+        let message = decode(record)?;
+        if message.body.as_deref().is_some_and(is_s3_test_event) {
+            return Ok(by_message_id(&message.into())?.key);
+        }
+        self.key_of(&message, envelopes).await
+    }
+}

@@ -1,0 +1,96 @@
+//! A handler has failed, panicked, run out of time or broken its transaction. We roll back, and say what may follow.
+
+use super::retry::Setback;
+use super::set::Set;
+use super::verdicts;
+use super::worker::Worker;
+use crate::batch::Batch;
+use crate::batch::supervise::Fault;
+use crate::batch::turns::Turn;
+use crate::handler::{BulkError, HandlerError};
+use crate::outcome::Verdict;
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::{BoundaryViolation, Claim};
+use std::collections::HashMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// We wait for the roll-back of a stopped handler for the time that it ran divided by this, but at least
+/// [`ROLL_BACK_MIN`], which is about what a new connection costs.
+const ROLL_BACK_PART: u32 = 10;
+const ROLL_BACK_MIN: Duration = Duration::from_millis(20);
+
+pub(super) async fn roll_back(
+    worker: &mut Worker<'_>,
+    claim: Claim,
+    set: &mut Set,
+    fault: Fault,
+    turn: Turn,
+) -> Setback {
+    let batch = worker.batch;
+    let is_used = claim.has_a_used_session();
+    let until = batch.deadline.settle_until();
+    match fault {
+        Fault::Failed(BulkError::Whole(error)) => {
+            let connection = claim.roll_back(until).await;
+            worker.put_back(connection.filter(|_| !error.is_of_the_session()));
+            whole(batch, &error, is_used)
+        }
+        Fault::Failed(BulkError::Messages(failed)) => {
+            worker.put_back(claim.roll_back(until).await);
+            named(batch, set, &failed.into_iter().collect())
+        }
+        Fault::Panicked(text) => {
+            drop(claim.roll_back(until).await);
+            Setback::Failed(Verdict::panicked(&text))
+        }
+        Fault::Stopped => {
+            let ran = turn.began.elapsed();
+            let verdict = Verdict::stopped(&batch.deadline, ran);
+            batch.turns.stopped();
+            // If its statement still runs, no answer comes, and waiting for one takes the time of the other messages.
+            // So we soon close the connection, and the server rolls back.
+            let soon = Instant::now() + (ran / ROLL_BACK_PART).max(ROLL_BACK_MIN);
+            worker.put_back(claim.roll_back(soon.min(until)).await);
+            Setback::Failed(verdict)
+        }
+    }
+}
+
+/// The handler returned `Ok`, but the proof failed. `is_used` if another handler had the session before.
+pub(super) fn violated(batch: &Batch, violation: BoundaryViolation, is_used: bool) -> Setback {
+    let verdict = verdicts::violated(&violation.to_string(), &batch.settings.consumer);
+    match is_used && violation == BoundaryViolation::SwallowedError {
+        true => Setback::Leftover(verdict),
+        false => Setback::Failed(verdict),
+    }
+}
+
+/// The handler returned an error for the whole set.
+fn whole(batch: &Batch, error: &HandlerError, is_used: bool) -> Setback {
+    let verdict = verdicts::failed(error, &batch.settings.consumer);
+    if error.is_permanent() {
+        Setback::Failed(verdict)
+    } else if error.is_worth_another_run() {
+        Setback::Conflict(chain(error.error()))
+    } else if is_used && error.is_after_an_ignored_error() {
+        Setback::Leftover(verdict)
+    } else {
+        Setback::Failed(verdict)
+    }
+}
+
+/// The handler named the messages that failed, and the others run again.
+fn named(batch: &Batch, set: &mut Set, failed: &HashMap<String, HandlerError>) -> Setback {
+    let all = set.positions.len();
+    set.decide(batch, |record| {
+        let error = failed.get(record.id()?)?;
+        Some(verdicts::failed(error, &batch.settings.consumer))
+    });
+    match set.positions.len() < all {
+        true => Setback::OthersFailed,
+        false => Setback::Failed(Verdict::failed(
+            "the handler named no message of the batch as failed",
+        )),
+    }
+}

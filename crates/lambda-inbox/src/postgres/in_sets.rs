@@ -1,0 +1,159 @@
+//! Runs many messages at once. One poison message, or one that never finishes, must not fail ten thousand others.
+//!
+//! New messages run as one set, which gets all the time if nothing else waits. Messages that were received before run
+//! apart from them, in sets that get four times smaller with each receive. A set that fails or takes too long is
+//! halved, down to single messages, which then get their verdict.
+
+use super::parking;
+use super::retry::{self, Attempt};
+use super::set::Set;
+use super::worker::Worker;
+use crate::batch::Batch;
+use crate::batch::turns::SUSPECT_FROM;
+use crate::error::Outage;
+use crate::outcome::Verdict;
+use crate::record::Record;
+use lambda_inbox_store::RowClaim;
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+use tokio::time::Instant;
+
+/// Sets get this many times smaller with each receive.
+const SMALLER: usize = 4;
+
+/// Runs a handler that takes all messages of a batch: a function, or one SQL statement.
+pub(crate) async fn run(handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
+    let Some(mut worker) = Worker::up_to(batch.records.len().min(1), batch).await.pop() else {
+        return Ok(());
+    };
+    worker.connect(true).await?;
+    let mut waves = waves(&batch.records);
+    let is_whole = batch.records.iter().any(|it| it.raw.origin.is_some());
+    if is_whole && (waves.len() > 1 || batch.records.iter().any(|it| it.receives > 1)) {
+        skip_duplicates(&mut worker).await;
+        waves = self::waves(&batch.records);
+    }
+    while let Some(wave) = waves.pop_front() {
+        let mut sets = sets(&worker, &wave);
+        while let Some(mut set) = sets.pop_front() {
+            if !batch.deadline.may_start() {
+                let verdict = set.last_verdict.take().unwrap_or_else(Verdict::no_time);
+                set.give_up(batch, &verdict);
+                continue;
+            }
+            let sets_waiting = sets.len() + usize::from(!waves.is_empty());
+            set.limit = Some((latest(batch, &set, sets_waiting), sets_waiting));
+            if let Err(setback) = handler.attempt(&mut worker, &mut set).await {
+                sets.extend(retry::run(setback, handler, &mut worker, set).await?);
+            }
+        }
+        parking::note_failures(&mut worker, &wave).await;
+        for position in wave {
+            worker.stop_group_if_failed(&batch.records[position]);
+        }
+    }
+    worker.leave().await;
+    Ok(())
+}
+
+/// A source that repeats whole batches needs all records proven in one invocation. If duplicates took their turns in many small sets,
+/// a large batch might never end. If this fails, they do take them.
+pub(crate) async fn skip_duplicates(worker: &mut Worker<'_>) {
+    let batch = worker.batch;
+    let keyed = batch.records.iter().enumerate();
+    let (positions, entries): (Vec<_>, Vec<_>) = keyed
+        .filter_map(|(at, it)| Some((at, it.entry.clone()?)))
+        .unzip();
+    let rows = Box::pin(worker.read(entries, batch.deadline.before_handler())).await;
+    for (position, row) in positions.into_iter().zip(rows.unwrap_or_default()) {
+        if matches!(
+            row,
+            RowClaim::Existing {
+                other_body: None,
+                ..
+            }
+        ) {
+            batch.decide(position, Verdict::duplicate());
+        }
+    }
+}
+
+/// A set gets half of the remaining time, so that its parts and other sets can still run. A new set or a single message
+/// gets all of it if nothing else waits.
+fn latest(batch: &Batch, set: &Set, sets_waiting: usize) -> Instant {
+    let has_all = sets_waiting == 0 && (set.is_new || set.positions.len() == 1);
+    match has_all {
+        true => batch.deadline.handler_until(),
+        false => batch.deadline.half_time(Instant::now()),
+    }
+}
+
+/// Splits the records into waves that run one after the other. A record is in a later wave than all before it that have its key
+/// or its group. So no handler has to keep an order within a set.
+fn waves(records: &[Record]) -> VecDeque<Vec<usize>> {
+    let mut waves = VecDeque::new();
+    let (mut of_key, mut of_group) = (HashMap::with_capacity(records.len()), HashMap::new());
+    let open = records.iter().enumerate();
+    for (position, record) in open.filter(|(_, it)| it.verdict.get().is_none()) {
+        // The first wave that is free for each.
+        let key = record
+            .entry
+            .as_ref()
+            .map(|it| of_key.entry(&it.key).or_insert(0));
+        // A handler names failed messages by their ids, and a producer for RabbitMQ may use one twice.
+        let id = record.raw.origin.as_ref().and(record.id());
+        let group = record
+            .group
+            .as_deref()
+            .or(id)
+            .map(|it| of_group.entry(it).or_insert(0));
+        let wave = key
+            .iter()
+            .chain(&group)
+            .map(|free| **free)
+            .max()
+            .unwrap_or(0);
+        key.into_iter()
+            .chain(group)
+            .for_each(|free| *free = wave + 1);
+        match waves.get_mut(wave) {
+            Some(positions) => Vec::push(positions, position),
+            None => waves.push_back(vec![position]),
+        }
+    }
+    waves
+}
+
+/// Groups messages with different keys into their first sets, by receive count.
+fn sets(worker: &Worker<'_>, positions: &[usize]) -> VecDeque<Set> {
+    let (batch, all) = (worker.batch, positions.len());
+    // Other sources than SQS count no receives, so the records of a wave share the highest count that we know.
+    let records = positions.iter().map(|&it| &batch.records[it]);
+    let counted = records.filter(|it| it.raw.origin.is_some() && it.refusal.is_none());
+    let shared = counted.map(|it| it.receives).max();
+    let (mut open, random) = (Vec::with_capacity(all), RandomState::new());
+    for &position in positions {
+        let record = &batch.records[position];
+        if let Some(refusal) = &record.refusal {
+            batch.decide(position, refusal.clone());
+        } else if worker.is_behind_a_failure(record) {
+            batch.decide(position, Verdict::behind_a_failure());
+        } else {
+            let receives = shared.unwrap_or(record.receives);
+            // Otherwise the same messages would be with or behind one that never ends each time.
+            let lot = (receives >= SUSPECT_FROM).then(|| random.hash_one(position));
+            open.push((receives, lot, position));
+        }
+    }
+    open.sort_unstable();
+    let mut sets = VecDeque::new();
+    for alike in open.chunk_by(|a, b| a.0 == b.0) {
+        let smaller = SMALLER.saturating_pow(alike[0].0.saturating_sub(1));
+        for set in alike.chunks(all.div_ceil(smaller)) {
+            let mut positions: Vec<usize> = set.iter().map(|it| it.2).collect();
+            positions.sort_unstable();
+            sets.push_back(Set::new(batch, positions));
+        }
+    }
+    sets
+}

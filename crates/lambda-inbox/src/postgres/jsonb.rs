@@ -1,0 +1,78 @@
+//! Postgres's `jsonb` refuses some JSON: a NUL in a text, and half of a surrogate pair. One such body would fail the
+//! whole statement, so we find it first.
+
+use crate::envelope::Unwrapped;
+use crate::source::decode::DecodeError;
+use crate::source::raw::Raw;
+use lambda_inbox_store::without_bom;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+/// The innermost body, if `jsonb` takes it.
+pub(crate) fn for_jsonb<'a>(
+    record: &'a Raw,
+    content: &'a Unwrapped,
+) -> Result<&'a str, DecodeError> {
+    if content.offloaded.is_some() {
+        return Err(DecodeError::Offloaded);
+    }
+    if record.binary().is_some() {
+        return Err(DecodeError::NoText);
+    }
+    let body = without_bom(content.body(record).ok_or(DecodeError::NoBody)?);
+    let not_json = |error: serde_json::Error| DecodeError::Body {
+        problem: "not JSON that Postgres takes".to_owned(),
+        line: error.line(),
+        column: error.column(),
+    };
+    // Only `\u` escapes can be valid JSON that `jsonb` refuses. Without one we need no value tree.
+    if body.contains("\\u") {
+        let value: Value = serde_json::from_str(body).map_err(not_json)?;
+        if has_nul(&value) {
+            return Err(DecodeError::Nul);
+        }
+    } else {
+        serde_json::from_str::<IgnoredAny>(body).map_err(not_json)?;
+    }
+    Ok(body)
+}
+
+fn has_nul(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text.contains('\0'),
+        Value::Array(values) => values.iter().any(has_nul),
+        Value::Object(fields) => fields
+            .iter()
+            .any(|(name, v)| name.contains('\0') || has_nul(v)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use aws_lambda_events::sqs::SqsMessage;
+
+    #[test]
+    fn what_jsonb_refuses_is_refused_before() {
+        let cases = [
+            (r#"{"a":1}"#, true),
+            ("17", true),
+            (r#""back\\u0000slash""#, true),
+            (r#"{"a":"left\u0000right"}"#, false),
+            (r#"{"a\u0000":1}"#, false),
+            (r#"{"a":"\ud83d"}"#, false),
+            ("nope", false),
+            ("", false),
+        ];
+        for (body, taken) in cases {
+            let mut record = SqsMessage::default();
+            record.body = Some(body.to_owned());
+            assert_eq!(
+                for_jsonb(&record.into(), &Unwrapped::default()).is_ok(),
+                taken,
+                "{body}"
+            );
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! What happens if an attempt fails: verdicts, another attempt, or two smaller sets.
+
+use super::set::Set;
+use super::stop::stop_at;
+use super::worker::Worker;
+use super::{no_partition, verdicts};
+use crate::batch::Batch;
+use crate::error::Outage;
+use crate::outcome::Verdict;
+use futures_util::future::BoxFuture;
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::{ErrorKind, Stage, StoreError};
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How often messages run again at once after a deadlock or a serialisation failure.
+const CONFLICT_RETRIES_MAX: u32 = 3;
+
+/// The pause before the first of these runs. It doubles each time.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(10);
+
+/// How long the claim of a part waits while we search for the busy keys of a set.
+const PART_WAIT: Duration = Duration::from_millis(5);
+
+/// How many claims may fail while we search for busy keys; the rest is then reported as busy. This takes about two seconds.
+/// Without a limit, a thousand keys that another delivery holds would take twenty. We count claims, because on a slow
+/// server two seconds would report messages that nobody holds.
+const SEARCH_MAX: u32 = 200;
+
+/// A kind of handler: one in Rust, or an SQL statement.
+pub(crate) trait Attempt: Send + Sync {
+    /// Claims a set and runs it once. After `Ok` each record has its verdict, which may wait for the disk;
+    /// after `Err` those in the set have none.
+    fn attempt<'a>(
+        &'a self,
+        worker: &'a mut Worker<'_>,
+        set: &'a mut Set,
+    ) -> BoxFuture<'a, Result<(), Setback>>;
+
+    /// Whether it takes many messages at once.
+    fn takes_many(&self) -> bool;
+}
+
+/// Why an attempt has left records without a verdict.
+pub(crate) enum Setback {
+    /// The set failed as a whole, but a part of it may succeed. If it has one message, this is its verdict.
+    Failed(Verdict),
+    /// They were rolled back with others, which have left the set.
+    OthersFailed,
+    /// There was a deadlock, a serialisation failure or the like, and everything was rolled back.
+    Conflict(String),
+    /// An earlier message may have left something in the session that caused this. If a new session fails too, the
+    /// verdict holds.
+    Leftover(Verdict),
+    /// One of our own statements failed, or the connection did.
+    Database(StoreError),
+}
+
+/// Runs a set again until it has its verdicts or is split. Returns the parts. A single message is never split.
+///
+/// # Errors
+/// If the database cannot be used. The records have no verdict then, and the next set would fail the same way.
+pub(crate) async fn run(
+    mut setback: Setback,
+    handler: &dyn Attempt,
+    worker: &mut Worker<'_>,
+    mut set: Set,
+) -> Result<Vec<Set>, Outage> {
+    let batch = worker.batch;
+    let (mut is_fresh, mut conflicts) = (false, 0);
+    // The verdict to use if there is no other connection to retry on.
+    let mut leftover = None;
+    loop {
+        let turn = batch.turns.begin();
+        let has_time = batch.deadline.may_start() && stop_at(worker, &set, turn) > turn.began;
+        let may_reconnect = has_time && !is_fresh;
+        if let Setback::Database(error) = &setback
+            && error.kind() == ErrorKind::Conflict
+        {
+            setback = Setback::Conflict(chain(error));
+        }
+        let reconnects = match setback {
+            Setback::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
+                sleep(CONFLICT_PAUSE * 2_u32.pow(conflicts)).await;
+                conflicts += 1;
+                false
+            }
+            Setback::Leftover(verdict) if may_reconnect => {
+                leftover = Some(verdict);
+                true
+            }
+            Setback::Database(error) if error.kind() == ErrorKind::Connection => {
+                let is_ours = matches!(error.stage(), Stage::Statement | Stage::Settle);
+                if is_ours && error.is_in_doubt() {
+                    set.last_verdict = Some(verdicts::unknown(&error));
+                }
+                // The connection failed twice while our statements ran. So one of the messages causes it, not the
+                // network.
+                if is_fresh && is_ours && set.positions.len() > 1 {
+                    return Ok(halves(set));
+                }
+                if !may_reconnect {
+                    return match verdicts::in_doubt(&set).or(leftover) {
+                        Some(verdict) => Ok(end(batch, set, &verdict)),
+                        None => give_up(worker, set, &error),
+                    };
+                }
+                true
+            }
+            Setback::Database(error) => return give_up(worker, set, &error),
+            Setback::Conflict(reason) => return Ok(split(batch, set, Verdict::failed(reason))),
+            Setback::Failed(verdict) | Setback::Leftover(verdict) => {
+                return Ok(split(batch, set, verdict));
+            }
+            Setback::OthersFailed if set.positions.is_empty() => return Ok(Vec::new()),
+            Setback::OthersFailed => return Ok(vec![set]),
+        };
+        // After a conflict the connection has worked, so if it fails now, another is worth a try.
+        is_fresh = reconnects;
+        if reconnects {
+            worker.renew();
+        }
+        match handler.attempt(worker, &mut set).await {
+            Ok(()) => return Ok(Vec::new()),
+            Err(next) => setback = next,
+        }
+    }
+}
+
+/// What follows an error of the database if the same set does not run again.
+fn give_up(worker: &mut Worker<'_>, set: Set, error: &StoreError) -> Result<Vec<Set>, Outage> {
+    let reason = match error.kind() {
+        ErrorKind::Busy => return Ok(look_for_busy(worker, set)),
+        ErrorKind::Refused if error.lacks_a_partition() => no_partition::reason(worker.batch, &set),
+        ErrorKind::Refused | ErrorKind::Conflict => chain(error),
+        // The server had taken the claim and then refused the COMMIT, so this is the messages' own error.
+        ErrorKind::Connection if error.stage() == Stage::Settle => chain(error),
+        ErrorKind::Connection | ErrorKind::Setup => return Err(Outage(chain(error))),
+    };
+    let verdict = Verdict::failed(reason).with_sqlstate(error.sqlstate());
+    Ok(split(worker.batch, set, verdict))
+}
+
+/// Splits a set that waited for another delivery in two. Each part waits less.
+fn look_for_busy(worker: &mut Worker<'_>, mut set: Set) -> Vec<Set> {
+    let busy = verdicts::busy(&set);
+    set.claim_wait = PART_WAIT;
+    worker.busy_claims += 1;
+    match worker.busy_claims < SEARCH_MAX {
+        true => split(worker.batch, set, busy),
+        false => end(worker.batch, set, &busy),
+    }
+}
+
+/// Splits a set that failed in two. A single message gets its verdict instead.
+fn split(batch: &Batch, mut set: Set, verdict: Verdict) -> Vec<Set> {
+    if set.positions.len() < 2 {
+        return end(batch, set, &verdict);
+    }
+    set.last_verdict = Some(verdict);
+    halves(set)
+}
+
+fn halves(mut set: Set) -> Vec<Set> {
+    set.is_new = false;
+    let right = Set {
+        positions: set.positions.split_off(set.positions.len() / 2),
+        last_verdict: set.last_verdict.clone(),
+        ..set
+    };
+    vec![set, right]
+}
+
+/// Gives all records the verdict, so that no part is left to run.
+fn end(batch: &Batch, mut set: Set, verdict: &Verdict) -> Vec<Set> {
+    match set.positions[..] {
+        [only] => batch.decide(only, verdict.clone()),
+        _ => set.give_up(batch, verdict),
+    }
+    Vec::new()
+}

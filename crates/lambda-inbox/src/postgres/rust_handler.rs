@@ -1,0 +1,195 @@
+//! One attempt: claim, handler, settle. The same code runs one message or many.
+
+use super::retry::{Attempt, Setback};
+use super::set::Set;
+use super::stop::{stop_at, until_idle};
+use super::worker::{Unflushed, Worker};
+use super::{failed, verdicts};
+use crate::batch::supervise::supervise;
+use crate::handler::body::Decode;
+use crate::handler::message::Message;
+use crate::handler::{BulkError, BulkHandler, Handler};
+use crate::outbox::Scope;
+use crate::outcome::Verdict;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use lambda_inbox_store::{Claim, Claimed, Held, Settled};
+use sqlx::PgConnection;
+use std::sync::Arc;
+use tracing::Span;
+
+/// A handler in Rust, for one message or for many. The other kind is an SQL statement.
+pub(crate) struct RustHandler<T, H> {
+    handler: H,
+    decode: Decode<T>,
+    #[expect(clippy::type_complexity, reason = "the signature of a bulk handler")]
+    call: for<'a> fn(
+        &'a H,
+        &'a [Message<T>],
+        &'a mut PgConnection,
+    ) -> BoxFuture<'a, Result<(), BulkError>>,
+    takes_many: bool,
+}
+
+impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
+    async fn run(&self, worker: &mut Worker<'_>, set: &mut Set) -> Result<(), Setback> {
+        let Some((mut claim, messages)) = self.claim(worker, set).await? else {
+            return Ok(());
+        };
+        let batch = worker.batch;
+        // How long the handler may run depends on when it began, and on who waits.
+        let turn = batch.turns.begin();
+        let is_used = claim.has_a_used_session();
+        let alone = set
+            .records(batch)
+            .next()
+            .filter(|_| set.positions.len() == 1);
+        let cause = alone.map(|it| (Arc::clone(it.entry()), Arc::clone(&it.raw)));
+        let outbox = Scope::new(&batch.published, claim.connection(), cause);
+        // In an async block, so that a panic before the first await is caught too.
+        let work = async {
+            if !messages.is_empty() {
+                let work = (self.call)(&self.handler, &messages, claim.connection());
+                outbox.run(work).await?;
+                until_idle(claim.connection()).await;
+            }
+            Ok(())
+        };
+        if let Err(fault) = supervise(|| stop_at(worker, set, turn), work).await {
+            return Err(failed::roll_back(worker, claim, set, fault, turn).await);
+        }
+        batch.turns.succeeded(turn);
+        match worker.settle(claim, set).await {
+            Settled::Committed(carried_over) => {
+                worker.carried_over = carried_over;
+                worker.flushed();
+                set.decide(batch, |record| Some(verdicts::committed(record)));
+                Ok(())
+            }
+            Settled::Unflushed(carried_over) => {
+                worker.carried_over = carried_over;
+                worker
+                    .unflushed
+                    .extend(set.positions.drain(..).map(|position| Unflushed {
+                        position,
+                        verdict: verdicts::committed(&batch.records[position]),
+                        span: Span::current(),
+                    }));
+                Ok(())
+            }
+            Settled::Refused(failure) => Err(Setback::Database(worker.recover(*failure))),
+            Settled::Unknown(error) => Err(Setback::Database(error)),
+            Settled::Violated(violation) => Err(failed::violated(batch, violation, is_used)),
+        }
+    }
+
+    /// Decodes the bodies and claims the keys. Poison, duplicates and busy records get their verdicts and leave the set.
+    /// Returns the open transaction and the messages for the handler, if any record is left.
+    async fn claim(
+        &self,
+        worker: &mut Worker<'_>,
+        set: &mut Set,
+    ) -> Result<Option<(Claim, Vec<Message<T>>)>, Setback> {
+        let batch = worker.batch;
+        if !worker.has_claimed(set) {
+            worker.confirm().await;
+        }
+        let mut decoded = Vec::with_capacity(set.positions.len());
+        let in_doubt = verdicts::in_doubt(set);
+        set.decide(batch, |record| {
+            // An earlier message of its group could not be confirmed.
+            if worker.is_behind_a_failure(record) {
+                return Some(in_doubt.clone().unwrap_or_else(Verdict::behind_a_failure));
+            }
+            let message = record.message(self.decode, &batch.settings, &batch.deadline);
+            message.map(|message| decoded.push(message)).err()
+        });
+        if set.positions.is_empty() {
+            return Ok(None);
+        }
+        let Claimed { rows, held } = worker.claim(set).await.map_err(Setback::Database)?;
+        // A key that was there makes its record a duplicate, or a mismatch if it was committed for another body.
+        let mut messages = Vec::with_capacity(decoded.len());
+        let claimed = std::mem::take(&mut set.positions).into_iter().zip(rows);
+        for ((position, row), message) in claimed.zip(decoded) {
+            let waits = row.needs_flush() && matches!(held, Held::Claim(_));
+            match verdicts::not_won(batch, set, position, row) {
+                Some(verdict) if waits => {
+                    let span = Span::none();
+                    worker.unflushed.push(Unflushed {
+                        position,
+                        verdict,
+                        span,
+                    });
+                }
+                Some(verdict) => batch.decide(position, verdict),
+                None => {
+                    set.positions.push(position);
+                    messages.extend(message);
+                }
+            }
+        }
+        match held {
+            Held::Claim(claim) => {
+                // We hold the claim, so an earlier attempt whose answer was lost did not commit.
+                set.last_verdict = None;
+                Ok(Some((claim, messages)))
+            }
+            Held::Connection(connection) => {
+                worker.put_back(connection);
+                Ok(None)
+            }
+        }
+    }
+}
+
+impl<T: Send + Sync + 'static, H: Send + Sync> Attempt for RustHandler<T, H> {
+    fn attempt<'a>(
+        &'a self,
+        worker: &'a mut Worker<'_>,
+        set: &'a mut Set,
+    ) -> BoxFuture<'a, Result<(), Setback>> {
+        self.run(worker, set).boxed()
+    }
+
+    fn takes_many(&self) -> bool {
+        self.takes_many
+    }
+}
+
+impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
+    pub(crate) fn of_one(decode: Decode<T>, handler: H) -> Self {
+        Self {
+            handler,
+            decode,
+            call: |handler, messages, connection| {
+                Box::pin(async move {
+                    for message in messages {
+                        let handled = handler.handle(message, connection).await;
+                        handled.map_err(|error| BulkError::Whole(error.into()))?;
+                    }
+                    Ok(())
+                })
+            },
+            takes_many: false,
+        }
+    }
+}
+
+impl<T: Send + Sync + 'static, H: BulkHandler<T>> RustHandler<T, H> {
+    pub(crate) fn of_many(decode: Decode<T>, handler: H) -> Self {
+        Self {
+            handler,
+            decode,
+            call: |handler, messages, connection| {
+                Box::pin(async move {
+                    handler
+                        .handle(messages, connection)
+                        .await
+                        .map_err(Into::into)
+                })
+            },
+            takes_many: true,
+        }
+    }
+}

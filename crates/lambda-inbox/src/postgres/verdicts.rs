@@ -1,0 +1,95 @@
+//! Turns results of the store and the handler into verdicts, for all kinds of handler.
+
+use super::set::Set;
+use crate::batch::Batch;
+use crate::handler::HandlerError;
+use crate::metrics;
+use crate::outcome::{Mark, Outcome, Verdict};
+use crate::record::Record;
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::{Consumer, RowClaim, Status, StoreError};
+
+const HELD: &str = "another delivery of the same message is at work on it, or another transaction locks the \
+                               inbox's table; or there were too many such messages to look at each";
+
+pub(super) fn committed(record: &Record) -> Verdict {
+    match record.entry().status {
+        Status::Processed => Verdict::processed(),
+        Status::Ignored => Verdict::ignored(),
+    }
+}
+
+/// The verdict if we did not claim the record.
+pub(super) fn not_won(batch: &Batch, set: &Set, position: usize, row: RowClaim) -> Option<Verdict> {
+    let record = &batch.records[position];
+    Some(match row {
+        RowClaim::Won => return None,
+        // The row is ours: the COMMIT whose answer was lost did commit.
+        RowClaim::Existing {
+            other_body: None, ..
+        } if in_doubt(set).is_some() => committed(record),
+        RowClaim::Existing { other_body, .. } => {
+            Verdict::existing(other_body, record.entry(), batch.settings.mismatch)
+        }
+        RowClaim::Busy => busy(set),
+    })
+}
+
+/// Another delivery holds a key. If our last COMMIT is in doubt, our own transaction may hold it.
+pub(super) fn busy(set: &Set) -> Verdict {
+    in_doubt(set).unwrap_or_else(|| Verdict::new(Outcome::Busy, HELD))
+}
+
+/// The verdict of the last attempt, if that may have committed.
+pub(super) fn in_doubt(set: &Set) -> Option<Verdict> {
+    let last = set.last_verdict.as_ref();
+    last.filter(|last| last.outcome == Outcome::Unknown)
+        .cloned()
+}
+
+/// The answer to COMMIT did not come back.
+pub(super) fn unknown(error: &StoreError) -> Verdict {
+    let reason = format!("{}; the next delivery finds out", chain(error));
+    Verdict::new(Outcome::Unknown, reason)
+}
+
+/// The handler returned an error.
+pub(super) fn failed(error: &HandlerError, consumer: &Consumer) -> Verdict {
+    let sqlstate = error.sqlstates().next();
+    if error.is_a_refused_commit() {
+        return violated(&chain(error.error()), consumer).with_sqlstate(sqlstate);
+    }
+    if error.is_after_an_ignored_error() {
+        let reason = "an earlier SQL statement failed, and the handler went on; return its error, or if it may fail use ON \
+                      CONFLICT DO NOTHING, or run it in connection.begin() and roll that back";
+        return Verdict::failed(reason)
+            .with_sqlstate(sqlstate)
+            .marked(Mark::HandlerBug);
+    }
+    let mut verdict = Verdict::returned(error).with_sqlstate(sqlstate);
+    if let Some(reason) = verdict.reason.as_mut().filter(|_| error.is_read_only()) {
+        *reason += "; if this was the inbox's connection, the handler had ended the inbox's transaction: remove its COMMIT \
+                   or ROLLBACK";
+    }
+    verdict
+}
+
+/// The handler ended or broke the transaction.
+pub(super) fn violated(violation: &str, consumer: &Consumer) -> Verdict {
+    metrics::increment(metrics::BOUNDARY_VIOLATIONS, consumer.as_str());
+    Verdict::failed(format!("BoundaryViolation: {violation}")).marked(Mark::HandlerBug)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn the_pause_that_a_handler_asks_for_is_in_its_verdict() {
+        let pause = Duration::from_secs(90);
+        let error = HandlerError::retry_after(pause, "later");
+        let verdict = failed(&error, &Consumer::new("payments").unwrap());
+        assert_eq!(verdict.retry_pause, Some(pause));
+    }
+}
