@@ -46,7 +46,6 @@
 
 #[doc(hidden)]
 pub mod address;
-mod after;
 mod batch;
 mod deadline;
 #[cfg(feature = "emf")]
@@ -63,6 +62,8 @@ pub mod key;
 pub mod metrics;
 pub mod outbox;
 mod outcome;
+#[cfg(feature = "sqs")]
+mod pause;
 mod postgres;
 mod process;
 mod record;

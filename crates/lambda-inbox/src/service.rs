@@ -1,18 +1,15 @@
 //! One invocation from the event to the response, as the tower service that Lambda's runtime calls.
 
-use crate::batch::{Batch, response};
+use crate::batch::{Batch, Engine, response};
 use crate::deadline::Deadline;
-use crate::error::{EventError, InboxError, Outage};
-use crate::postgres::retry::Attempt;
-use crate::postgres::{in_sets, one_by_one, parking};
+use crate::error::{InboxError, Outage};
+use crate::metrics;
 use crate::record::{Delivery, Record, find_keys, read};
 use crate::settings::Settings;
 use crate::source::event::InboxEvent;
-use crate::{after, metrics};
 use aws_lambda_events::sqs::SqsBatchResponse;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use lambda_inbox_store::Layout;
 use lambda_runtime::LambdaEvent;
 use std::fmt;
 use std::sync::Arc;
@@ -32,126 +29,86 @@ use tracing::Instrument;
 #[derive(Clone)]
 pub struct InboxService {
     settings: Arc<Settings>,
-    handler: Handling,
-}
-
-/// How messages are claimed, run and settled. All else is the same for both stores.
-#[derive(Clone)]
-enum Handling {
-    Postgres(Arc<dyn Attempt>),
-    #[cfg(feature = "redis")]
-    Redis(Arc<crate::redis::Rounds>),
+    engine: Arc<dyn Engine>,
 }
 
 impl InboxService {
-    pub(crate) fn new(settings: Arc<Settings>, handler: impl Attempt + 'static) -> Self {
-        let handler = Handling::Postgres(Arc::new(handler));
-        Self { settings, handler }
-    }
-
-    #[cfg(feature = "redis")]
-    pub(crate) fn on_redis(settings: Arc<Settings>, rounds: crate::redis::Rounds) -> Self {
-        let handler = Handling::Redis(Arc::new(rounds));
-        Self { settings, handler }
+    pub(crate) fn new(settings: Arc<Settings>, engine: impl Engine + 'static) -> Self {
+        let engine = Arc::new(engine);
+        Self { settings, engine }
     }
 
     async fn invoke(self, event: LambdaEvent<InboxEvent>) -> Result<SqsBatchResponse, InboxError> {
-        let consumer = self.settings.consumer.clone();
         let deadline = Deadline::new(event.context.deadline, self.settings.timing.clone());
-        let mut records = match read(event.payload) {
-            Ok(Delivery::Sqs(records)) => records,
-            #[cfg(feature = "redis")]
-            Ok(Delivery::Whole(_)) if matches!(self.handler, Handling::Redis(_)) => {
-                let source = EventError::Redis;
-                return Err(InboxError::Event { consumer, source });
-            }
-            Ok(Delivery::Whole(records)) => return self.run_whole(records, deadline).await,
-            Err(source) => return Err(InboxError::Event { consumer, source }),
-        };
-        let takes_many = matches!(&self.handler, Handling::Postgres(it) if it.takes_many());
-        if takes_many && records.iter().any(|it| it.group.is_some()) {
-            return Err(InboxError::Fifo { consumer });
+        let delivery = read(event.payload).map_err(|source| self.settings.refuse(source))?;
+        self.engine.check(&delivery, &self.settings)?;
+        match delivery {
+            Delivery::Sqs(records) => self.answer_each(records, deadline).await,
+            Delivery::Whole(records) => self.answer_whole(records, deadline).await,
         }
-        find_keys(&mut records, &self.settings, &deadline).await;
-        let batch = self.run(records, deadline).await;
-        after::run(&batch).instrument(batch.span.clone()).await;
-        batch.check()?;
-        Ok(response(&batch.records))
     }
 
-    /// For a source that takes no single record back, the invocation fails unless each has committed or is parked. An empty
-    /// list of failures means success to every mapping, with or without `ReportBatchItemFailures`.
-    async fn run_whole(
+    /// SQS takes single records back, so the response names each that has not committed.
+    async fn answer_each(
         &self,
         mut records: Vec<Record>,
         deadline: Deadline,
     ) -> Result<SqsBatchResponse, InboxError> {
-        let (settings, consumer) = (&*self.settings, self.settings.consumer.clone());
+        find_keys(&mut records, &self.settings, &deadline).await;
+        let batch = self.run(records, &deadline).await;
+        batch.check()?;
+        Ok(response(&batch.records))
+    }
+
+    /// The other sources take no single record back, so the invocation fails unless each has committed or is parked. An empty
+    /// list of failures means success to every mapping, with or without `ReportBatchItemFailures`.
+    async fn answer_whole(
+        &self,
+        mut records: Vec<Record>,
+        deadline: Deadline,
+    ) -> Result<SqsBatchResponse, InboxError> {
         let deadline = deadline.with_time_for_parking();
-        let mut origins = records.iter().filter_map(|it| it.raw.origin.as_ref());
-        if settings.table.layout == Layout::TimeOrdered
-            && !origins.all(|it| it.item.has_a_true_time())
-        {
-            let source = EventError::Layout;
-            return Err(InboxError::Event { consumer, source });
-        }
-        find_keys(&mut records, settings, &deadline).await;
-        let mut are_due = match parking::look_up(&mut records, settings, &deadline).await {
-            Ok(are_due) => are_due,
-            Err(source) => {
-                metrics::increment(metrics::OUTAGES, consumer.as_str());
-                return Err(InboxError::Outage { consumer, source });
-            }
-        };
-        self.run_and_park(records, &deadline).await.check_whole()?;
-        // They come last and change no response, so that they cannot hold up the source.
-        while are_due && deadline.may_start() {
-            let mut due =
-                parking::take_due(settings, &deadline)
-                    .await
-                    .unwrap_or_else(|Outage(reason)| {
-                        tracing::warn!(
-                            consumer = consumer.as_str(),
-                            reason,
-                            "parked records are due, and could not be read"
-                        );
-                        Vec::new()
-                    });
-            find_keys(&mut due, settings, &deadline).await;
-            are_due = !due.is_empty()
-                && self
-                    .run_and_park(due, &deadline)
-                    .await
-                    .check_whole()
-                    .is_ok();
+        find_keys(&mut records, &self.settings, &deadline).await;
+        let are_due = self.engine.look_up(&mut records, &deadline).await;
+        let are_due = are_due.map_err(|outage| self.outage(outage))?;
+        self.run(records, &deadline).await.check_whole()?;
+        if are_due {
+            self.run_due(&deadline).await;
         }
         Ok(SqsBatchResponse::default())
     }
 
-    async fn run_and_park(&self, records: Vec<Record>, deadline: &Deadline) -> Batch {
-        let batch = self.run(records, deadline.clone()).await;
-        parking::close(&batch.records, &self.settings, deadline).await;
-        after::run(&batch).instrument(batch.span.clone()).await;
-        batch
+    /// Runs the parked records that a person wants to run again. They come last and change no response, so that they cannot hold
+    /// up the source.
+    async fn run_due(&self, deadline: &Deadline) {
+        while deadline.may_start() {
+            let mut due = self.engine.take_due(deadline).await;
+            find_keys(&mut due, &self.settings, deadline).await;
+            if due.is_empty() || self.run(due, deadline).await.check_whole().is_err() {
+                return;
+            }
+        }
     }
 
-    /// Gives each record its verdict.
-    async fn run(&self, records: Vec<Record>, deadline: Deadline) -> Batch {
-        let batch = Batch::new(Arc::clone(&self.settings), deadline, records);
+    /// Gives each record its verdict, and does what follows from the verdicts.
+    async fn run(&self, records: Vec<Record>, deadline: &Deadline) -> Batch {
+        let batch = Batch::new(Arc::clone(&self.settings), deadline.clone(), records);
         let run = async {
-            let may_share = !batch.are_due() && !batch.is_watched();
-            let ran = match &self.handler {
-                Handling::Postgres(handler) => match handler.takes_many() && may_share {
-                    false => one_by_one::run(&**handler, &batch).await,
-                    true => in_sets::run(&**handler, &batch).await,
-                },
-                #[cfg(feature = "redis")]
-                Handling::Redis(rounds) => rounds.run(&batch).await,
-            };
+            let ran = self.engine.run(&batch).await;
             batch.close(ran.err());
+            let finish = self.engine.finish(&batch);
+            #[cfg(feature = "sqs")]
+            let finish = futures_util::future::join(finish, crate::pause::postpone(&batch));
+            finish.await;
         };
         run.instrument(batch.span.clone()).await;
         batch
+    }
+
+    fn outage(&self, source: Outage) -> InboxError {
+        let consumer = self.settings.consumer.clone();
+        metrics::increment(metrics::OUTAGES, consumer.as_str());
+        InboxError::Outage { consumer, source }
     }
 }
 

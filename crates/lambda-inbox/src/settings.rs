@@ -2,15 +2,15 @@
 
 use crate::deadline::Timing;
 use crate::envelope::{Envelope, Resolver};
+use crate::error::{EventError, InboxError};
 use crate::key::KeyStrategy;
 use crate::outcome::Report;
 #[cfg(feature = "sqs")]
 use crate::sqs::redelivery::Redelivery;
-use lambda_inbox_store::{Consumer, Ignored, Store, Table};
-use std::collections::BTreeMap;
+use lambda_inbox_store::{Consumer, Ignored, Table};
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
+use std::time::Duration;
 
 /// What an invocation does during a database outage: fail, or report each record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,36 +48,8 @@ pub enum S3TestEvents {
 
 pub(crate) type OutcomeHook = Arc<dyn Fn(&Report) + Send + Sync>;
 
-/// Where the keys are kept.
-#[derive(Debug)]
-pub(crate) enum Backend {
-    Postgres(Store),
-    #[cfg(feature = "redis")]
-    Redis(Arc<crate::redis::Server>),
-}
-
-impl Backend {
-    /// What needs a table does nothing without it: the failure log, the outbox, and the check for a shared name.
-    pub(crate) fn postgres(&self) -> Option<&Store> {
-        match self {
-            Self::Postgres(store) => Some(store),
-            #[cfg(feature = "redis")]
-            Self::Redis(_) => None,
-        }
-    }
-
-    pub(crate) fn forget_connections(&self) {
-        match self {
-            Self::Postgres(store) => store.forget_connections(),
-            #[cfg(feature = "redis")]
-            Self::Redis(server) => server.forget_connection(),
-        }
-    }
-}
-
 pub(crate) struct Settings {
     pub(crate) consumer: Consumer,
-    pub(crate) backend: Backend,
     pub(crate) table: Table,
     /// How many messages run at once.
     pub(crate) connections: NonZeroUsize,
@@ -97,14 +69,18 @@ pub(crate) struct Settings {
     pub(crate) one_flush: bool,
     /// How long a record of a source other than SQS may fail before it is parked.
     pub(crate) park_after: Duration,
-    /// The shards, partitions and queues of sources other than SQS of which this process has begun a batch.
-    pub(crate) shards_seen: Mutex<Vec<String>>,
-    /// For each queue, when we last asked whether another function uses the consumer's name.
-    pub(crate) name_checked: Mutex<BTreeMap<String, SystemTime>>,
     /// `None` if SQS alone decides when it delivers a message again.
     #[cfg(feature = "sqs")]
     pub(crate) redelivery: Option<Redelivery>,
     /// Whether the consumer sends what its messages have published.
     #[cfg(feature = "sqs")]
     pub(crate) sends_outbox: bool,
+}
+
+impl Settings {
+    /// The error for an event that this consumer cannot take.
+    pub(crate) fn refuse(&self, source: EventError) -> InboxError {
+        let consumer = self.consumer.clone();
+        InboxError::Event { consumer, source }
+    }
 }

@@ -4,6 +4,7 @@
 //! same key share a lane, so that the second copy of a message waits for the first. So do records of the same group.
 //! We do not drop a copy up front, because it may succeed after the first has failed.
 
+mod engine;
 mod report;
 mod response;
 pub(crate) mod span;
@@ -11,6 +12,7 @@ pub(crate) mod supervise;
 pub(crate) mod turns;
 mod verdicts;
 
+pub(crate) use self::engine::Engine;
 pub(crate) use self::response::response;
 
 use self::report::report;

@@ -3,7 +3,7 @@
 mod event_file;
 #[cfg(feature = "poll")]
 mod poll;
-pub(crate) mod snapstart;
+mod snapstart;
 
 use self::snapstart::Inboxes;
 #[cfg(feature = "emf")]

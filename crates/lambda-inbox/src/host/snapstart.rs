@@ -1,33 +1,15 @@
 //! A snapshot must hold no socket and no password, because every process started from it would have the same ones.
 
-use crate::settings::Settings;
+use crate::process::connections;
 use futures_util::future::BoxFuture;
 use lambda_runtime::{Error, SnapStartResource};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
-
-/// All inboxes of this process. A static, because [`run`](crate::host) takes any service and cannot ask it.
-static INBOXES: Mutex<Vec<Weak<Settings>>> = Mutex::new(Vec::new());
-
-pub(crate) fn register(settings: &Arc<Settings>) {
-    let mut inboxes = INBOXES.lock().unwrap_or_else(PoisonError::into_inner);
-    inboxes.retain(|inbox| inbox.strong_count() > 0);
-    inboxes.push(Arc::downgrade(settings));
-}
-
-/// The inboxes that there are now.
-pub(crate) fn inboxes() -> Vec<Arc<Settings>> {
-    let inboxes = INBOXES.lock().unwrap_or_else(PoisonError::into_inner);
-    inboxes.iter().filter_map(Weak::upgrade).collect()
-}
 
 /// Drops every inbox's connections before the snapshot. They are opened again when needed.
 pub(crate) struct Inboxes;
 
 impl SnapStartResource for Inboxes {
     fn before_snapshot(&self) -> BoxFuture<'_, Result<(), Error>> {
-        for inbox in inboxes() {
-            inbox.backend.forget_connections();
-        }
+        connections::forget_all();
         Box::pin(std::future::ready(Ok(())))
     }
 }
@@ -51,7 +33,7 @@ mod tests {
         let inbox = Inbox::builder("payments", proxy.options(&options))
             .build()
             .unwrap();
-        let store = inbox.settings.backend.postgres().unwrap();
+        let store = &inbox.database.store;
         let until = || Instant::now() + Duration::from_secs(60);
 
         store.slot().await.connection(until()).await.unwrap().keep();

@@ -6,16 +6,16 @@ pub use error::BuildError;
 
 use crate::deadline::{Clock, Timing};
 use crate::envelope::{Envelope, PayloadResolver, Resolver};
-use crate::host::snapstart;
 use crate::inbox::Inbox;
 use crate::json::pointer::Pointer;
 use crate::key::KeyStrategy;
 use crate::outcome::Report;
-use crate::settings::{Backend, MismatchPolicy, OutagePolicy, OutcomeHook, S3TestEvents, Settings};
+use crate::postgres::Database;
+use crate::settings::{MismatchPolicy, OutagePolicy, OutcomeHook, S3TestEvents, Settings};
 #[cfg(feature = "sqs")]
 use crate::sqs::redelivery::Redelivery;
 use lambda_inbox_connect::Connector;
-use lambda_inbox_store::{Consumer, Ignored, Layout, Profile, Schema, Store, Table};
+use lambda_inbox_store::{Consumer, Ignored, Layout, Profile, Schema, Table};
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -203,24 +203,20 @@ impl InboxBuilder {
     pub fn build(mut self) -> Result<Inbox, BuildError> {
         let connections = NonZeroUsize::new(self.connections).ok_or(BuildError::NoConnections)?;
         let connector = self.connector.take().expect("a connector");
-        let store = Store::new(connector, self.table.clone(), connections);
-        let settings = self.settings(Backend::Postgres(store), connections)?;
-        Ok(Inbox { settings })
+        let settings = self.settings(connections)?;
+        let database = Database::new(connector, Arc::clone(&settings));
+        Ok(Inbox { settings, database })
     }
 
     /// The settings without what needs Postgres. Functions may share an environment, so its variables are no error.
     #[cfg(feature = "redis")]
-    pub(crate) fn on_redis(mut self, backend: Backend) -> Result<Arc<Settings>, BuildError> {
+    pub(crate) fn without_postgres(mut self) -> Result<Arc<Settings>, BuildError> {
         let concurrency = NonZeroUsize::new(self.connections).ok_or(BuildError::NoConcurrency)?;
         (self.table, self.failure_log, self.one_flush) = Default::default();
-        self.settings(backend, concurrency)
+        self.settings(concurrency)
     }
 
-    fn settings(
-        self,
-        backend: Backend,
-        connections: NonZeroUsize,
-    ) -> Result<Arc<Settings>, BuildError> {
+    fn settings(self, connections: NonZeroUsize) -> Result<Arc<Settings>, BuildError> {
         let consumer = Consumer::new(self.consumer).map_err(BuildError::Consumer)?;
         if self.timing.claim_wait.is_zero() {
             return Err(BuildError::NoClaimWait);
@@ -258,7 +254,6 @@ impl InboxBuilder {
         }
         let settings = Settings {
             consumer,
-            backend,
             table: self.table,
             connections,
             key: self.key,
@@ -273,16 +268,12 @@ impl InboxBuilder {
             failure_log: self.failure_log,
             one_flush: self.one_flush,
             park_after: self.park_after,
-            shards_seen: std::sync::Mutex::default(),
-            name_checked: std::sync::Mutex::default(),
             #[cfg(feature = "sqs")]
             redelivery,
             #[cfg(feature = "sqs")]
             sends_outbox: self.sends_outbox,
         };
-        let settings = Arc::new(settings);
-        snapstart::register(&settings);
-        Ok(settings)
+        Ok(Arc::new(settings))
     }
 }
 

@@ -7,7 +7,7 @@ pub use builder::{BuildError, InboxBuilder};
 pub use environment::EnvError;
 
 use crate::handler::{BulkHandler, Handler, body};
-use crate::postgres::rust_handler::RustHandler;
+use crate::postgres::{Attempt, Database, Postgres, RustHandler};
 use crate::service::InboxService;
 use crate::settings::Settings;
 use aws_lambda_events::sqs::SqsMessage;
@@ -21,6 +21,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct Inbox {
     pub(crate) settings: Arc<Settings>,
+    pub(crate) database: Arc<Database>,
 }
 
 impl Inbox {
@@ -50,24 +51,24 @@ impl Inbox {
         T: DeserializeOwned + Send + Sync + 'static,
         H: Handler<T>,
     {
-        InboxService::new(self.settings, RustHandler::of_one(body::json, handler))
+        self.serve(RustHandler::of_one(body::json, handler))
     }
 
     /// Takes a handler of text bodies, unchanged byte for byte.
     pub fn text_handler<H: Handler<String>>(self, handler: H) -> InboxService {
-        InboxService::new(self.settings, RustHandler::of_one(body::text, handler))
+        self.serve(RustHandler::of_one(body::text, handler))
     }
 
     /// Takes a handler of bodies that may be no text, such as Avro or Protobuf on Kafka or Kinesis. A tombstone's body is empty,
     /// and its [`Message::bytes`](crate::Message::bytes) is `None`.
     pub fn bytes_handler<H: Handler<Vec<u8>>>(self, handler: H) -> InboxService {
-        InboxService::new(self.settings, RustHandler::of_one(body::bytes, handler))
+        self.serve(RustHandler::of_one(body::bytes, handler))
     }
 
     /// Takes a handler of whole records; the body may be absent.
     pub fn record_handler<H: Handler<SqsMessage>>(self, handler: H) -> InboxService {
         let handler = RustHandler::of_one(|record, _| Ok(record.whole().clone()), handler);
-        InboxService::new(self.settings, handler)
+        self.serve(handler)
     }
 
     /// Takes a handler of whole batches of JSON bodies. Not for FIFO queues. On a stream, each call has at most one record
@@ -81,7 +82,7 @@ impl Inbox {
         T: DeserializeOwned + Send + Sync + 'static,
         H: BulkHandler<T>,
     {
-        InboxService::new(self.settings, RustHandler::of_many(body::json, handler))
+        self.serve(RustHandler::of_many(body::json, handler))
     }
 
     /// Takes one SQL statement as the handler: an INSERT, UPDATE or DELETE that reads the relation `fresh`, which has a
@@ -125,7 +126,15 @@ impl Inbox {
     /// [`StatementError`] if `sql` is not one INSERT, UPDATE or DELETE.
     pub fn statement(self, sql: &str) -> Result<InboxService, StatementError> {
         let statement = Statement::new(sql, &self.settings.table)?;
-        Ok(InboxService::new(self.settings, statement))
+        Ok(self.serve(statement))
+    }
+
+    fn serve(self, handler: impl Attempt + 'static) -> InboxService {
+        let engine = Postgres {
+            database: self.database,
+            handler: Box::new(handler),
+        };
+        InboxService::new(self.settings, engine)
     }
 }
 
@@ -133,7 +142,7 @@ impl fmt::Debug for Inbox {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inbox")
             .field("consumer", &self.settings.consumer)
-            .field("store", &self.settings.backend)
+            .field("store", &self.database.store)
             .field("connections", &self.settings.connections)
             .field("key", &self.settings.key)
             .finish_non_exhaustive()

@@ -13,7 +13,7 @@ use crate::batch::turns::SUSPECT_FROM;
 use crate::error::Outage;
 use crate::outcome::Verdict;
 use crate::record::Record;
-use lambda_inbox_store::RowClaim;
+use lambda_inbox_store::{RowClaim, Store};
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use tokio::time::Instant;
@@ -22,8 +22,11 @@ use tokio::time::Instant;
 const SMALLER: usize = 4;
 
 /// Runs a handler that takes all messages of a batch: a function, or one SQL statement.
-pub(crate) async fn run(handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
-    let Some(mut worker) = Worker::up_to(batch.records.len().min(1), batch).await.pop() else {
+pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
+    let Some(mut worker) = Worker::up_to(batch.records.len().min(1), store, batch)
+        .await
+        .pop()
+    else {
         return Ok(());
     };
     worker.connect(true).await?;

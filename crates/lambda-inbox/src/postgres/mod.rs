@@ -1,21 +1,92 @@
-//! How a batch runs: each message by itself, or all of them together.
+//! The engine on Postgres: a message's key commits in the same transaction as its effect.
 //!
-//! A single message is a set of one. So there is one way to claim, run and settle, one way to retry, and a short file
-//! for each kind of handler.
+//! Messages run one by one, or in sets that share a transaction. A single message is a set of one. So there is one way to claim,
+//! run and settle, one way to retry, and a short file for each kind of handler.
 
+mod after;
+mod database;
 mod failed;
 mod flush;
-pub(crate) mod in_sets;
+mod in_sets;
 pub(crate) mod jsonb;
 mod no_partition;
-pub(crate) mod one_by_one;
-pub(crate) mod parking;
-pub(crate) mod retry;
-pub(crate) mod rust_handler;
+mod one_by_one;
+mod parking;
+mod retry;
+mod rust_handler;
 mod set;
 mod statement;
 mod stop;
 #[cfg(feature = "poll")]
-pub(crate) mod sweep;
+mod sweep;
 mod verdicts;
 mod worker;
+
+pub(crate) use self::database::Database;
+pub(crate) use self::retry::Attempt;
+pub(crate) use self::rust_handler::RustHandler;
+
+use crate::batch::{Batch, Engine};
+use crate::deadline::Deadline;
+use crate::error::{EventError, InboxError, Outage};
+use crate::record::{Delivery, Record};
+use crate::settings::Settings;
+use futures_util::future::BoxFuture;
+use lambda_inbox_store::Layout;
+use std::sync::Arc;
+
+pub(crate) struct Postgres {
+    pub(crate) database: Arc<Database>,
+    pub(crate) handler: Box<dyn Attempt>,
+}
+
+impl Engine for Postgres {
+    fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
+        match delivery {
+            Delivery::Sqs(records) => {
+                if self.handler.takes_many() && records.iter().any(|it| it.group.is_some()) {
+                    let consumer = settings.consumer.clone();
+                    return Err(InboxError::Fifo { consumer });
+                }
+            }
+            Delivery::Whole(records) => {
+                let mut origins = records.iter().filter_map(|it| it.raw.origin.as_ref());
+                if settings.table.layout == Layout::TimeOrdered
+                    && !origins.all(|it| it.item.has_a_true_time())
+                {
+                    return Err(settings.refuse(EventError::Layout));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+        let (store, handler) = (&self.database.store, &*self.handler);
+        match handler.takes_many() && !batch.are_due() && !batch.is_watched() {
+            true => Box::pin(in_sets::run(store, handler, batch)),
+            false => Box::pin(one_by_one::run(store, handler, batch)),
+        }
+    }
+
+    fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if batch.records.iter().any(|it| it.raw.origin.is_some()) {
+                parking::close(&self.database, &batch.records, &batch.deadline).await;
+            }
+            after::run(&self.database, batch).await;
+        })
+    }
+
+    fn look_up<'a>(
+        &'a self,
+        records: &'a mut [Record],
+        deadline: &'a Deadline,
+    ) -> BoxFuture<'a, Result<bool, Outage>> {
+        Box::pin(parking::look_up(&self.database, records, deadline))
+    }
+
+    fn take_due<'a>(&'a self, deadline: &'a Deadline) -> BoxFuture<'a, Vec<Record>> {
+        Box::pin(parking::take_due(&self.database, deadline))
+    }
+}

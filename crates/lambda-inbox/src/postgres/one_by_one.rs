@@ -10,16 +10,17 @@ use crate::error::Outage;
 use crate::outcome::Verdict;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use lambda_inbox_store::Store;
 
 /// A worker for each connection takes lanes until none is left or the time is up.
-pub(crate) async fn run(handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
+pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
     let lanes = batch.make_lanes();
     // A handler of many messages does not expect to run twice at once.
     let wanted = match handler.takes_many() || batch.is_watched() {
         true => lanes.min(1),
         false => lanes,
     };
-    let workers = Worker::up_to(wanted, batch).await;
+    let workers = Worker::up_to(wanted, store, batch).await;
     // Not `join_all`, which polls every worker whenever one of them can continue.
     let mut workers: FuturesUnordered<_> = workers
         .into_iter()

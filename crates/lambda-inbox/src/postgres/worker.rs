@@ -10,7 +10,7 @@ use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{
     CarriedOver, Claim, Claimed, Connection, Entry, ErrorKind, Failure, Held, Hints, Limits, Next,
-    RowClaim, Settled, Slot, StoreError,
+    RowClaim, Settled, Slot, Store, StoreError,
 };
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -52,14 +52,11 @@ impl<'a> Worker<'a> {
     /// Makes a worker for each free connection, at most `wanted`. Waits for the first
     /// connection only, and holds none while it waits, so that two invocations in one environment cannot block each
     /// other. Empty if there is nothing to do or no time for it.
-    pub(crate) async fn up_to(wanted: usize, batch: &'a Batch) -> Vec<Self> {
+    pub(crate) async fn up_to(wanted: usize, store: &Store, batch: &'a Batch) -> Vec<Self> {
         let wanted = wanted.min(batch.settings.connections.get());
         if wanted == 0 || !batch.deadline.may_start() {
             return Vec::new();
         }
-        let Some(store) = batch.settings.backend.postgres() else {
-            return Vec::new();
-        };
         let Ok(first) = timeout_at(batch.deadline.before_handler(), store.slot()).await else {
             return Vec::new();
         };

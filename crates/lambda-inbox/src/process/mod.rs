@@ -1,5 +1,6 @@
 //! What holds for the whole process. It is in statics, because the user's own layers may hide the inbox from its host.
 
+pub(crate) mod connections;
 pub(crate) mod log;
 #[cfg(feature = "poll")]
 pub(crate) mod stop;

@@ -1,12 +1,14 @@
 //! The settings of an inbox on Redis. Most are those of [`InboxBuilder`], which checks them.
 
-use super::{RedisInbox, Server};
+use super::RedisInbox;
+use super::server::Server;
 use crate::deadline::Clock;
 use crate::envelope::{Envelope, PayloadResolver};
 use crate::inbox::{BuildError, EnvError, InboxBuilder, environment};
 use crate::key::KeyStrategy;
 use crate::outcome::Report;
-use crate::settings::{Backend, MismatchPolicy, OutagePolicy, S3TestEvents};
+use crate::process::connections::register;
+use crate::settings::{MismatchPolicy, OutagePolicy, S3TestEvents};
 use lambda_inbox_connect::DatabaseEnvError;
 use lambda_inbox_connect::setting::{Variables, number};
 use lambda_inbox_connect::table::{CONCURRENCY, REDIS_URL, RETENTION, RETENTION_PER_CONSUMER};
@@ -130,8 +132,10 @@ impl RedisInboxBuilder {
     /// [`BuildError`] that names the setting and its rule.
     pub fn build(self) -> Result<RedisInbox, BuildError> {
         let server = Arc::new(Server::new(&self.url).ok_or(BuildError::RedisUrl)?);
+        let settings = self.common.without_postgres()?;
+        register(&server);
         Ok(RedisInbox {
-            settings: self.common.on_redis(Backend::Redis(Arc::clone(&server)))?,
+            settings,
             retention: self.retention.min(RETENTION_MAX) + GRACE,
             server,
         })

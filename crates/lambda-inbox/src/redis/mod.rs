@@ -29,10 +29,10 @@ pub use builder::RedisInboxBuilder;
 pub use handler::Handler;
 #[doc(hidden)]
 pub use inspect::inspect;
-pub(crate) use rounds::Rounds;
-pub(crate) use server::Server;
 
 use self::handler::Decoding;
+use self::rounds::Rounds;
+use self::server::Server;
 use crate::handler::body;
 use crate::handler::body::Decode;
 use crate::service::InboxService;
@@ -81,7 +81,7 @@ impl RedisInbox {
             retention: self.retention,
             handler: Box::new(Decoding { decode, handler }),
         };
-        InboxService::on_redis(self.settings, rounds)
+        InboxService::new(self.settings, rounds)
     }
 }
 

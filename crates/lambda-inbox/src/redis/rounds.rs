@@ -6,11 +6,14 @@
 use super::handler::Run;
 use super::server::{Request, Server};
 use super::step::{Answer, Step};
-use crate::batch::{Batch, span};
-use crate::error::Outage;
+use crate::batch::{Batch, Engine, span};
+use crate::error::{EventError, InboxError, Outage};
 use crate::metrics;
 use crate::outcome::{Outcome, Verdict};
+use crate::record::Delivery;
+use crate::settings::Settings;
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -28,7 +31,7 @@ const LINGER_MIN: Duration = Duration::from_millis(50);
 /// How long handlers pause for a round at most. If they block the thread one after the other, it would otherwise never end.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-pub(crate) struct Rounds {
+pub(super) struct Rounds {
     pub(super) server: Arc<Server>,
     pub(super) retention: Duration,
     pub(super) handler: Box<dyn Run>,
@@ -65,8 +68,21 @@ struct State<'a> {
     outage: Option<Outage>,
 }
 
+impl Engine for Rounds {
+    fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
+        match delivery {
+            Delivery::Sqs(_) => Ok(()),
+            Delivery::Whole(_) => Err(settings.refuse(EventError::Redis)),
+        }
+    }
+
+    fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+        Box::pin(self.run_rounds(batch))
+    }
+}
+
 impl Rounds {
-    pub(crate) async fn run(&self, batch: &Batch) -> Result<(), Outage> {
+    async fn run_rounds(&self, batch: &Batch) -> Result<(), Outage> {
         let count = batch.make_lanes().min(batch.settings.connections.get());
         let token = Uuid::now_v7();
         let mut state = State {

@@ -2,6 +2,7 @@
 
 use super::step::Answer;
 use crate::error::Outage;
+use crate::process::connections::Connections;
 use futures_util::future::join_all;
 use redis::aio::MultiplexedConnection;
 use redis::cluster::ClusterClient;
@@ -27,7 +28,7 @@ const INSIST_MAX: Duration = Duration::from_secs(30);
 /// The pause before a third attempt, and before each later one.
 const PAUSE: Duration = Duration::from_millis(200);
 
-pub(crate) struct Server {
+pub(super) struct Server {
     info: ConnectionInfo,
     kept: Mutex<Option<Connection>>,
 }
@@ -85,7 +86,7 @@ impl Server {
                 break;
             }
             // It may lead to a server that has become a replica.
-            self.forget_connection();
+            self.forget();
             if attempt > 1 {
                 if !open.iter().any(|&it| requests[it].insists) || until <= Instant::now() + PAUSE {
                     break;
@@ -95,18 +96,6 @@ impl Server {
         }
         let answers = texts.into_iter().map(|it| Ok(Answer::read(&it?)));
         (answers.collect(), outage)
-    }
-
-    /// Sees to it that the server answers.
-    #[cfg(feature = "poll")]
-    pub(crate) async fn check(&self, until: Instant) -> Result<(), String> {
-        // With an argument, the answer is a string of bytes, as the script's is.
-        let answers = self.attempt(&[redis::cmd("PING").arg("ok")], until).await?;
-        answers.into_iter().try_for_each(|answer| answer.map(drop))
-    }
-
-    pub(crate) fn forget_connection(&self) {
-        *self.kept() = None;
     }
 
     async fn attempt(
@@ -198,6 +187,21 @@ impl Server {
 
     fn kept(&self) -> MutexGuard<'_, Option<Connection>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Connections for Server {
+    fn forget(&self) {
+        *self.kept() = None;
+    }
+
+    #[cfg(feature = "poll")]
+    fn check(&self, until: Instant) -> futures_util::future::BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            // With an argument, the answer is a string of bytes, as the script's is.
+            let answers = self.attempt(&[redis::cmd("PING").arg("ok")], until).await?;
+            answers.into_iter().try_for_each(|answer| answer.map(drop))
+        })
     }
 }
 

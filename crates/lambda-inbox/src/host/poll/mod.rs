@@ -4,17 +4,13 @@
 mod source;
 
 use self::source::{Messages, Source};
-use super::snapstart::inboxes;
 use crate::error::BoxError;
-use crate::postgres::sweep::sweep;
-use crate::process::stop;
 use crate::process::stop::is_stopping;
-use crate::settings::Backend;
+use crate::process::{connections, stop};
 use crate::source::event::InboxEvent;
 use crate::sqs::hidden;
 use aws_lambda_events::sqs::SqsBatchResponse;
 use futures_util::FutureExt;
-use lambda_inbox_connect::chain;
 use lambda_runtime::{Context, LambdaEvent};
 use std::any::Any;
 use std::fmt::Debug;
@@ -44,11 +40,8 @@ where
     connect().await.map_err(PollError)?;
     stop::listen().map_err(|error| PollError(error.into()))?;
     tracing::info!(queue = url, "polling");
-    let senders = inboxes().into_iter().filter(|inbox| inbox.sends_outbox);
-    let _sweeps: JoinSet<()> = senders
-        .filter_map(|inbox| inbox.backend.postgres().cloned())
-        .map(sweep)
-        .collect();
+    let inboxes = connections::all().into_iter();
+    let _background: JoinSet<()> = inboxes.filter_map(|it| it.background()).collect();
     let mut pause = PAUSE;
     let mut is_paused = false;
     while !is_stopping() {
@@ -77,9 +70,7 @@ where
                 tracing::error!(reason = %error, ?pause, "polling pauses");
                 is_paused = true;
                 // They may be dead, and would let us receive messages that cannot run.
-                inboxes()
-                    .iter()
-                    .for_each(|it| it.backend.forget_connections());
+                connections::forget_all();
                 stop::pause(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
@@ -91,17 +82,8 @@ where
 
 /// Sees to it that there is a database. While there is none, messages stay in the queue and keep their receives.
 async fn connect() -> Result<(), BoxError> {
-    for inbox in inboxes() {
-        let until = Instant::now() + CONNECT_MAX;
-        match &inbox.backend {
-            Backend::Postgres(store) => {
-                let connected = store.connect(until).await;
-                connected
-                    .map_err(|error| format!("the database cannot be used: {}", chain(&error)))?;
-            }
-            #[cfg(feature = "redis")]
-            Backend::Redis(server) => server.check(until).await?,
-        }
+    for inbox in connections::all() {
+        inbox.check(Instant::now() + CONNECT_MAX).await?;
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use super::note::{note, noted, patience};
 use super::table::ask_between;
 use crate::error::Outage;
 use crate::outcome::{Outcome, Verdict};
+use crate::postgres::database::Database;
 use crate::postgres::worker::Worker;
 use crate::record::Record;
 use crate::settings::Settings;
@@ -35,12 +36,12 @@ pub(super) fn row_id(of_failures: Uuid) -> Uuid {
 
 /// Decides whether the batch is watched. If not, returns the note that the first batch of a process gets.
 pub(super) fn of_the_batch<'a>(
+    database: &Database,
     records: &'a mut [Record],
-    settings: &Settings,
 ) -> Option<FailedRecord<'a>> {
     let runs = |it: &Record| it.row.id.is_some() && it.refusal.is_none();
     let first = records.iter().position(runs)?;
-    let is_new_process = is_first_of_its_shard(&records[first].raw.origin.as_ref()?.item, settings);
+    let is_new_process = is_first_of_its_shard(&records[first].raw.origin.as_ref()?.item, database);
     let is_open = |it: &Record| it.row.start.before.is_some() && !it.row.start.is_parked;
     if records.iter().any(is_open) {
         for Record { row, .. } in records {
@@ -61,14 +62,14 @@ pub(super) fn of_the_batch<'a>(
 }
 
 /// A new process may get another shard's batch before the one that has killed its predecessor.
-fn is_first_of_its_shard(item: &Item, settings: &Settings) -> bool {
+fn is_first_of_its_shard(item: &Item, database: &Database) -> bool {
     let id = item
         .id
         .as_deref()
         .filter(|_| matches!(item.system(), "kinesis" | "kafka"));
     let shard = id.unwrap_or_default().split(':').next().unwrap_or_default();
     let shard = format!("{} {shard}", item.queue);
-    let mut seen = settings
+    let mut seen = database
         .shards_seen
         .lock()
         .unwrap_or_else(PoisonError::into_inner);

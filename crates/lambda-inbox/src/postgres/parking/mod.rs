@@ -9,6 +9,7 @@ mod table;
 
 use self::note::{note, noted, patience};
 use self::table::{ask, ask_between};
+use super::database::Database;
 use super::worker::Worker;
 use crate::deadline::Deadline;
 use crate::error::Outage;
@@ -31,10 +32,11 @@ const LAST_DELIVERY: u32 = 5;
 
 /// Finds out which records have failed before, and keeps those from running that are parked. Returns whether others are due.
 pub(crate) async fn look_up(
+    database: &Database,
     records: &mut [Record],
-    settings: &Settings,
     deadline: &Deadline,
 ) -> Result<bool, Outage> {
+    let settings = &*database.settings;
     for record in records.iter_mut() {
         record.row.id = row_id(record, settings);
     }
@@ -43,8 +45,8 @@ pub(crate) async fn look_up(
         ids.extend([id, crashes::row_id(id)]);
     }
     let rows = ask(
+        database,
         &Parking::FailedBefore(&ids),
-        settings,
         deadline.before_handler(),
     )
     .await?;
@@ -66,11 +68,11 @@ pub(crate) async fn look_up(
             record.refusal = Some(verdict.marked(Mark::Skipped));
         }
     }
-    if let Some(note) = crashes::of_the_batch(records, settings) {
+    if let Some(note) = crashes::of_the_batch(database, records) {
         crashes::warn(
             ask(
+                database,
                 &Parking::Start(&note, 0),
-                settings,
                 deadline.before_handler(),
             )
             .await,
@@ -81,15 +83,21 @@ pub(crate) async fn look_up(
 }
 
 /// The next records that a person wants to run again.
-pub(crate) async fn take_due(
-    settings: &Settings,
-    deadline: &Deadline,
-) -> Result<Vec<Record>, Outage> {
+pub(crate) async fn take_due(database: &Database, deadline: &Deadline) -> Vec<Record> {
     let time = deadline
         .park_until()
         .saturating_duration_since(Instant::now());
     let what = Parking::TakeDue(time + Duration::from_secs(1));
-    let rows = ask(&what, settings, deadline.before_handler()).await?;
+    let rows = ask(database, &what, deadline.before_handler()).await;
+    let rows = rows.unwrap_or_else(|Outage(reason)| {
+        let consumer = database.settings.consumer.as_str();
+        tracing::warn!(
+            consumer,
+            reason,
+            "parked records are due, and could not be read"
+        );
+        Vec::new()
+    });
     let record = |(position, row): (usize, ParkedRow)| {
         let item = str::from_utf8(&row.record).ok().and_then(Item::from_json);
         let is_readable = item.is_some();
@@ -100,7 +108,7 @@ pub(crate) async fn take_due(
         (record.row.id, record.row.was_there, record.row.is_due) = (row.id, true, true);
         record
     };
-    Ok(rows.into_iter().enumerate().map(record).collect())
+    rows.into_iter().enumerate().map(record).collect()
 }
 
 /// Notes which of these records have failed, before their groups go on. If that does not work, they stay failed.
@@ -119,8 +127,8 @@ pub(crate) async fn note_failures(worker: &mut Worker<'_>, positions: &[usize]) 
 /// After a batch: deletes the rows of records that have committed after all.
 ///
 /// A record without a row's id gets a new one each time. So it is parked last, and only if the batch does not come again.
-pub(crate) async fn close(records: &[Record], settings: &Settings, deadline: &Deadline) {
-    let until = deadline.park_until();
+pub(crate) async fn close(database: &Database, records: &[Record], deadline: &Deadline) {
+    let (settings, until) = (&*database.settings, deadline.park_until());
     let (mut committed, mut not_run) = (Vec::new(), Vec::new());
     for record in records.iter().filter(|it| it.row.was_there) {
         if record.is_committed() || record.verdict.get().is_some_and(is_a_skipped_mismatch) {
@@ -132,8 +140,8 @@ pub(crate) async fn close(records: &[Record], settings: &Settings, deadline: &De
     let ended = crashes::ended(records);
     if !(committed.is_empty() && not_run.is_empty() && ended.is_empty())
         && let Err(Outage(reason)) = ask(
+            database,
             &Parking::Release(&committed, &not_run, &ended),
-            settings,
             until,
         )
         .await
@@ -147,14 +155,14 @@ pub(crate) async fn close(records: &[Record], settings: &Settings, deadline: &De
     }
     if let Some(note) = crashes::of_the_rest(records) {
         crashes::warn(
-            ask(&Parking::Start(&note, 0), settings, until).await,
+            ask(database, &Parking::Start(&note, 0), until).await,
             settings,
         );
     }
     for pick in [never_started, nameless] {
         let (picked, failed) = failures(&pick(records), settings);
         if !failed.is_empty() {
-            let rows = ask(&Parking::Note(&failed), settings, until).await;
+            let rows = ask(database, &Parking::Note(&failed), until).await;
             noted(&picked, rows, settings);
         }
     }

@@ -1,8 +1,8 @@
 //! The connections on which we use the table of parked records.
 
 use crate::error::Outage;
+use crate::postgres::database::Database;
 use crate::postgres::worker::Worker;
-use crate::settings::Settings;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Connection, ParkedRow, Parking};
 use std::time::Duration;
@@ -14,13 +14,11 @@ const KEPT_WAIT: Duration = Duration::from_secs(2);
 /// Asks on a kept connection, and once more on a new one if that fails. A connection that has failed is not kept, because
 /// it may lead to a server that has become a standby.
 pub(super) async fn ask(
+    database: &Database,
     what: &Parking<'_>,
-    settings: &Settings,
     until: Instant,
 ) -> Result<Vec<ParkedRow>, Outage> {
-    let store = settings.backend.postgres();
-    let store = store.ok_or_else(|| Outage("only Postgres can park records".to_owned()))?;
-    let slot = timeout_at(until, store.slot()).await;
+    let slot = timeout_at(until, database.store.slot()).await;
     let slot = slot.map_err(|_| Outage("no connection was free in time".to_owned()))?;
     let mut connection = slot.connection(until).await;
     loop {
@@ -30,7 +28,7 @@ pub(super) async fn ask(
             (true, Parking::FailedBefore(_)) => until.min(Instant::now() + KEPT_WAIT),
             _ => until,
         };
-        let (usable, rows) = open.parking(&settings.consumer, what, limit).await;
+        let (usable, rows) = open.parking(&database.settings.consumer, what, limit).await;
         match rows {
             Ok(rows) => {
                 usable.into_iter().for_each(Connection::keep);

@@ -7,7 +7,7 @@ use crate::batch::Batch;
 use crate::outcome::{Mark, Outcome};
 use crate::record::Record;
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::FailedMessage;
+use lambda_inbox_store::{FailedMessage, Store};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
 /// Writes all failed messages in one statement, on a connection that the batch no longer uses.
-pub(super) async fn write(batch: &Batch) {
+pub(super) async fn write(store: &Store, batch: &Batch) {
     let failed: Vec<_> = batch.records.iter().filter_map(row).collect();
     if failed.is_empty() {
         return;
@@ -25,7 +25,7 @@ pub(super) async fn write(batch: &Batch) {
         .deadline
         .answer_until()
         .min(Instant::now() + WRITE_MAX);
-    let Some(slot) = settings.backend.postgres().and_then(|it| it.try_slot()) else {
+    let Some(slot) = store.try_slot() else {
         return skipped(batch, failed.len(), "no connection was free");
     };
     let connection = match slot.connection(until).await {

@@ -2,7 +2,7 @@
 
 use crate::batch::Batch;
 use crate::outcome::Verdict;
-use crate::settings::Settings;
+use crate::postgres::database::Database;
 use lambda_inbox_connect::table::AWS_LAMBDA_FUNCTION_NAME;
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -14,17 +14,17 @@ const EVERY: Duration = Duration::from_secs(600);
 const ASK_MAX: Duration = Duration::from_secs(1);
 
 /// Failures are silent, because tables before version 8 cannot answer. The doctor reports those.
-pub(super) async fn check(batch: &Batch) {
-    if let Some(warning) = ask(batch).await {
+pub(super) async fn check(database: &Database, batch: &Batch) {
+    if let Some(warning) = ask(database, batch).await {
         tracing::warn!(consumer = batch.settings.consumer.as_str(), "{warning}");
     }
 }
 
-async fn ask(batch: &Batch) -> Option<String> {
+async fn ask(database: &Database, batch: &Batch) -> Option<String> {
     let settings = &batch.settings;
-    let (queue, slot) = (batch.queue_arn()?, settings.backend.postgres()?.try_slot()?);
+    let (queue, slot) = (batch.queue_arn()?, database.store.try_slot()?);
     let can_ask = batch.deadline.may_start() && !batch.verdicts().any(Verdict::is_outage);
-    if !can_ask || !is_due(settings, queue) {
+    if !can_ask || !is_due(database, queue) {
         return None;
     }
     let function = function_name()?;
@@ -36,9 +36,9 @@ async fn ask(batch: &Batch) -> Option<String> {
 }
 
 /// Whether it is time to ask. If so, the next wait begins. The wall clock goes on while the environment is frozen.
-fn is_due(settings: &Settings, queue: &str) -> bool {
-    let now = settings.timing.clock.now();
-    let mut checked = settings
+fn is_due(database: &Database, queue: &str) -> bool {
+    let now = database.settings.timing.clock.now();
+    let mut checked = database
         .name_checked
         .lock()
         .unwrap_or_else(PoisonError::into_inner);

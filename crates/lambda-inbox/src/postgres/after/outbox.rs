@@ -2,17 +2,22 @@
 //! schedule.
 
 use crate::batch::Batch;
+use lambda_inbox_store::Store;
 use std::sync::Once;
 
 /// Whatever fails here is sent by the schedule.
-pub(super) async fn send_own(batch: &Batch) {
+#[cfg_attr(
+    not(feature = "sqs"),
+    expect(unused_variables, reason = "nothing can be sent")
+)]
+pub(super) async fn send_own(store: &Store, batch: &Batch) {
     let ids = batch.published.take();
     if ids.is_empty() {
         return;
     }
     #[cfg(feature = "sqs")]
     if batch.settings.sends_outbox {
-        return send(batch, &ids).await;
+        return send(store, batch, &ids).await;
     }
     static SAID: Once = Once::new();
     SAID.call_once(|| {
@@ -23,7 +28,7 @@ pub(super) async fn send_own(batch: &Batch) {
 }
 
 #[cfg(feature = "sqs")]
-async fn send(batch: &Batch, ids: &[String]) {
+async fn send(store: &Store, batch: &Batch, ids: &[String]) {
     use crate::outbox::{Relayed, send_all};
     use lambda_inbox_connect::chain;
     use lambda_inbox_store::outbox::Search;
@@ -36,7 +41,7 @@ async fn send(batch: &Batch, ids: &[String]) {
     const NOTE_MAX: Duration = Duration::from_millis(300);
 
     let settings = &batch.settings;
-    let Some(slot) = settings.backend.postgres().and_then(|it| it.try_slot()) else {
+    let Some(slot) = store.try_slot() else {
         return;
     };
     let latest = Instant::now() + SEND_MAX + NOTE_MAX;

@@ -7,7 +7,9 @@
 //! It is off by default on Lambda, because a network without a way to SQS would wait two seconds in each failing batch. AWS does
 //! not document whether its poller keeps our pauses after a failed invocation.
 
-use super::pause::{Wish, pauses};
+mod length;
+
+use self::length::{Wish, pauses};
 use crate::batch::Batch;
 use crate::record::Record;
 use crate::sqs::NO_WAY;
@@ -19,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 const POSTPONE_MAX: Duration = Duration::from_secs(2);
 
 /// Hides failed messages for as long as each should wait.
-pub(super) async fn postpone(batch: &Batch) {
+pub(crate) async fn postpone(batch: &Batch) {
     let records = batch.records.iter();
     let mut failed = records.filter(|it| it.goes_back() && it.raw.whole().receipt_handle.is_some());
     let Some(redelivery) = &batch.settings.redelivery else {

@@ -1,0 +1,55 @@
+//! One inbox's database: its connections, and what the process remembers between invocations.
+
+use crate::process::connections::{Connections, register};
+use crate::settings::Settings;
+#[cfg(feature = "poll")]
+use futures_util::future::BoxFuture;
+use lambda_inbox_connect::Connector;
+use lambda_inbox_store::Store;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+pub(crate) struct Database {
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) store: Store,
+    /// The shards, partitions and queues of sources other than SQS of which this process has begun a batch.
+    pub(super) shards_seen: Mutex<Vec<String>>,
+    /// For each queue, when we last asked whether another function uses the consumer's name.
+    pub(super) name_checked: Mutex<BTreeMap<String, SystemTime>>,
+}
+
+impl Database {
+    /// Does not connect.
+    pub(crate) fn new(connector: Connector, settings: Arc<Settings>) -> Arc<Self> {
+        let database = Arc::new(Self {
+            store: Store::new(connector, settings.table.clone(), settings.connections),
+            settings,
+            shards_seen: Mutex::default(),
+            name_checked: Mutex::default(),
+        });
+        register(&database);
+        database
+    }
+}
+
+impl Connections for Database {
+    fn forget(&self) {
+        self.store.forget_connections();
+    }
+
+    #[cfg(feature = "poll")]
+    fn check(&self, until: tokio::time::Instant) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let connected = self.store.connect(until).await;
+            let reason = connected.map_err(|error| lambda_inbox_connect::chain(&error));
+            reason.map_err(|reason| format!("the database cannot be used: {reason}"))
+        })
+    }
+
+    #[cfg(feature = "poll")]
+    fn background(&self) -> Option<BoxFuture<'static, ()>> {
+        let sweep = super::sweep::sweep(self.store.clone());
+        self.settings.sends_outbox.then(|| Box::pin(sweep) as _)
+    }
+}
