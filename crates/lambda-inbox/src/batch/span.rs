@@ -55,7 +55,7 @@ fn message(consumer: &Consumer, key: &Key, record: &Raw) -> Span {
 
 fn process(consumer: &Consumer, record: Option<&Raw>) -> Span {
     let (system, queue) = match record.and_then(|it| it.origin.as_ref()) {
-        Some(origin) => (origin.item.system(), origin.item.queue.as_str()),
+        Some(origin) => (origin.item.system.name(), origin.item.queue.as_str()),
         None => (
             "aws_sqs",
             queue_name(record.and_then(|it| it.event_source_arn.as_deref())),

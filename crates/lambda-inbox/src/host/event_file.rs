@@ -2,6 +2,7 @@
 
 use crate::process;
 use crate::source::event::InboxEvent;
+use crate::source::system::System;
 use aws_lambda_events::sqs::SqsBatchResponse;
 use lambda_inbox_connect::text::decode;
 use lambda_runtime::{Context, LambdaEvent};
@@ -39,7 +40,7 @@ fn read(path: &str) -> Result<InboxEvent, String> {
         let is_whole =
             |record: &Value| record["messageId"].is_string() && record["body"].is_string();
         let source = event["Records"][0]["eventSource"].as_str();
-        let is_other = matches!(source, Some("aws:kinesis" | "aws:dynamodb"))
+        let is_other = source.and_then(System::of_event).is_some()
             || event["eventSource"].is_string()
             || event["lambdaInbox"].is_string();
         !is_other

@@ -68,8 +68,7 @@ pub(crate) fn by_message_id(record: &Raw) -> Result<Keyed, KeyProblem> {
         let (item, missing) = (&origin.item, || KeyProblem::Missing { field: field() });
         let id = item.id.as_deref().ok_or_else(missing)?;
         return Ok(Keyed {
-            // AWS writes this body, and may add a field between two deliveries.
-            fingerprint: (item.system() == "dynamodb")
+            fingerprint: (!item.system.has_fixed_bodies())
                 .then(|| Fingerprint::of_bytes(id.as_bytes())),
             ..Keyed::new(item.source.clone(), id, field)?
         });

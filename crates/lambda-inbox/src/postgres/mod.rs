@@ -52,7 +52,7 @@ impl Engine for Postgres {
             Delivery::Whole(records) => {
                 let mut origins = records.iter().filter_map(|it| it.raw.origin.as_ref());
                 if settings.table.layout == Layout::TimeOrdered
-                    && !origins.all(|it| it.item.has_a_true_time())
+                    && !origins.all(|it| it.item.system.has_a_true_time())
                 {
                     return Err(settings.refuse(EventError::Layout));
                 }

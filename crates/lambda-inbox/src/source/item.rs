@@ -1,5 +1,6 @@
 //! A record of any source but SQS, in one form. A parked record is stored in this form, by the packages too.
 
+use super::system::System;
 use crate::json::object::Object;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,7 +8,8 @@ use serde_json::Value;
 
 #[derive(Clone, Default)]
 pub(crate) struct Item {
-    /// The source of the default key: `kinesis:STREAM`, `dynamodb:TABLE`, `kafka:TOPIC`, `rabbitmq` or `activemq`.
+    pub(crate) system: System,
+    /// The source of the default key, such as `kafka:TOPIC`.
     pub(crate) source: String,
     /// The id of the default key. Only a message of RabbitMQ can lack one.
     pub(crate) id: Option<String>,
@@ -34,11 +36,25 @@ pub(super) fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-pub(crate) fn decode(base64: &str) -> Option<Vec<u8>> {
+pub(super) fn decode(base64: &str) -> Option<Vec<u8>> {
     STANDARD.decode(base64).ok()
 }
 
 impl Item {
+    pub(super) fn new(system: System, queue: String) -> Self {
+        Self {
+            system,
+            source: system.key_source(&queue),
+            queue,
+            ..Self::default()
+        }
+    }
+
+    /// Whether its source gives it up after a few deliveries.
+    pub(crate) fn is_given_up_soon(&self) -> bool {
+        self.system.gives_up_soon(&self.headers)
+    }
+
     /// As the table of parked records has it.
     #[cold]
     pub(crate) fn to_json(&self) -> String {
@@ -73,8 +89,10 @@ impl Item {
         let item = Object::read(json);
         let headers = item.object("headers");
         let header = |name: &str| Some((name.to_owned(), headers.text(name)?));
+        let source = item.text("source")?;
         Some(Self {
-            source: item.text("source")?,
+            system: System::of_key(&source),
+            source,
             id: item.text("id"),
             queue: item.text("queue")?,
             arn: item.text("arn"),
@@ -83,22 +101,5 @@ impl Item {
             data: item.text("data"),
             headers: headers.names().filter_map(header).collect(),
         })
-    }
-
-    /// `kinesis`, `dynamodb`, `kafka`, `rabbitmq` or `activemq`.
-    pub(crate) fn system(&self) -> &str {
-        self.source.split(':').next().unwrap_or_default()
-    }
-
-    /// Whether the time is AWS's, and not the producer's.
-    pub(crate) fn has_a_true_time(&self) -> bool {
-        matches!(self.system(), "kinesis" | "dynamodb")
-    }
-
-    /// Whether the broker gives a batch up after a few deliveries. RabbitMQ's quorum queues count them in a header.
-    pub(crate) fn is_given_up_soon(&self) -> bool {
-        let mut names = self.headers.iter().map(|(name, _)| name);
-        self.system() == "activemq"
-            || self.system() == "rabbitmq" && names.any(|name| name == "x-delivery-count")
     }
 }

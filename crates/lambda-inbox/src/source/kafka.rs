@@ -3,6 +3,7 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-msk.html>
 
 use super::item::{Item, decode, encode};
+use super::system::System;
 use crate::json::object::{Lacks, Object};
 
 pub(super) fn items(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
@@ -43,13 +44,12 @@ fn item(record: &Object<'_>, arn: Option<String>) -> Result<Item, Lacks> {
         }
     }
     Ok(Item {
-        source: format!("kafka:{topic}"),
         id: Some(format!("{partition}:{offset}:{time}")),
         group: Some(key.unwrap_or_else(|| format!("{topic}-{partition}"))),
-        queue: topic,
         arn,
         sent_at: record.time("timestamp", 1.0),
         data: record.text("value"),
         headers,
+        ..Item::new(System::Kafka, topic)
     })
 }

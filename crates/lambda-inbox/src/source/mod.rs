@@ -9,10 +9,12 @@ mod nil;
 mod packed;
 pub(crate) mod raw;
 mod streams;
+pub(crate) mod system;
 
 pub(crate) use self::nil::is_nil;
 
 use self::item::Item;
+use self::system::System;
 use crate::error::EventError;
 use crate::json::object::Object;
 
@@ -31,15 +33,16 @@ pub(crate) fn items(event: &Object<'_>) -> Result<Option<Vec<Item>>, EventError>
         .iter()
         .chain([event])
         .find_map(|it| it.text("eventSource"));
-    let items = match source.as_deref().unwrap_or_default() {
-        "aws:kinesis" if !records.is_empty() => streams::kinesis(&records),
-        "aws:dynamodb" if !records.is_empty() => records.iter().map(streams::dynamodb).collect(),
-        "aws:kafka" | "SelfManagedKafka" => kafka::items(event),
-        "aws:rmq" => mq::rabbitmq(event),
-        "aws:mq" | "aws:amq" => mq::activemq(event),
-        _ => return Ok(None),
-    };
     let event_source = source.unwrap_or_default();
+    let items = match System::of_event(&event_source) {
+        Some(System::Kinesis | System::DynamoDb) if records.is_empty() => return Ok(None),
+        Some(System::Kinesis) => streams::kinesis(&records),
+        Some(System::DynamoDb) => records.iter().map(streams::dynamodb).collect(),
+        Some(System::Kafka) => kafka::items(event),
+        Some(System::RabbitMq) => mq::rabbitmq(event),
+        Some(System::ActiveMq) => mq::activemq(event),
+        Some(System::Unknown) | None => return Ok(None),
+    };
     items.map(Some).map_err(|field| EventError::Lacks {
         event_source,
         field,

@@ -1,10 +1,10 @@
-//! RabbitMQ and ActiveMQ, through Amazon MQ. The key has no queue in it, because a dead letter keeps its id and is still the same
-//! message.
+//! RabbitMQ and ActiveMQ, through Amazon MQ.
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-mq.html>
 
 use super::is_nil;
 use super::item::{Item, encode};
+use super::system::System;
 use crate::json::object::{Lacks, Object};
 
 pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
@@ -15,17 +15,16 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
     }
     let mut items = Vec::new();
     for name in queues.names() {
+        let queue = name.split("::").next().unwrap_or_default();
         for message in queues.objects(name).ok_or(QUEUES)? {
             let properties = message.object("basicProperties");
             let id = properties.needed("messageId").ok();
             items.push(Item {
-                source: "rabbitmq".to_owned(),
                 id: id.filter(|id| !is_nil(id)),
-                queue: name.split("::").next().unwrap_or_default().to_owned(),
                 arn: event.text("eventSourceArn"),
                 data: message.text("data"),
                 headers: headers(&properties, "headers"),
-                ..Item::default()
+                ..Item::new(System::RabbitMq, queue.to_owned())
             });
         }
     }
@@ -34,18 +33,14 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
 
 pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
     let item = |message: &Object<'_>| {
+        let queue = message.object("destination").text("physicalName");
         Ok(Item {
-            source: "activemq".to_owned(),
             id: Some(message.needed("messageID")?),
-            queue: message
-                .object("destination")
-                .text("physicalName")
-                .unwrap_or_default(),
             arn: event.text("eventSourceArn"),
-            group: None,
             sent_at: message.time("timestamp", 1.0),
             data: message.text("data"),
             headers: headers(message, "properties"),
+            ..Item::new(System::ActiveMq, queue.unwrap_or_default())
         })
     };
     event

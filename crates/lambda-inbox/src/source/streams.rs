@@ -5,6 +5,7 @@
 
 use super::item::{Item, decode, encode};
 use super::packed::unpack;
+use super::system::System;
 use crate::json::object::{Lacks, Object};
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<Item>, Lacks> {
         let (id, kinesis) = (record.needed("eventID")?, record.object("kinesis"));
         let whole = Item {
             sent_at: kinesis.time("approximateArrivalTimestamp", 1000.0),
-            ..of_stream("kinesis", record)?
+            ..of_stream(System::Kinesis, record)?
         };
         if id != previous {
             number = 0;
@@ -67,18 +68,16 @@ pub(super) fn dynamodb(record: &Object<'_>) -> Result<Item, Lacks> {
         group: Some(sorted.unwrap_or_else(|_| keys.to_owned())),
         sent_at: change.time("ApproximateCreationDateTime", 1000.0),
         data: Some(encode(record.json.as_bytes())),
-        ..of_stream("dynamodb", record)?
+        ..of_stream(System::DynamoDb, record)?
     })
 }
 
 /// The name is the second part of `stream/NAME/consumer/..` and of `table/NAME/stream/..`.
-fn of_stream(system: &str, record: &Object<'_>) -> Result<Item, Lacks> {
+fn of_stream(system: System, record: &Object<'_>) -> Result<Item, Lacks> {
     let arn = record.needed("eventSourceARN")?;
     let queue = arn.split('/').nth(1).unwrap_or(&arn).to_owned();
     Ok(Item {
-        source: format!("{system}:{queue}"),
-        queue,
         arn: Some(arn),
-        ..Item::default()
+        ..Item::new(system, queue)
     })
 }

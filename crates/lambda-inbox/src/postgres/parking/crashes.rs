@@ -63,12 +63,8 @@ pub(super) fn of_the_batch<'a>(
 
 /// A new process may get another shard's batch before the one that has killed its predecessor.
 fn is_first_of_its_shard(item: &Item, database: &Database) -> bool {
-    let id = item
-        .id
-        .as_deref()
-        .filter(|_| matches!(item.system(), "kinesis" | "kafka"));
-    let shard = id.unwrap_or_default().split(':').next().unwrap_or_default();
-    let shard = format!("{} {shard}", item.queue);
+    let shard = item.id.as_deref().and_then(|id| item.system.shard(id));
+    let shard = format!("{} {}", item.queue, shard.unwrap_or_default());
     let mut seen = database
         .shards_seen
         .lock()

@@ -101,7 +101,7 @@ pub(crate) async fn take_due(database: &Database, deadline: &Deadline) -> Vec<Re
     let record = |(position, row): (usize, ParkedRow)| {
         let item = str::from_utf8(&row.record).ok().and_then(Item::from_json);
         let is_readable = item.is_some();
-        let mut record = item.unwrap_or_default().into_record(position);
+        let mut record = Record::of_item(item.unwrap_or_default(), position);
         if !is_readable {
             record.refusal = Some(Verdict::poison("its stored record cannot be read"));
         }
@@ -192,16 +192,18 @@ fn is_a_skipped_mismatch(verdict: &Verdict) -> bool {
     verdict.outcome == Outcome::Mismatch && !verdict.goes_back()
 }
 
-/// Only RabbitMQ's ids are the producer's, who may use one twice or none; the inbox's key counts there. The data counts too, unless
-/// AWS writes it and may add a field.
+/// It is made of what is the same in each delivery. If the source's id may be missing or repeated, the inbox's key stands in for it.
 fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     let item = &record.raw.origin.as_ref()?.item;
-    let data = item.data.as_deref().unwrap_or_default();
-    let (id, data) = match item.system() {
-        "rabbitmq" => (record.entry.as_ref()?.key.id(), data),
-        "dynamodb" => (item.id.as_deref()?, ""),
-        _ => (item.id.as_deref()?, data),
+    let id = match item.system.has_true_ids() {
+        true => item.id.as_deref()?,
+        false => record.entry.as_ref()?.key.id(),
     };
+    let data = item
+        .data
+        .as_deref()
+        .filter(|_| item.system.has_fixed_bodies());
+    let data = data.unwrap_or_default();
     let name = format!("{}\n{}\n{id}\n{data}", settings.consumer, item.source);
     Some(Uuid::new_v5(&ROWS, name.as_bytes()))
 }

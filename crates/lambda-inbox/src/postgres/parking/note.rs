@@ -21,7 +21,7 @@ pub(super) fn patience(record: &Record, item: &Item, settings: &Settings) -> Dur
         .raw
         .sent_at
         .and_then(|it| now.duration_since(it).ok());
-    match item.is_given_up_soon() || item.has_a_true_time() && age > Some(AGE_MAX) {
+    match item.is_given_up_soon() || item.system.has_a_true_time() && age > Some(AGE_MAX) {
         true => Duration::ZERO,
         false => settings.park_after,
     }

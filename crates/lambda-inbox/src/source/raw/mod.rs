@@ -3,8 +3,11 @@
 //! An [`SqsMessage`] takes twenty allocations, and few handlers ask for one. So we keep the fields that the inbox reads, pack
 //! the others into one text, and make the `SqsMessage` if somebody asks.
 
+mod of_item;
+
+use super::item::Origin;
+use super::system::System;
 use crate::json::object::Fields;
-use crate::source::item::Origin;
 use aws_lambda_events::sqs::{SqsMessage, SqsMessageAttribute};
 use serde::{Deserialize, Deserializer};
 use std::collections::HashMap;
@@ -34,6 +37,8 @@ enum Rest {
     /// A line each for the receipt, the two hashes and the region, then for the name and the value of each attribute.
     Lines(String),
     Message(Box<SqsMessage>),
+    /// Another source has only these system attributes.
+    Attributes(System, Vec<(&'static str, String)>),
 }
 
 /// A `&str` borrows from JSON that has no escape, so it has no line end either.
@@ -101,6 +106,7 @@ impl Raw {
         let mut lines = match &self.rest {
             Rest::Lines(lines) => lines.split('\n').skip(4),
             Rest::Message(message) => return Some(message.attributes.get(name)?),
+            Rest::Attributes(_, all) => return Some(&all.iter().find(|it| it.0 == name)?.1),
         };
         std::iter::from_fn(|| lines.next().zip(lines.next()))
             .find_map(|(it, value)| (it == name).then_some(value))
@@ -124,6 +130,15 @@ impl Raw {
             let mut whole = match &self.rest {
                 Rest::Lines(lines) => Box::new(unpack(lines)),
                 Rest::Message(message) => message.clone(),
+                Rest::Attributes(system, all) => {
+                    let mut message = Box::<SqsMessage>::default();
+                    message.event_source = Some(system.name().to_owned());
+                    let all = all
+                        .iter()
+                        .map(|(name, value)| ((*name).to_owned(), value.clone()));
+                    message.attributes.extend(all);
+                    message
+                }
             };
             whole.message_id = self.message_id.as_deref().map(str::to_owned);
             whole.body.clone_from(&self.body);
