@@ -19,6 +19,7 @@
 //! # }
 //! ```
 
+mod arn;
 #[cfg(feature = "aws")]
 pub mod aws;
 mod ca;
@@ -42,6 +43,7 @@ pub mod table;
 pub mod text;
 mod tls;
 
+pub use arn::Arn;
 pub use chain::{chain, sources};
 pub use connector::{Connector, is_behind_pooler};
 pub use env_error::DatabaseEnvError;

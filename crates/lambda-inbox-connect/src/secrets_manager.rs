@@ -1,6 +1,7 @@
 //! A password in AWS Secrets Manager. We read it once, and again if the server no longer accepts it. So a warm function
 //! survives a rotation.
 
+use crate::arn::Arn;
 use crate::aws;
 use crate::chain::{chain, sources};
 use crate::error::ConnectError;
@@ -36,12 +37,14 @@ struct State {
 impl SecretLogin {
     /// Returns `None` if `arn` is not the ARN of a secret.
     pub(crate) fn new(place: Place, arn: &str) -> Option<Self> {
-        let mut parts = arn.splitn(7, ':');
-        let (scheme, _partition, service, region) =
-            (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-        let (_account, kind, name) = (parts.next()?, parts.next()?, parts.next()?);
-        let is_secret = scheme == "arn" && service == "secretsmanager" && kind == "secret";
-        (is_secret && !region.is_empty() && !name.is_empty()).then(|| Self {
+        let Arn {
+            service,
+            region,
+            resource,
+            ..
+        } = Arn::parse(arn)?;
+        let name = resource.strip_prefix("secret:")?;
+        (service == "secretsmanager" && !region.is_empty() && !name.is_empty()).then(|| Self {
             place,
             arn: arn.to_owned(),
             region: region.to_owned(),

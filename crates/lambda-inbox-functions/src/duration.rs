@@ -1,4 +1,5 @@
 //! The notation for every duration: a number and a unit (`14d`, `36h`, `90m`), or a sum of them (`14d 12h`).
+//! Public for `inboxctl`, and not stable.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ pub(crate) fn parse(text: &str) -> Option<Duration> {
 }
 
 /// Writes a duration in the same notation, to the second. Uses no months or years, because their length varies.
-pub(crate) fn show(duration: Duration) -> String {
+pub fn show(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let parts = [
         (seconds / 86_400, "d"),

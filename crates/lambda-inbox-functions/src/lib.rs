@@ -16,7 +16,8 @@ mod connect;
 mod custom_resource;
 #[cfg(feature = "sqs")]
 mod dead_letters;
-mod duration;
+#[doc(hidden)]
+pub mod duration;
 mod error;
 #[cfg(feature = "sqs")]
 pub mod examine;

@@ -3,6 +3,7 @@
 
 use crate::duration::show;
 use crate::retention_check::TooShort;
+use lambda_inbox_connect::Arn;
 use std::time::Duration;
 
 /// Source: Amazon DynamoDB Developer Guide, "Data retention limit for DynamoDB Streams".
@@ -22,10 +23,13 @@ pub struct Stream {
 impl Stream {
     /// Also takes the ARN of a consumer with enhanced fan-out, which begins with that of its stream.
     pub fn parse(arn: &str) -> Option<Self> {
-        let parts: Vec<&str> = arn.splitn(6, ':').collect();
-        let ["arn", partition, service, region, account, resource] = parts[..] else {
-            return None;
-        };
+        let Arn {
+            partition,
+            service,
+            region,
+            account,
+            resource,
+        } = Arn::parse(arn)?;
         let (is_kinesis, name) = match (service, &resource.split('/').collect::<Vec<_>>()[..]) {
             ("kinesis", ["stream", name] | ["stream", name, "consumer", _]) => (true, *name),
             ("dynamodb", ["table", name, "stream", _]) => (false, *name),

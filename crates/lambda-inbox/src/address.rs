@@ -1,6 +1,6 @@
 //! The addresses of queues and topics. Public for our other crates, and not stable.
 
-use lambda_inbox_connect::{facts, table};
+use lambda_inbox_connect::{Arn, facts, table};
 use std::env::var;
 
 /// The ARN of a queue or a topic. A queue's URL is read too.
@@ -16,22 +16,16 @@ pub struct Address {
 impl Address {
     /// Reads an ARN, or a queue's URL.
     pub fn parse(text: &str) -> Option<Self> {
-        let parts: Vec<&str> = text.split(':').collect();
-        let address = match parts[..] {
-            [
-                "arn",
-                partition,
-                service @ ("sqs" | "sns"),
-                region,
-                account,
-                name,
-            ] => Self {
-                partition: partition.to_owned(),
-                is_queue: service == "sqs",
-                region: region.to_owned(),
-                account: account.to_owned(),
-                name: name.to_owned(),
-            },
+        let address = match Arn::parse(text) {
+            Some(arn) if matches!(arn.service, "sqs" | "sns") && !arn.resource.contains(':') => {
+                Self {
+                    partition: arn.partition.to_owned(),
+                    is_queue: arn.service == "sqs",
+                    region: arn.region.to_owned(),
+                    account: arn.account.to_owned(),
+                    name: arn.resource.to_owned(),
+                }
+            }
             _ => Self::of_url(text)?,
         };
         let Self {
@@ -99,7 +93,7 @@ impl Address {
 pub fn region_of(text: &str) -> Option<&str> {
     match host_and_path(text) {
         Some((host, _)) => host.split(['.', ':']).find(|label| is_region(label)),
-        None => text.strip_prefix("arn:")?.split(':').nth(2),
+        None => Some(Arn::parse(text)?.region),
     }
 }
 

@@ -4,6 +4,7 @@ use super::file::{Written, number, text};
 use super::parts::{Function, Mapping, Queue};
 use super::place::Place;
 use super::setting::Setting;
+use lambda_inbox_connect::Arn;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -90,12 +91,12 @@ impl StreamMapping {
 }
 
 fn service(arn: &str) -> Option<&str> {
-    arn.strip_prefix("arn:")?.split(':').nth(1)
+    Some(Arn::parse(arn)?.service)
 }
 
 /// The name of the stream, the table, the cluster or the broker.
 pub(super) fn source_name(arn: &str) -> Option<&str> {
-    arn.splitn(6, ':').nth(5)?.split(['/', ':']).nth(1)
+    Arn::parse(arn)?.resource.split(['/', ':']).nth(1)
 }
 
 /// Reads a limit of retries or of age. -1 stands for none.

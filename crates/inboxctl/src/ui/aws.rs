@@ -2,6 +2,7 @@
 
 use super::{Page, of};
 use crate::call::{Error, region};
+use crate::doctor::parts::function_name;
 use aws_sdk_cloudwatch::primitives::DateTime;
 use aws_sdk_cloudwatch::types::{Dimension, Metric, MetricDataQuery, MetricStat};
 use lambda_inbox::address::name_of;
@@ -93,9 +94,7 @@ type Series = BTreeMap<&'static str, Vec<Option<f64>>>;
 pub(super) async fn metrics(page: &Page, consumer: &str, bars: Bars) -> Result<Series, Error> {
     let mut series = Series::new();
     if let Some(function) = of(&page.options.consumer_function, consumer) {
-        // An ARN has the name in its seventh part, and an alias may follow.
-        let place = if function.starts_with("arn:") { 6 } else { 0 };
-        let name = function.split(':').nth(place).unwrap_or(function);
+        let name = function_name(function);
         let from = ["lambda-inbox", "function_name", name, "Sum"];
         read(
             region(function).await?,

@@ -26,9 +26,15 @@ pub enum Parking<'a> {
     Start(&'a FailedRecord<'a>, u32),
     /// Answers with the next records that are due. Nobody else gets any for this long, or until all are noted or released.
     TakeDue(Duration),
-    /// Deletes the rows of the first, which have committed. The second were taken and did not run, so they are due again.
-    /// The third are deleted unless they are parked, which another delivery may have done meanwhile.
-    Release(&'a [Uuid], &'a [Uuid], &'a [Uuid]),
+    /// Ends what we have noted about records.
+    Release {
+        /// These have committed, so their rows are deleted.
+        committed: &'a [Uuid],
+        /// These were taken and did not run, so they are due again.
+        not_run: &'a [Uuid],
+        /// These are deleted unless they are parked, which another delivery may have done meanwhile.
+        ended: &'a [Uuid],
+    },
 }
 
 /// A record that has failed.
@@ -36,8 +42,16 @@ pub enum Parking<'a> {
 pub struct FailedRecord<'a> {
     /// Its row's id.
     pub id: Uuid,
-    /// For people: its source, its id there, the id of its key, its group, and why it failed.
-    pub texts: [Option<&'a str>; 5],
+    /// The source of its default key.
+    pub source: &'a str,
+    /// Its id in that source.
+    pub message_id: Option<&'a str>,
+    /// The id of its key in the inbox.
+    pub key: Option<&'a str>,
+    /// Its group.
+    pub group: Option<&'a str>,
+    /// Why it has failed.
+    pub reason: &'a str,
     /// All that is needed to run it again.
     pub record: Vec<u8>,
     /// How long it may fail before it is parked; `None` if it can never succeed.
@@ -73,7 +87,7 @@ impl Connection {
         let table = self.shared.table();
         let mut sql = statement(&table.schema.quoted(), consumer, what);
         // Without statistics the DELETE would read all rows. But a SET would pin the session of RDS Proxy.
-        if matches!(what, Parking::Release(..)) && table.profile == Profile::Direct {
+        if matches!(what, Parking::Release { .. }) && table.profile == Profile::Direct {
             sql.insert_str(0, "SET LOCAL enable_seqscan = off; ");
         }
         let (mut connection, rows) = self.write_after_batch(sql, until).await;
@@ -114,7 +128,11 @@ fn statement(schema: &str, consumer: &Consumer, what: &Parking<'_>) -> String {
             ),
             arguments.number(seconds(*time)),
         ),
-        Parking::Release(committed, not_run, ended) => (
+        Parking::Release {
+            committed,
+            not_run,
+            ended,
+        } => (
             format!(
                 "SELECT ' 0 f' FROM {schema}.release_records(?2, ?3); \
                  DELETE FROM {schema}.inbox_parked WHERE id = ANY (?4) AND status = 'failing'"
@@ -141,7 +159,8 @@ fn statement(schema: &str, consumer: &Consumer, what: &Parking<'_>) -> String {
             ));
             let call = |failed: &FailedRecord<'_>| {
                 let mut arguments = arguments.clone().text(Some(&failed.id.to_string()));
-                for text in failed.texts {
+                let (source, reason) = (Some(failed.source), Some(failed.reason));
+                for text in [source, failed.message_id, failed.key, failed.group, reason] {
                     arguments = match text {
                         Some(text) => arguments.bytes(text.as_bytes()),
                         None => arguments.text(None),

@@ -6,7 +6,7 @@ use crate::handler::body;
 use crate::outcome::Verdict;
 use crate::postgres::jsonb;
 use crate::record::{self, Delivery, Record, find_keys};
-use crate::{BoxError, Inbox, InboxEvent, source};
+use crate::{BoxError, Inbox, InboxEvent};
 use lambda_inbox_store::Entry;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;

@@ -5,6 +5,7 @@ use crate::doctor::fix::{REDRIVE, RETENTION, redrive_policy};
 use crate::doctor::parts::Queue;
 use crate::doctor::place::Place;
 use crate::doctor::setting::Setting;
+use lambda_inbox_connect::Arn;
 use lambda_inbox_connect::facts;
 
 const RETENTION_MAX: u64 = facts::RETENTION_MAX.as_secs();
@@ -61,7 +62,7 @@ fn new_queue(queue: &Queue) -> String {
             };
             let prefix = queue.arn.as_deref().and_then(|arn| arn.rsplit_once(':'));
             let arn = format!("{}:{name}", prefix.map_or("ARN", |(prefix, _)| prefix));
-            let region = arn.split(':').nth(3).unwrap_or("REGION");
+            let region = Arn::parse(&arn).map_or("REGION", |it| it.region);
             format!(
                 "aws sqs create-queue --region {region} --queue-name {name} --attributes MessageRetentionPeriod={RETENTION_MAX}{kind}\n\
                  {command} --attributes '{}'",

@@ -14,13 +14,14 @@ mod way;
 pub(crate) use connections::connections;
 pub(crate) use way::{support_ends, to_sqs};
 
+pub(crate) use lambda_inbox_functions::duration::show;
+
 use super::deployment::Deployment;
 use super::finding::{Finding, Severity};
 use super::fix::{ENABLE, READ_FAILURES};
 use super::parts::Mapping;
 use super::place::Place;
 use super::report::Report;
-use std::time::Duration;
 
 /// Everything that is wrong with the deployments, and what could not be checked.
 pub(crate) fn check(all: &[Deployment]) -> Report {
@@ -170,25 +171,5 @@ impl Mapping {
 
     fn subject(&self) -> String {
         format!("{} -> {}", self.queue.name, self.function.name)
-    }
-}
-
-/// A duration for people to read, such as `3m 10s`.
-pub(crate) fn show(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    let parts = [
-        (seconds / 86_400, "d"),
-        (seconds % 86_400 / 3_600, "h"),
-        (seconds % 3_600 / 60, "m"),
-        (seconds % 60, "s"),
-    ];
-    let parts = parts.into_iter().filter(|(number, _)| *number > 0);
-    let shown: Vec<String> = parts
-        .map(|(number, unit)| format!("{number}{unit}"))
-        .collect();
-    if shown.is_empty() {
-        "0s".to_owned()
-    } else {
-        shown.join(" ")
     }
 }

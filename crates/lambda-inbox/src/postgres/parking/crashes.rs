@@ -124,9 +124,13 @@ pub(crate) async fn begin(worker: &mut Worker<'_>, position: usize) -> bool {
 pub(crate) async fn end(worker: &mut Worker<'_>, position: usize) {
     let row = &worker.batch.records[position].row;
     if let (true, Some(id)) = (row.start.is_watched, row.id) {
-        let ids = [row_id(id)];
+        let release = Parking::Release {
+            committed: &[],
+            not_run: &[],
+            ended: &[row_id(id)],
+        };
         // If this fails, we try again after the batch.
-        let deleted = ask_between(worker, &Parking::Release(&[], &[], &ids)).await;
+        let deleted = ask_between(worker, &release).await;
         row.start.is_noted.store(deleted.is_err(), Relaxed);
     }
 }

@@ -138,13 +138,13 @@ pub(crate) async fn close(database: &Database, records: &[Record], deadline: &De
         }
     }
     let ended = crashes::ended(records);
+    let release = Parking::Release {
+        committed: &committed,
+        not_run: &not_run,
+        ended: &ended,
+    };
     if !(committed.is_empty() && not_run.is_empty() && ended.is_empty())
-        && let Err(Outage(reason)) = ask(
-            database,
-            &Parking::Release(&committed, &not_run, &ended),
-            until,
-        )
-        .await
+        && let Err(Outage(reason)) = ask(database, &release, until).await
     {
         let consumer = settings.consumer.as_str();
         tracing::warn!(

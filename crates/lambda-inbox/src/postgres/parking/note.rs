@@ -36,13 +36,11 @@ pub(super) fn note<'a>(
 ) -> FailedRecord<'a> {
     FailedRecord {
         id,
-        texts: [
-            Some(&item.source),
-            item.id.as_deref(),
-            record.entry.as_ref().map(|it| it.key.id()),
-            record.group.as_deref(),
-            Some(reason),
-        ],
+        source: &item.source,
+        message_id: item.id.as_deref(),
+        key: record.entry.as_ref().map(|it| it.key.id()),
+        group: record.group.as_deref(),
+        reason,
         record: item.to_json().into_bytes(),
         patience,
     }
