@@ -16,6 +16,16 @@ export interface SqsRecord {
 /** An event of Kinesis, DynamoDB streams, Kafka or Amazon MQ, or the one that runs parked records again. */
 export type OtherEvent = { Records: ({ kinesis: object } | { dynamodb?: object })[] } | { eventSource: string } | { lambdaInbox: 'parked' };
 
+/**
+ * What the function of `exactlyOnce` takes: an event of any source. Never give `Use` yourself.
+ *
+ * In a call, `Use` has its default, `'call'`. A wrapper that is declared as `typeof consume` knows only that it is a `string`. The wrapper
+ * then sees an event of SQS, and can read `event.Records`. If it gets events of another source, write their type yourself.
+ */
+export type AnyEvent<R, Use> =
+  | { Records: R[] }
+  | (OtherEvent & (Use extends unknown ? (string extends Use ? { Records: R[] } : unknown) : never));
+
 /** Throw it if a record can never succeed, so that it is parked at once. On SQS it is like any other error. */
 export class Permanent extends Error {}
 
@@ -63,8 +73,8 @@ export function exactlyOnce<R extends SqsRecord = SqsRecord>(
   query: Run,
   handler: (record: R, claim: Claim) => PromiseLike<unknown> | void,
   options?: Options,
-): (
-  event: { Records: R[] } | OtherEvent,
+): <Use extends string = 'call'>(
+  event: AnyEvent<R, Use>,
   context: { getRemainingTimeInMillis(): number },
 ) => Promise<{ batchItemFailures: { itemIdentifier: string }[] }>;
 

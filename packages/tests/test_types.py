@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -11,14 +12,14 @@ from support import HERE, MODULES, ROOT
 
 
 class Types(unittest.TestCase):
-    def test_typescript_accepts_a_handler_and_refuses_an_unknown_option(self):
+    def test_typescript_accepts_handlers_and_wrappers_and_refuses_an_unknown_option(self):
         with tempfile.TemporaryDirectory() as folder:
             # It looks for packages beside the source.
             (pathlib.Path(folder) / "node_modules").symlink_to(MODULES)
-            (pathlib.Path(folder) / "sample.ts").write_text((HERE / "types/sample.ts").read_text())
+            programs = [shutil.copy(program, folder) for program in (HERE / "types").glob("*.ts")]
             options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
             result = subprocess.run(
-                [f"{MODULES}/.bin/tsc", *options, "--preserveSymlinks", "sample.ts"],
+                [f"{MODULES}/.bin/tsc", *options, "--preserveSymlinks", *programs],
                 cwd=folder,
                 capture_output=True,
                 text=True,

@@ -6,7 +6,7 @@ import inspect
 import time
 from collections.abc import Callable
 from functools import wraps
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 # Only the names in __all__ are meant for users. The others could be imported from here before, and still can.
 # ruff: noqa: F401
@@ -25,6 +25,10 @@ from ._sources import Item, Permanent, items_of, record_of
 from ._sql import claim_sql, committed_sql
 
 __all__ = ["Claim", "Duplicate", "Incomplete", "Permanent", "exactly_once", "once_on_redis"]
+
+if TYPE_CHECKING:
+    # Programs for release 0.1 import these too, and a strict type checker allows only what is listed.
+    __all__ += ["OUTSIDE_OF_LAMBDA", "RESERVE", "Function", "Handler", "Message", "Stopped", "log"]
 
 
 def exactly_once(consumer: str, query: Any, *, attribute: str | None = None) -> Callable[[Handler], Function]:

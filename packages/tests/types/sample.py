@@ -2,7 +2,7 @@ from typing import Any
 
 import psycopg
 import redis
-from lambda_inbox import Claim, Permanent, exactly_once, once_on_redis
+from lambda_inbox import Claim, Function, Handler, Permanent, exactly_once, once_on_redis
 
 connection = psycopg.connect(autocommit=True)
 
@@ -27,3 +27,7 @@ async def mailer(record: dict[str, Any], idempotency_key: str) -> None:
 
 
 response = mailer({"Records": []}, None)
+
+
+def wrapped(inner: Handler) -> Function:
+    return exactly_once("payments", connection)(inner)
