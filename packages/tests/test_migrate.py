@@ -89,10 +89,21 @@ class Migrate(unittest.TestCase):
 
     def test_the_owner_can_go_on_after_an_administrator(self):
         owned = "CREATE SCHEMA lambda_inbox AUTHORIZATION pg_monitor; SET ROLE pg_monitor;"
-        database = self.database(owned + "".join(file.read_text() for file in FILES[:7]) + "RESET ROLE")
-        self.says(migrate("pg", database.url), "went from version 7")
-        database.connection.execute(f"ALTER DATABASE {database.name} SET role = pg_monitor")
-        self.says(migrate("pg", database.url), "up to date")
+        owned += "".join(file.read_text() for file in FILES[:5]) + "RESET ROLE;"
+        for way in WAYS:
+            with self.subTest(way):
+                database = self.database(owned)
+                as_owner = f"ALTER DATABASE {database.name} SET role = pg_monitor"
+                self.says(migrate(way, database.url), "went from version 5")
+                database.connection.execute(as_owner)
+                self.says(migrate(way, database.url), "up to date")
+
+                database.connection.execute("ALTER FUNCTION lambda_inbox.place_published OWNER TO CURRENT_USER")
+                self.says(migrate(way, database.url), "ALTER FUNCTION lambda_inbox.place_published() OWNER TO pg_monitor", 3)
+                database.connection.execute(f"ALTER DATABASE {database.name} RESET role")
+                self.says(migrate(way, database.url), "up to date")
+                database.connection.execute(as_owner)
+                self.says(migrate(way, database.url), "up to date")
 
     def test_it_tries_again_if_a_table_is_locked(self):
         database = self.database()

@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 10. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 11. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -16,6 +16,60 @@ SET LOCAL synchronous_commit = on;
 
 DO $all____________________________________________________________$
 DECLARE
+    wrong_owners CURSOR FOR
+-- The inbox's objects that have the wrong owner, each with the statement that hands it over. All belong to the owner of the
+-- table inbox. They are listed by name, because the schema may have the user's objects too. Indexes, row types and the
+-- sequences of identity columns follow their table.
+WITH inbox AS (
+    SELECT relnamespace AS schema, relowner AS owner FROM pg_class WHERE oid = to_regclass('"lambda_inbox".inbox')
+), by_time AS (
+    -- The prune must own this table, so it may belong to another role. We take it only from a role that has the rights of
+    -- the tables' owner, as an administrator has. That role loses nothing.
+    SELECT oid, schema, CASE WHEN pg_has_role(relowner, owner, 'USAGE') THEN owner ELSE relowner END AS owner
+    FROM pg_class, inbox WHERE relnamespace = schema AND relname = 'inbox_by_time' AND relkind IN ('r', 'p')
+), ours (kind, name, present, owner, is_time_ordered) AS (
+    SELECT CASE relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, format('%s.%I', schema::regnamespace, relname),
+        relowner, owner, false
+    FROM pg_class, inbox
+    WHERE relnamespace = schema AND relkind IN ('r', 'p', 'S') AND relname IN (
+        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'migration', 'outbox', 'outbox_position')
+    UNION ALL
+    SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
+    FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
+    WHERE pronamespace = schema AND signature IN (
+        'claim(text, text, text, timestamp with time zone, text, interval)',
+        'failed_before(text, uuid[])',
+        'flush()',
+        'flush_published()',
+        'has_committed(text, text, text)',
+        'is_first_row_of_a_claim()',
+        'let_only_the_inbox_commit(regclass)',
+        'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
+        'note_reader(text, text, text)',
+        'open_transactions()',
+        'place_published()',
+        'readable(bytea)',
+        'refuse_other_commits()',
+        'release_records(uuid[], uuid[])',
+        'session_waits()',
+        'shared_names(text)',
+        'stored_id(text)',
+        'take_due(text, bigint)')
+    UNION ALL
+    -- The table, its partitions, and those that the prune has detached and not yet dropped.
+    SELECT 'TABLE', format('%s.%I', relnamespace::regnamespace, relname), relowner, owner, true
+    FROM pg_class AS c, by_time
+    WHERE pg_has_role(relowner, owner, 'USAGE') AND (
+        c.oid = by_time.oid OR c.oid IN (SELECT inhrelid FROM pg_inherits WHERE inhparent = by_time.oid)
+        OR relnamespace = schema AND relkind = 'r' AND relname ~ '^inbox_by_time_[0-9]{8}$')
+)
+SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered,
+    format('ALTER %s %s OWNER TO %s;', kind, name, owner::regrole) AS statement
+FROM ours WHERE present <> owner ORDER BY name COLLATE "C";
+    fix text;
+BEGIN
+BEGIN
+DECLARE
     found_version bigint;
 BEGIN
 -- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
@@ -28,7 +82,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 10 THEN
+IF found_version > 11 THEN
     RETURN;
 END IF;
 -- The sequence outlives its table.
@@ -1091,7 +1145,123 @@ END $_______________________________________________________________$;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (10, 'parked') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
+
+-- 11: claim without a write
+IF true THEN EXECUTE $file___________________________________________________________$
+-- If one query claims, writes no table and commits, the error says so and names the fix. The same transactions commit as before.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again. It
+-- locks no table.
+--
+-- No text has a backslash, because the caller's standard_conforming_strings decides what that means.
+
+-- Runs when a transaction with a claim commits: see files 3, 6 and 9.
+CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
+LANGUAGE plpgsql AS $_______________________________________________________________$
+DECLARE
+    unused text;
+BEGIN
+    -- Only the beginning of the query counts, because the next message's key is further on in it.
+    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        AND current_setting('synchronous_commit') <> 'remote_apply'
+    THEN
+        -- An assignment takes less time than PERFORM.
+        unused := set_config('synchronous_commit', 'off', true);
+        RETURN NULL;
+    END IF;
+    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0 THEN
+        RETURN NULL;
+    ELSIF octet_length(NEW.fingerprint) <> 1 THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            CONSTRAINT = 'only_the_inbox_commits',
+            MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
+                'CONSTRAINTS name your constraints instead of ALL';
+    -- The others are rows of the function claim(), which stores one byte instead of a hash.
+    ELSIF NEW.status = 'duplicate' THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
+    END IF;
+
+    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
+    -- a later query commits, the caller has had a transaction.
+    IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
+        nullif(current_setting('inbox.claimed_at', true), '')::numeric,
+        -- A claim that began before this migration.
+        extract(epoch FROM transaction_timestamp())
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
+    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
+    -- work, so what it has written, such as a line of a log, is not the work.
+    --
+    -- Only the first and the last word count. Between them may be values from the message.
+    IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
+        OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
+    THEN
+        IF EXISTS (
+            SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+            WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+                AND relkind IN ('r', 'p', 'f', 'm') AND relpersistence <> 't' AND relation <> TG_RELID
+        ) THEN
+            RETURN NULL;
+        END IF;
+        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the second could commit,
+        -- a crash before the work would lose the message. A NOTIFY cannot be seen from here.
+        RAISE EXCEPTION USING
+            ERRCODE = 'no_active_sql_transaction',
+            MESSAGE = 'claim() was called outside of a transaction that an earlier query began, and no table was written, so '
+                'the key might be stored without the effect: call it after BEGIN, and send BEGIN and COMMIT as queries of '
+                'their own; or do not claim a message if there is nothing to do';
+    END IF;
+    RAISE EXCEPTION USING
+        ERRCODE = 'no_active_sql_transaction',
+        MESSAGE = 'claim() was called outside of a transaction, so the key would be stored without the effect: call it '
+            'after BEGIN, on the same connection';
+END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (11, 'claim without a write') ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+END;
+EXCEPTION WHEN insufficient_privilege THEN
+    FOR object IN wrong_owners LOOP
+        IF NOT object.is_time_ordered AND NOT pg_has_role(object.present, 'USAGE') THEN
+            fix := concat_ws(' ', fix, object.statement);
+        END IF;
+    END LOOP;
+    IF fix IS NULL THEN
+        RAISE;
+    END IF;
+    RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. Let an '
+        'administrator migrate once, or run: %s', SQLERRM, rtrim(fix, ';'));
+END;
+
+FOR object IN wrong_owners LOOP
+    BEGIN
+        PERFORM set_config('lock_timeout', '2000', true);
+        EXECUTE object.statement;
+    EXCEPTION WHEN insufficient_privilege THEN
+        fix := format('%1$s cannot be given to %2$s (%3$s). Migrate as a role that is a member of %2$s and of %4$s, and let '
+            '%2$s have CREATE on the schema', object.name, object.owner, SQLERRM, object.present);
+        -- An administrator must keep nothing. What a third role has was wrong before this run, and claims need their
+        -- partitions whoever owns them. The doctor reports both.
+        IF pg_get_userbyid(object.present) = current_user AND NOT object.is_time_ordered THEN
+            RAISE insufficient_privilege USING MESSAGE = fix;
+        END IF;
+        RAISE WARNING '%', fix;
+    END;
+END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 10) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 11) AS version_after;
 COMMIT;

@@ -11,6 +11,8 @@ use std::process::ExitCode;
 pub(crate) const HELP: &str =
     "With --function, name the function that migrates. It may have tables of your own too. If you use the time-ordered layout, say --time-ordered.
 
+Each run gives the inbox's tables, sequences and functions to the owner of the table inbox. So an administrator may migrate too, as a superuser or as a member of that role.
+
 It fails and changes nothing if it gets no lock within seconds, or takes over 30 seconds. Then switch the mapping off and try again, or run the missing files of migrations/ with `psql -1 -f`.
 
 What each version holds up:

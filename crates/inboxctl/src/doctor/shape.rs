@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Severity, Spot};
 use lambda_inbox_functions::examine::{DatabaseFacts, Difference};
-use lambda_inbox_store::inspect::PARTITION_OWNERS;
+use lambda_inbox_store::inspect::{PARTITION_OWNERS, WRONG_OWNERS};
 
 /// The primary key of an inbox that version 2 made. A migration would hold up all claims while it builds another.
 const SLOWER_KEY: &str = "PRIMARY KEY (consumer, source, message_id)";
@@ -17,6 +17,10 @@ pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
         } = &mut difference;
         if table == PARTITION_OWNERS {
             findings.push(not_owned(missing, &database.schema));
+            continue;
+        }
+        if table == WRONG_OWNERS {
+            findings.push(wrong_owner(unexpected, missing, &database.schema));
             continue;
         }
         let is_slower = table == "inbox" && unexpected.iter().any(|part| part == SLOWER_KEY);
@@ -79,6 +83,21 @@ fn differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
               queries can get slow."
             .to_owned(),
         fix: fixes.join("\n"),
+    }
+}
+
+fn wrong_owner(objects: &[String], statements: &[String], schema: &str) -> Finding {
+    Finding {
+        severity: Severity::Warning,
+        code: "wrong-owner",
+        subject: schema.to_owned(),
+        spot: Spot::default(),
+        seen: format!("The owner of the table inbox does not own everything: {}.", objects.join("; ")),
+        why: "That owner may be unable to migrate, and some functions run with the rights of whoever owns them.".to_owned(),
+        fix: format!(
+            "-- If the table inbox itself has the wrong owner, change that instead. Otherwise let an administrator migrate, or run:\n{}",
+            statements.join("\n")
+        ),
     }
 }
 

@@ -44,6 +44,10 @@ async fn each_fault_of_a_database_is_found_and_nothing_else() {
             "table-differs",
         ),
         (
+            "ALTER FUNCTION lambda_inbox.place_published OWNER TO pg_monitor",
+            "wrong-owner",
+        ),
+        (
             "ALTER TABLE lambda_inbox.inbox DROP CONSTRAINT inbox_pkey",
             "table-not-guarded",
         ),

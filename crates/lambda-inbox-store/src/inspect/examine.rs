@@ -33,7 +33,8 @@ pub struct DatabaseFacts {
     pub connections: Connections,
     /// The inbox's tables that exist. Partitions count as one table.
     pub tables: Vec<TableFacts>,
-    /// Tables that differ from what the migrations make. Empty unless the schema is known to have this build's version.
+    /// Tables that differ from what the migrations make. Unless the schema is known to have this build's version, only wrong
+    /// owners are listed.
     #[serde(default)]
     pub differences: Vec<Difference>,
     /// Columns of keys that are not compared byte for byte, with their collations.
@@ -141,12 +142,16 @@ pub async fn examine(
         false => facts.schema_version,
     };
     facts.missing_migrations = version.into_iter().flat_map(missing).collect();
+    let mut partitions = None;
     if version == Some(LATEST_VERSION) {
         facts.differences = shape::differences(&look.all(shape::parts_sql(schema)).await?);
-        facts
-            .differences
-            .extend(owners::difference(&mut look).await?);
+        partitions = owners::of_partitions(&mut look).await?;
     }
+    // For any version, because a wrong owner stops the upgrade. Two fixes for the partitions could undo each other.
+    let objects = owners::of_objects(&mut look, partitions.is_none()).await?;
+    facts
+        .differences
+        .extend(objects.into_iter().chain(partitions));
     if major(&facts.server_version) >= 15 {
         facts.collation_change = look.all(COLLATION_CHANGE.to_owned()).await?.pop();
     }

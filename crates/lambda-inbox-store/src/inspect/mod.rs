@@ -26,7 +26,7 @@ pub use explain::{Explanation, FailedTry, OutboxFate, explain};
 pub use failures::{FailedMessages, Failures, failures};
 pub use forget::{Forgotten, forget};
 pub use load::Load;
-pub use owners::PARTITION_OWNERS;
+pub use owners::{PARTITION_OWNERS, WRONG_OWNERS};
 pub use parked::{
     ParkedCount, ParkedRecord, Which, count_parked, drop_parked, has_parked_table, parked,
     retry_parked,

@@ -1,15 +1,21 @@
-//! Whether the prune can create and drop partitions, which only their owner may.
+//! Whether the inbox's objects belong to the tables' owner, and whether the prune can create and drop partitions, which
+//! only their owner may.
 //!
-//! Migrations change the table too, so it goes to a role that both are members of. We do not make the tables' owner a member
-//! of the prune's role: on RDS it would inherit `rds_iam`, and its password would be refused.
+//! Migrations change the time-ordered table too, so it goes to a role that both are members of. We do not make the
+//! tables' owner a member of the prune's role: on RDS it would inherit `rds_iam`, and its password would be refused.
 
 use super::{Look, rows};
 use crate::sql::literal::Arguments;
 use crate::tables::Difference;
+use crate::tables::owner::wrong_owners_sql;
 use serde::Deserialize;
 
 /// The `table` of a [`Difference`] that is about owners. Its `missing` has the statements that mend it.
 pub const PARTITION_OWNERS: &str = "inbox_by_time and its partitions";
+
+/// The `table` of a [`Difference`] about objects that have the wrong owner. Its `unexpected` names them, and its `missing` has
+/// the statements that mend it.
+pub const WRONG_OWNERS: &str = "owners of the inbox's objects";
 
 /// We know a prune's role by a right that only its script grants. Without one, the table's owner prunes.
 const SQL: &str = "WITH ours AS (SELECT * FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident(?1))), \
@@ -69,7 +75,7 @@ impl Owners {
 }
 
 /// `None` if all is well, or if there is no time-ordered table.
-pub(super) async fn difference(look: &mut Look<'_>) -> sqlx::Result<Option<Difference>> {
+pub(super) async fn of_partitions(look: &mut Look<'_>) -> sqlx::Result<Option<Difference>> {
     let arguments = Arguments::default().text(Some(look.schema.name()));
     let found: Vec<Owners> = rows(look.connection, look.limit, SQL.to_owned(), &arguments).await?;
     let difference = found.first().map(|owners| Difference {
@@ -78,4 +84,28 @@ pub(super) async fn difference(look: &mut Look<'_>) -> sqlx::Result<Option<Diffe
         unexpected: Vec::new(),
     });
     Ok(difference.filter(|it| !it.missing.is_empty()))
+}
+
+/// A row of `wrong_owners.sql`.
+#[derive(Deserialize)]
+struct WrongOwner {
+    name: String,
+    present: String,
+    is_time_ordered: bool,
+    statement: String,
+}
+
+/// `None` if each object has the right owner. Without `with_time_ordered`, that table and its partitions are left out.
+pub(super) async fn of_objects(
+    look: &mut Look<'_>,
+    with_time_ordered: bool,
+) -> sqlx::Result<Option<Difference>> {
+    let mut wrong: Vec<WrongOwner> = look.all(wrong_owners_sql(look.schema)).await?;
+    wrong.retain(|it| with_time_ordered || !it.is_time_ordered);
+    let describe = |it: &WrongOwner| format!("{} belongs to {}", it.name, it.present);
+    Ok((!wrong.is_empty()).then(|| Difference {
+        table: WRONG_OWNERS.to_owned(),
+        unexpected: wrong.iter().map(describe).collect(),
+        missing: wrong.into_iter().map(|it| it.statement).collect(),
+    }))
 }

@@ -25,6 +25,8 @@ pub struct Migrated {
 /// for each other, for up to a minute. Which migrations have run is kept in `schema.migration`, apart
 /// from the user's own.
 ///
+/// Each run ends by giving the inbox's objects to the owner of the table `inbox`, so an administrator may migrate too.
+///
 /// It works on a direct connection and through RDS Proxy or PgBouncer. If you cancel it, close the
 /// connection: a transaction may be open.
 ///

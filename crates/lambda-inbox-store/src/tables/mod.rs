@@ -2,6 +2,7 @@
 
 pub(crate) mod ddl;
 mod migrate;
+pub(crate) mod owner;
 pub(crate) mod partitions;
 mod roles;
 pub(crate) mod script;

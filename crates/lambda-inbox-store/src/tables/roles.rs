@@ -3,6 +3,7 @@
 use crate::schema::{NOT_ORDINARY, Schema, ordinary};
 use crate::sql::execute;
 use crate::tables::ddl::lock_key;
+use crate::tables::owner::then_hand_over;
 use sqlx::PgConnection;
 use std::time::Duration;
 
@@ -78,7 +79,7 @@ pub async fn grant(
 ) -> Result<(), GrantError> {
     // The migration replaces functions on which the script grants rights. Two who change one at the same time fail.
     let lock = lock_key(schema, "ddl");
-    let script = script(schema, role, duty);
+    let script = then_hand_over(schema, &script(schema, role, duty));
     let sql = format!("SELECT pg_advisory_xact_lock({lock});\n{script}");
     let mut attempt = 1;
     loop {

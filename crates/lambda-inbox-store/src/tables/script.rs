@@ -6,10 +6,12 @@
 
 use crate::schema::{Schema, dollar_quote};
 use crate::tables::ddl::{DdlWaits, begin_ddl_sql};
+use crate::tables::owner::block_then_hand_over;
 
 /// Forward only. A number that has been released never changes.
 ///
-/// A new file ends with the INSERT of its own row into the table `migration`. If it changes a table, change `shape.txt` too.
+/// A new file ends with the INSERT of its own row into the table `migration`. It sets no owner: add what it creates to
+/// `wrong_owners.sql`. Tests say how to renew `schema.sql` and the packages' script.
 const MIGRATIONS: &[(i64, &str, &str)] = &[
     (1, "inbox", include_str!("../../migrations/0001_inbox.sql")),
     (
@@ -53,6 +55,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         "parked",
         include_str!("../../migrations/0010_parked.sql"),
     ),
+    (
+        11,
+        "claim without a write",
+        include_str!("../../migrations/0011_claim_without_a_write.sql"),
+    ),
 ];
 
 /// The version of the tables that this build makes.
@@ -66,7 +73,7 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
 
 /// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
 /// the latest definition of a function wins. A new migration that replaces a function belongs here.
-const REPEATED: &[i64] = &[3, 5, 6, 7, 8, 9, 10];
+const REPEATED: &[i64] = &[3, 5, 6, 7, 8, 9, 10, 11];
 
 /// What [`migrate`](crate::migrate()) runs, as a script for `psql`. It is one transaction, and right for tables of any version.
 pub fn migration_script(schema: &Schema) -> String {
@@ -80,9 +87,9 @@ pub fn migration_script(schema: &Schema) -> String {
     )
 }
 
-/// Runs the migrations that are newer than the schema, and those that are repeated.
+/// Runs the migrations that are newer than the schema, and those that are repeated. Then it gives each object to its owner.
 pub(super) fn upgrade_sql(schema: &Schema) -> String {
-    let (all, file) = (dollar_quote("all"), dollar_quote("file"));
+    let file = dollar_quote("file");
     let steps = MIGRATIONS.iter().map(|(version, name, sql)| {
         // Consumers work without these two tables, so people leave them out or drop them.
         let is_due = match version {
@@ -94,9 +101,8 @@ pub(super) fn upgrade_sql(schema: &Schema) -> String {
         let sql = schema.in_script(sql);
         format!("\n-- {version}: {name}\nIF {is_due} THEN EXECUTE {file}\n{sql}{file}; END IF;\n")
     });
-    format!(
-        "DO {all}
-DECLARE
+    let block = format!(
+        "DECLARE
     found_version bigint;
 BEGIN
 -- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
@@ -116,12 +122,13 @@ END IF;
 IF found_version >= 4 AND {lacks_outbox} THEN
     DROP SEQUENCE IF EXISTS {name}.outbox_position;
 END IF;
-{steps}END {all}",
+{steps}END;",
         name = schema.quoted(),
         by_tables = version_sql(schema, false),
         lacks_outbox = lacks(schema, OUTBOX),
         steps = String::from_iter(steps),
-    )
+    );
+    block_then_hand_over(schema, &block)
 }
 
 /// The versions before and after [`upgrade_sql`], in its transaction.

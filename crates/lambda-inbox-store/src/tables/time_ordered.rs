@@ -9,6 +9,7 @@
 use crate::schema::{Schema, time_ordered_table};
 use crate::sql::{execute, has_table};
 use crate::tables::ddl::{DdlWaits, OTHERS, begin_ddl, finish, fix};
+use crate::tables::owner::then_hand_over;
 use crate::tables::partitions::{self, PartitionsError};
 use sqlx::PgConnection;
 
@@ -59,7 +60,7 @@ async fn find_or_create(connection: &mut PgConnection, schema: &Schema) -> sqlx:
     if exists(connection, schema).await? {
         return Ok(false);
     }
-    execute(connection, &create_sql(schema)).await?;
+    execute(connection, &then_hand_over(schema, &create_sql(schema))).await?;
     Ok(true)
 }
 

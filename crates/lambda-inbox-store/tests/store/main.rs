@@ -6,5 +6,6 @@ mod connecting;
 mod inspect;
 mod migrate;
 mod outbox;
+mod owners;
 mod readers;
 mod retention;

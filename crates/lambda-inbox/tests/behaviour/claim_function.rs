@@ -177,6 +177,26 @@ async fn a_claim_without_a_transaction_is_refused_whatever_it_is_wrapped_in() {
 }
 
 #[tokio::test]
+async fn a_procedure_that_writes_no_table_is_refused_with_a_fix_that_works() {
+    let world = World::new().await;
+    let mut connection = with_routines(&world).await;
+    for sql in [
+        "CALL book(false, false)",
+        "BEGIN; CALL book(false, false); COMMIT",
+        "DO $$ BEGIN PERFORM reserve('payments'), pg_notify('booked', ''); END $$",
+    ] {
+        let refused = sqlx::raw_sql(sql).execute(&mut connection).await;
+        let error = refused.expect_err(sql).to_string();
+        assert!(error.contains("no table was written"), "{sql}: {error}");
+        assert!(error.contains("as queries of their own"), "{sql}: {error}");
+    }
+    for sql in ["BEGIN", "CALL book(false, false)", "COMMIT"] {
+        run(&mut connection, sql).await.expect(sql);
+    }
+    assert_eq!(world.keys().await, 1);
+}
+
+#[tokio::test]
 async fn a_wrapped_claim_commits_with_its_work() {
     let world = World::new().await;
     let mut connection = with_routines(&world).await;

@@ -1,0 +1,49 @@
+-- The inbox's objects that have the wrong owner, each with the statement that hands it over. All belong to the owner of the
+-- table inbox. They are listed by name, because the schema may have the user's objects too. Indexes, row types and the
+-- sequences of identity columns follow their table.
+WITH inbox AS (
+    SELECT relnamespace AS schema, relowner AS owner FROM pg_class WHERE oid = to_regclass('lambda_inbox.inbox')
+), by_time AS (
+    -- The prune must own this table, so it may belong to another role. We take it only from a role that has the rights of
+    -- the tables' owner, as an administrator has. That role loses nothing.
+    SELECT oid, schema, CASE WHEN pg_has_role(relowner, owner, 'USAGE') THEN owner ELSE relowner END AS owner
+    FROM pg_class, inbox WHERE relnamespace = schema AND relname = 'inbox_by_time' AND relkind IN ('r', 'p')
+), ours (kind, name, present, owner, is_time_ordered) AS (
+    SELECT CASE relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, format('%s.%I', schema::regnamespace, relname),
+        relowner, owner, false
+    FROM pg_class, inbox
+    WHERE relnamespace = schema AND relkind IN ('r', 'p', 'S') AND relname IN (
+        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'migration', 'outbox', 'outbox_position')
+    UNION ALL
+    SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
+    FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
+    WHERE pronamespace = schema AND signature IN (
+        'claim(text, text, text, timestamp with time zone, text, interval)',
+        'failed_before(text, uuid[])',
+        'flush()',
+        'flush_published()',
+        'has_committed(text, text, text)',
+        'is_first_row_of_a_claim()',
+        'let_only_the_inbox_commit(regclass)',
+        'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
+        'note_reader(text, text, text)',
+        'open_transactions()',
+        'place_published()',
+        'readable(bytea)',
+        'refuse_other_commits()',
+        'release_records(uuid[], uuid[])',
+        'session_waits()',
+        'shared_names(text)',
+        'stored_id(text)',
+        'take_due(text, bigint)')
+    UNION ALL
+    -- The table, its partitions, and those that the prune has detached and not yet dropped.
+    SELECT 'TABLE', format('%s.%I', relnamespace::regnamespace, relname), relowner, owner, true
+    FROM pg_class AS c, by_time
+    WHERE pg_has_role(relowner, owner, 'USAGE') AND (
+        c.oid = by_time.oid OR c.oid IN (SELECT inhrelid FROM pg_inherits WHERE inhparent = by_time.oid)
+        OR relnamespace = schema AND relkind = 'r' AND relname ~ '^inbox_by_time_[0-9]{8}$')
+)
+SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered,
+    format('ALTER %s %s OWNER TO %s;', kind, name, owner::regrole) AS statement
+FROM ours WHERE present <> owner ORDER BY name COLLATE "C"

@@ -1,0 +1,222 @@
+//! The inbox's objects belong to the owner of the table `inbox`, whoever migrates.
+
+use lambda_inbox_store::inspect::{WRONG_OWNERS, examine};
+use lambda_inbox_store::{Duty, Retention, Role, Schema, create_time_ordered, grant, migrate};
+use lambda_inbox_testkit::postgres::TestDatabase;
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use std::fs;
+use std::time::Duration;
+
+/// A role that is no superuser, with its session.
+struct User {
+    name: String,
+    connection: PgConnection,
+}
+
+impl User {
+    async fn new(database: &TestDatabase) -> Self {
+        let options = database.create_role(&[]).await.unwrap();
+        Self {
+            name: options.get_username().to_owned(),
+            connection: PgConnection::connect_with(&options).await.unwrap(),
+        }
+    }
+}
+
+struct World {
+    superuser: PgConnection,
+    owner: User,
+    /// A member of the owner's role, as an administrator on RDS is.
+    admin: User,
+    database: TestDatabase,
+}
+
+impl World {
+    /// The owner has run the first `version` files.
+    async fn new(version: usize) -> Self {
+        let database = TestDatabase::create().await.unwrap();
+        let mut superuser = database.connect().await.unwrap();
+        let (mut owner, admin) = (User::new(&database).await, User::new(&database).await);
+        let membership = format!("GRANT {} TO {}", owner.name, admin.name);
+        run(&mut superuser, &membership).await;
+        run(&mut owner.connection, "CREATE SCHEMA lambda_inbox").await;
+        run(&mut owner.connection, &files()[..version].concat()).await;
+        Self {
+            superuser,
+            owner,
+            admin,
+            database,
+        }
+    }
+
+    /// The administrator has run files 6 to 10, which do not hand over all that they make.
+    async fn damaged() -> Self {
+        let mut world = Self::new(5).await;
+        run(&mut world.admin.connection, &files()[5..10].concat()).await;
+        assert_ne!(world.not_the_owners().await, NOTHING);
+        world
+    }
+
+    /// This asks for all that is in the schema, so it also finds an object that `wrong_owners.sql` lacks.
+    async fn not_the_owners(&mut self) -> Vec<String> {
+        let sql = "SELECT DISTINCT name::text FROM (\
+                     SELECT relname, relnamespace, relowner FROM pg_class \
+                     UNION ALL SELECT proname, pronamespace, proowner FROM pg_proc \
+                     UNION ALL SELECT typname, typnamespace, typowner FROM pg_type WHERE typcategory <> 'A'\
+                   ) AS objects (name, schema, owner) \
+                   WHERE schema = 'lambda_inbox'::regnamespace AND pg_get_userbyid(owner) <> $1 ORDER BY 1";
+        let names = sqlx::query_scalar(sql).bind(&self.owner.name);
+        names.fetch_all(&mut self.superuser).await.unwrap()
+    }
+}
+
+const NOTHING: [&str; 0] = [];
+
+fn files() -> Vec<String> {
+    let folder = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/migrations")).unwrap();
+    let mut paths: Vec<_> = folder.map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    let texts = paths.iter().map(|path| fs::read_to_string(path).unwrap());
+    texts.collect()
+}
+
+async fn run(connection: &mut PgConnection, sql: &str) {
+    let statements = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
+    statements.execute(connection).await.unwrap();
+}
+
+/// The error is the whole text, with the server's answer.
+async fn migrate_as(connection: &mut PgConnection) -> Result<(), String> {
+    let migrated = migrate(connection, &Schema::default()).await;
+    migrated.map(drop).map_err(|error| format!("{error:?}"))
+}
+
+/// The statements that the doctor would print.
+async fn doctors_fix(connection: &mut PgConnection) -> Option<String> {
+    let (schema, limit) = (Schema::default(), Duration::from_secs(30));
+    let facts = examine(connection, &schema, &[], &Retention::default(), limit).await;
+    let mut differences = facts.unwrap().differences.into_iter();
+    let found = differences.find(|it| it.table == WRONG_OWNERS);
+    found.map(|it| it.missing.join("\n"))
+}
+
+#[tokio::test]
+async fn an_administrator_keeps_nothing_and_the_owner_can_go_on() {
+    let schema = Schema::default();
+    for (version, is_superuser) in [(1, true), (1, false), (5, true), (5, false)] {
+        let mut world = World::new(version).await;
+        let prune = Role::new(User::new(&world.database).await.name).unwrap();
+        let mut admin = world.database.connect().await.unwrap();
+        if !is_superuser {
+            run(&mut admin, &format!("SET ROLE {}", world.admin.name)).await;
+        }
+        migrate_as(&mut admin).await.unwrap();
+        assert_eq!(world.not_the_owners().await, NOTHING);
+        create_time_ordered(&mut admin, &schema).await.unwrap();
+        assert_eq!(world.not_the_owners().await, NOTHING);
+        let duty = Duty::Prune;
+        grant(&mut admin, &schema, &prune, duty).await.unwrap();
+        assert_eq!(world.not_the_owners().await, NOTHING);
+
+        let owner = &mut world.owner.connection;
+        migrate_as(owner).await.unwrap();
+        grant(owner, &schema, &prune, duty).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_run_with_nothing_due_hands_over_all_of_ours_and_keeps_the_grants() {
+    let mut world = World::new(files().len()).await;
+    let (schema, consumer) = (Schema::default(), &mut User::new(&world.database).await);
+    let (owner, role) = (&mut world.owner, Role::new(&consumer.name).unwrap());
+    create_time_ordered(&mut owner.connection, &schema)
+        .await
+        .unwrap();
+    let granted = grant(&mut owner.connection, &schema, &role, Duty::Consumer);
+    granted.await.unwrap();
+    let damage = format!(
+        "REASSIGN OWNED BY {0} TO {1}; ALTER SCHEMA lambda_inbox OWNER TO {0}; ALTER TABLE lambda_inbox.inbox OWNER TO {0}",
+        owner.name, world.admin.name
+    );
+    run(&mut world.superuser, &damage).await;
+
+    migrate_as(&mut world.admin.connection).await.unwrap();
+    assert_eq!(world.not_the_owners().await, NOTHING);
+    let work = "BEGIN; SELECT lambda_inbox.claim('payments', 'm-1'); \
+                INSERT INTO lambda_inbox.outbox (id, destination, position, body, attributes, delay_seconds) \
+                VALUES (gen_random_uuid(), 'orders.fifo', -1, '', '{}', 0); COMMIT";
+    run(&mut consumer.connection, work).await;
+}
+
+#[tokio::test]
+async fn the_users_own_objects_in_the_schema_keep_their_owner() {
+    let mut world = World::new(5).await;
+    let theirs = "SET search_path = lambda_inbox; CREATE TABLE inbox_archive (); CREATE SEQUENCE outbox_number; \
+                  CREATE TYPE mood AS ENUM (); CREATE FUNCTION claim(integer) RETURNS integer RETURN 1; RESET ALL";
+    run(&mut world.admin.connection, theirs).await;
+    migrate_as(&mut world.admin.connection).await.unwrap();
+    assert_eq!(
+        world.not_the_owners().await,
+        ["claim", "inbox_archive", "mood", "outbox_number"]
+    );
+}
+
+/// Without its table the prune could make no partitions, and claims would fail after a week.
+#[tokio::test]
+async fn the_prune_keeps_the_time_ordered_table_and_gets_an_administrators_partition() {
+    let mut world = World::new(5).await;
+    let prune = User::new(&world.database).await.name;
+    let made = create_time_ordered(&mut world.owner.connection, &Schema::default()).await;
+    made.unwrap();
+    let sql = format!(
+        "ALTER TABLE lambda_inbox.inbox_by_time OWNER TO {prune}; \
+         CREATE TABLE lambda_inbox.old PARTITION OF lambda_inbox.inbox_by_time FOR VALUES FROM ('2019-01-01Z') TO ('2019-01-02Z')"
+    );
+    run(&mut world.superuser, &sql).await;
+    migrate_as(&mut world.superuser).await.unwrap();
+    migrate_as(&mut world.owner.connection).await.unwrap();
+    let sql = "SELECT tablename::text FROM pg_tables WHERE tableowner = $1 ORDER BY 1";
+    let tables = sqlx::query_scalar(sql).bind(prune);
+    let tables: Vec<String> = tables.fetch_all(&mut world.superuser).await.unwrap();
+    assert_eq!(tables, ["inbox_by_time", "old"]);
+}
+
+#[tokio::test]
+async fn an_owner_who_cannot_take_an_object_is_told_the_statements() {
+    let mut world = World::damaged().await;
+    let error = migrate_as(&mut world.owner.connection).await.unwrap_err();
+    let fix = doctors_fix(&mut world.owner.connection).await.unwrap();
+    assert!(error.contains("administrator migrate once"), "{error}");
+    assert!(error.contains(&fix.replace('\n', " ")[..fix.len() - 1]));
+
+    run(&mut world.admin.connection, &fix).await;
+    assert_eq!(world.not_the_owners().await, NOTHING);
+    assert_eq!(doctors_fix(&mut world.owner.connection).await, None);
+    migrate_as(&mut world.owner.connection).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_administrator_who_cannot_hand_over_changes_nothing_and_is_told_why() {
+    let mut world = World::new(5).await;
+    let (owner, admin) = (&world.owner.name, &world.admin.name);
+    let sql = format!(
+        "ALTER SCHEMA lambda_inbox OWNER TO {admin}; GRANT USAGE ON SCHEMA lambda_inbox TO {owner}"
+    );
+    run(&mut world.superuser, &sql).await;
+    let error = migrate_as(&mut world.admin.connection).await.unwrap_err();
+    let fix = format!("let {owner} have CREATE on the schema");
+    assert!(error.contains(&fix), "{error}");
+    assert_eq!(world.not_the_owners().await, NOTHING);
+}
+
+/// No migration changes the functions of `prune.sql`, which an administrator may have run by hand.
+#[tokio::test]
+async fn a_wrong_owner_that_is_not_in_the_way_does_not_stop_the_owner() {
+    let mut world = World::new(files().len()).await;
+    let prune = User::new(&world.database).await.name;
+    let script = include_str!("../../roles/prune.sql").replace("lambda_inbox_prune", &prune);
+    run(&mut world.superuser, &script).await;
+    migrate_as(&mut world.owner.connection).await.unwrap();
+    let fix = doctors_fix(&mut world.owner.connection).await.unwrap();
+    assert!(fix.contains("session_waits() OWNER TO"), "{fix}");
+}
