@@ -1,12 +1,15 @@
 //! Finds tables that differ from what the migrations make. Their version does not tell: people restore and alter tables.
 //!
-//! `shape.txt` has a line for each column, constraint and index. A test compares it with a new schema. Names of constraints
-//! and indexes do not count, nor do further indexes that refuse no row.
+//! We compare the columns, constraints and indexes with those in `schema.sql`. Names of constraints and indexes do not
+//! count, nor do further indexes that refuse no row.
 
 use crate::schema::{Schema, TIME_ORDERED};
 use serde::{Deserialize, Serialize};
 
-const SHAPE: &str = include_str!("shape.txt");
+const SCHEMA_SQL: &str = include_str!("../../schema.sql");
+
+/// The tables that we compare.
+const TABLES: [&str; 4] = ["inbox", "inbox_by_time", "inbox_failure", "outbox"];
 
 /// How a table differs from what the migrations make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,21 +49,19 @@ pub(crate) fn parts_sql(schema: &Schema) -> String {
          ) AS parts (part) \
          WHERE c.relnamespace = to_regnamespace('{}') AND c.relkind IN ('r', 'p') AND c.relname IN ('{}') ORDER BY 1, 2",
         schema.quoted(),
-        tables()
-            .map(|(table, _)| table)
-            .collect::<Vec<_>>()
-            .join("', '")
+        TABLES.join("', '")
     )
 }
 
 /// Compares the parts that were found with those of the latest version.
 pub(crate) fn differences(parts: &[Part]) -> Vec<Difference> {
-    let compare = |(table, expected): (&str, Vec<&str>)| {
+    let compare = |table: &str| {
         let found = parts.iter().filter(|it| it.table == table);
-        let found: Vec<&str> = found.map(|it| it.part.as_str()).collect();
+        let found: Vec<String> = found.map(|it| it.part.clone()).collect();
         if found.is_empty() && table == TIME_ORDERED {
             return None;
         }
+        let expected = expected_parts(table);
         let missing = without(&expected, &found);
         let mut unexpected = without(&found, &expected);
         unexpected.retain(|part| !part.starts_with("INDEX "));
@@ -70,24 +71,37 @@ pub(crate) fn differences(parts: &[Part]) -> Vec<Difference> {
             unexpected,
         })
     };
-    tables().filter_map(compare).collect()
+    TABLES.into_iter().filter_map(compare).collect()
 }
 
-/// Each table of `shape.txt`, with its parts.
-fn tables() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
-    let mut lines = SHAPE.lines().map(str::trim);
-    std::iter::from_fn(move || {
-        let table = lines.next()?;
-        Some((
-            table,
-            lines.by_ref().take_while(|line| !line.is_empty()).collect(),
-        ))
-    })
+/// The parts of a table in `schema.sql`, in the words of [`parts_sql`].
+fn expected_parts(table: &str) -> Vec<String> {
+    let first_line = format!("CREATE TABLE {}.{table} (", Schema::DEFAULT);
+    let lines = SCHEMA_SQL.lines().skip_while(|line| *line != first_line);
+    let lines = lines.skip(1).take_while(|line| !line.is_empty());
+    lines.filter_map(|line| part_of(table, line)).collect()
 }
 
-fn without(parts: &[&str], others: &[&str]) -> Vec<String> {
+/// Reads a line of a table's paragraph: a column, a constraint, the end of CREATE TABLE, or an index.
+fn part_of(table: &str, line: &str) -> Option<String> {
+    let line = line.trim_start().trim_end_matches([',', ';']);
+    let line = line.replace(&format!("{}.", Schema::DEFAULT), "");
+    if let Some((create, columns)) = line.split_once(&format!(" ON {table} ")) {
+        let (kind, _name) = create.strip_prefix("CREATE ")?.rsplit_once(' ')?;
+        Some(format!("{kind} {columns}"))
+    } else if let Some(end) = line.strip_prefix(')') {
+        let end = end.trim_start();
+        end.starts_with("PARTITION BY").then(|| end.to_owned())
+    } else if line.starts_with(char::is_uppercase) {
+        Some(line)
+    } else {
+        Some(format!("COLUMN {}", line.replace(" COLLATE \"C\"", "")))
+    }
+}
+
+fn without(parts: &[String], others: &[String]) -> Vec<String> {
     let rest = parts.iter().filter(|part| !others.contains(part));
-    rest.map(ToString::to_string).collect()
+    rest.cloned().collect()
 }
 
 #[cfg(test)]
@@ -98,7 +112,7 @@ mod tests {
     use sqlx::AssertSqlSafe;
 
     #[tokio::test]
-    async fn the_list_has_what_the_migrations_make_in_any_schema() {
+    async fn the_expected_parts_are_those_that_the_migrations_make_in_any_schema() {
         let database = TestDatabase::create().await.unwrap();
         let mut connection = database.connect().await.unwrap();
         for name in ["public", "Other$"] {
@@ -107,14 +121,13 @@ mod tests {
             create_time_ordered(&mut connection, &schema).await.unwrap();
             let made = sqlx::query_as(AssertSqlSafe(parts_sql(&schema)));
             let made: Vec<(String, String)> = made.fetch_all(&mut connection).await.unwrap();
-            for (table, listed) in tables() {
+            for table in TABLES {
                 let made = made.iter().filter(|(of, _)| of == table);
-                let made: Vec<&str> = made.map(|(_, part)| part.as_str()).collect();
-                let (add, remove) = (without(&made, &listed), without(&listed, &made));
-                assert!(
-                    add.is_empty() && remove.is_empty(),
-                    "in shape.txt, under {table}: add {add:#?}, remove {remove:#?}"
-                );
+                let mut made: Vec<String> = made.map(|(_, part)| part.clone()).collect();
+                let mut expected = expected_parts(table);
+                made.sort();
+                expected.sort();
+                assert_eq!(made, expected, "{table}");
             }
         }
     }

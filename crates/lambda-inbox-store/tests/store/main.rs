@@ -9,3 +9,4 @@ mod outbox;
 mod owners;
 mod readers;
 mod retention;
+mod schema_file;
