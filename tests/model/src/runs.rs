@@ -1,7 +1,7 @@
 //! Most steps cannot be seen from outside. So we keep all states that a key may be in, and each event rules some out. If none
 //! is left, the programs did something that the model cannot do.
 
-use crate::history::Event;
+use crate::event::Event;
 use crate::state::State;
 use crate::step::STEPS;
 use std::collections::HashMap;
