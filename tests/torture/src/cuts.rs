@@ -3,7 +3,8 @@
 
 use crate::faults::scissors::{Scissors, Sender};
 use crate::faults::{Faults, Plant};
-use crate::verdict::{self, Findings};
+use crate::findings::Findings;
+use crate::verdict;
 use crate::world::lambda::{self, Function};
 use crate::world::service::{SERVICES, Service};
 use crate::world::{PATIENCE, World, nap, operator, program};

@@ -1,6 +1,6 @@
 //! Compares the ledger with that of a serial run: each message once, in the order of sending.
 
-use crate::verdict::{Findings, Rule};
+use crate::findings::{Findings, Rule};
 use crate::world::service::{Payment, Service};
 use sqlx::PgPool;
 use std::collections::{BTreeMap, HashMap};

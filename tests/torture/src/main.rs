@@ -1,8 +1,13 @@
 //! The real binaries under faults and under load. `scripts/dev/torture` builds and starts it; see `README.md`.
 
+mod case;
 mod cuts;
 mod faults;
+mod findings;
+mod lanes;
 mod ledger;
+mod lock;
+mod name;
 mod redis;
 mod shrink;
 mod soak;
@@ -12,12 +17,13 @@ mod verdict;
 mod world;
 
 use anyhow::{Result, bail, ensure};
+use case::Case;
 use clap::{Parser, ValueEnum, value_parser};
 use faults::{Fault, Plant};
 use lambda_inbox_testkit::source::Source;
+use name::name;
 use soak::{Host, Soak};
 use std::time::{Duration, Instant, UNIX_EPOCH};
-use storm::Case;
 use tokio::signal::unix::{SignalKind, signal};
 use world::program;
 
@@ -251,12 +257,4 @@ async fn run_storm(options: &Options, seed: u64, sources: &[Source]) -> Result<b
     }
     println!("The smallest case that failed: {case}");
     Ok(false)
-}
-
-/// As it is written on the command line.
-fn name(value: impl ValueEnum) -> String {
-    value
-        .to_possible_value()
-        .map(|it| it.get_name().to_owned())
-        .unwrap_or_default()
 }

@@ -1,6 +1,6 @@
 //! Makes a failing case small: fewer messages, and fewer kinds of faults.
 
-use crate::storm::Case;
+use crate::case::Case;
 
 const MESSAGES_MIN: u32 = 500;
 

@@ -1,10 +1,12 @@
 //! A fixed rate without faults, with one process for each service. Nothing may grow.
 
 use crate::faults::{Faults, Plant};
-use crate::verdict::{self, Findings, Rule};
+use crate::findings::{Findings, Rule};
+use crate::lock::lock;
+use crate::verdict;
 use crate::world::producer::Producer;
 use crate::world::service::SERVICES;
-use crate::world::{SESSIONS, World, lambda, lock, operator, poller, program};
+use crate::world::{SESSIONS, World, lambda, operator, poller, program};
 use anyhow::{Context, Result};
 use std::fs;
 use std::time::{Duration, Instant};

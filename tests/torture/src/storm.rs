@@ -1,30 +1,20 @@
 //! All faults at once. Each service has two functions and a program that polls.
 
-use crate::faults::{Fault, Faults, Plant, lanes};
-use crate::name;
-use crate::verdict::{self, Findings, Rule};
+use crate::case::{Case, missing, print_faults};
+use crate::faults::{Fault, Faults};
+use crate::findings::{Findings, Rule};
+use crate::lanes;
+use crate::name::name;
+use crate::verdict;
 use crate::world::producer::Producer;
 use crate::world::service::SERVICES;
-use crate::world::{PATIENCE, Tasks, World, lambda, lock, operator, poller, program};
+use crate::world::{PATIENCE, Tasks, World, lambda, operator, poller, program};
 use anyhow::Result;
-use clap::ValueEnum;
-use lambda_inbox_testkit::source::Source;
-use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The producer slows down if the consumers fall behind.
 const PER_SECOND_MAX: u32 = 200;
-
-#[derive(Clone, Debug)]
-pub(crate) struct Case {
-    pub(crate) seed: u64,
-    pub(crate) messages: u32,
-    pub(crate) faults: Vec<Fault>,
-    pub(crate) plant: Option<Plant>,
-    /// Empty for SQS.
-    pub(crate) sources: Vec<Source>,
-}
 
 pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
     if !case.sources.is_empty() {
@@ -45,19 +35,6 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
         findings.add(Rule::NeverStruck, name(fault));
     }
     Ok(findings)
-}
-
-pub(crate) fn print_faults(world: &World) {
-    for (fault, count) in lock(&world.faults.struck).iter() {
-        let what = fault
-            .to_possible_value()
-            .and_then(|it| it.get_help().cloned());
-        println!(
-            "  {:<18}{count:>7}  {}",
-            name(*fault),
-            what.unwrap_or_default()
-        );
-    }
 }
 
 /// In the order of an upgrade: the older release on its own tables, the migration, and then this release beside it.
@@ -112,50 +89,4 @@ async fn produce(world: &World, case: &Case) -> Result<()> {
     }
     world.faults.switch(false);
     Ok(())
-}
-
-/// A fault that has not struck yet.
-pub(crate) fn missing(world: &World, case: &Case) -> Result<Option<Fault>> {
-    let stderr = world.stderr()?;
-    for fault in [Fault::HandlerFails, Fault::HandlerHangs] {
-        let count = stderr.matches(&name(fault)).count() as u64;
-        lock(&world.faults.struck)
-            .entry(fault)
-            .and_modify(|it| *it = count);
-    }
-    // If no send fails, consumers may leave nothing to the relay.
-    let must_strike = |it| it != Fault::Relay || world.faults.has(Fault::SqsEntryFails);
-    Ok(case
-        .faults
-        .iter()
-        .copied()
-        .find(|it| world.faults.is_missing(*it) && must_strike(*it)))
-}
-
-/// The command that runs the case.
-impl fmt::Display for Case {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "scripts/dev/torture storm --seed {} --messages {}",
-            self.seed, self.messages
-        )?;
-        if !self.sources.is_empty() {
-            let names: Vec<_> = self.sources.iter().map(|it| it.name()).collect();
-            write!(f, " --source {}", names.join(","))?;
-        }
-        let all = Fault::all(self.sources.is_empty()).into_iter();
-        let (only, without): (Vec<_>, Vec<_>) = all.partition(|it| self.faults.contains(it));
-        let (option, faults) = if (1..without.len()).contains(&only.len()) {
-            ("only", only)
-        } else {
-            ("without", without)
-        };
-        if !faults.is_empty() {
-            let names: Vec<_> = faults.into_iter().map(name).collect();
-            write!(f, " --{option} {}", names.join(","))?;
-        }
-        self.plant
-            .map_or(Ok(()), |it| write!(f, " --plant {}", name(it)))
-    }
 }

@@ -1,11 +1,9 @@
-//! What can go wrong, and how often it did. Some faults come on a timer (`lanes.rs`). The others strike by chance, when a
+//! What can go wrong, and how often it did. Some faults come on a timer (`lanes/`). The others strike by chance, when a
 //! function is invoked or SQS is called.
 
-pub(crate) mod lanes;
 pub(crate) mod scissors;
-mod server;
 
-use crate::world::lock;
+use crate::lock::lock;
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -1,10 +1,12 @@
 //! A function with a proxy of its own, so that we can kill it at an exact step.
 
-use super::{CONCURRENCY, Run};
+use super::state::{CONCURRENCY, Run};
+use super::steps::{Cut, Kill};
+use crate::lock::lock;
+use crate::name::name;
+use crate::world::program;
 use crate::world::queues::text;
-use crate::world::{lock, program};
 use anyhow::{Context, Result};
-use clap::ValueEnum;
 use lambda_inbox_testkit::consumer::Invocation;
 use lambda_inbox_testkit::event::event;
 use lambda_inbox_testkit::proxy::Proxy;
@@ -21,45 +23,6 @@ const REPLY_DELAY: Duration = Duration::from_millis(300);
 /// The first command of an invocation is a claim.
 const CLAIM: &[u8] = b"EVAL";
 const MARK: &[u8] = b"done:";
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Kill {
-    BeforeTheClaim,
-    AfterTheClaim,
-    InTheHandler,
-    BetweenEffectAndMark,
-    AfterTheMark,
-    Anywhere,
-}
-
-impl Kill {
-    pub(super) const ALL: [Self; 6] = [
-        Self::BetweenEffectAndMark,
-        Self::AfterTheMark,
-        Self::InTheHandler,
-        Self::AfterTheClaim,
-        Self::BeforeTheClaim,
-        Self::Anywhere,
-    ];
-}
-
-/// What a cut connection loses. Cuts and kills are counted by name, so no name may be in both.
-#[derive(Clone, Copy, ValueEnum)]
-pub(super) enum Cut {
-    Claim,
-    ReplyToAClaim,
-    Mark,
-    ReplyToAMark,
-}
-
-impl Cut {
-    pub(super) const ALL: [Self; 4] = [
-        Self::Claim,
-        Self::ReplyToAClaim,
-        Self::Mark,
-        Self::ReplyToAMark,
-    ];
-}
 
 pub(super) struct Function {
     runtime: LocalRuntime,
@@ -134,7 +97,7 @@ impl Function {
         let has_ended = matches!(invocation, Invocation::Crashed | Invocation::TimedOut);
         match due {
             Some((_, kill)) if is_killed && invocation == Invocation::Crashed => {
-                run.count(crate::name(kill), 1);
+                run.count(name(kill), 1);
                 run.note("killed", 0, pid.unwrap_or_default())?;
             }
             _ => {
@@ -179,7 +142,7 @@ async fn cut(run: &Run, proxy: &Proxy, numbers: &[u64]) -> Result<()> {
     }
     proxy.cut();
     proxy.set_delay(Duration::ZERO);
-    run.count(crate::name(cut), 1);
+    run.count(name(cut), 1);
     Ok(())
 }
 

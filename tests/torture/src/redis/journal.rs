@@ -2,7 +2,7 @@
 //!
 //! Handlers write `begin`, `effect` and `end`. Whoever learns that a message is marked or reported as done writes `done`.
 
-use crate::verdict::{Findings, Rule};
+use crate::findings::{Findings, Rule};
 use anyhow::{Result, bail};
 use std::collections::{HashMap, HashSet};
 

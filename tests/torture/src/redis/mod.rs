@@ -4,44 +4,29 @@
 mod function;
 mod journal;
 mod poller;
+mod state;
+mod steps;
 
 use crate::faults::{Faults, Plant};
-use crate::verdict::{Findings, Rule};
-use crate::world::{PATIENCE, Tasks, lock, nap};
+use crate::findings::{Findings, Rule};
+use crate::lock::lock;
+use crate::name::name;
+use crate::world::{PATIENCE, Tasks, nap};
 use anyhow::{Result, ensure};
-use function::{Cut, Kill};
 use journal::Journal;
 use lambda_inbox_testkit::queue::{Outgoing, QueueConfig, Simulator};
 use lambda_inbox_testkit::redis::Redis;
 use serde_json::json;
-use std::collections::{BTreeMap, VecDeque};
+use state::{CONCURRENCY, Run};
 use std::fs::{self, File};
-use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
+use steps::{Cut, Kill};
 use tempfile::TempDir;
 
-/// Less than a batch, so that a batch takes several rounds.
-const CONCURRENCY: usize = 4;
 const POLLERS_OF_A_QUEUE: usize = 3;
 const BACKLOG_MAX: usize = 300;
 const GROUPS: usize = 60;
-
-struct Run {
-    /// Only its random numbers are used.
-    dice: Faults,
-    plant: Option<Plant>,
-    redis: Redis,
-    /// A standard queue and a FIFO queue.
-    queues: [Mutex<Simulator>; 2],
-    /// The FIFO group of each message so far, by its number.
-    sent: Mutex<Vec<Option<usize>>>,
-    /// The kills that have not struck yet, each with the number of messages to send before it.
-    kills: Mutex<VecDeque<(usize, Kill)>>,
-    counts: Mutex<BTreeMap<String, usize>>,
-    journal: File,
-    folder: TempDir,
-}
 
 pub(crate) async fn run(
     seed: u64,
@@ -149,7 +134,7 @@ impl Run {
             let each = names.iter().map(|it| format!("{} {it}", self.counted(it)));
             each.collect::<Vec<_>>().join(", ")
         };
-        let (steps, cuts) = (Kill::ALL.map(crate::name), Cut::ALL.map(crate::name));
+        let (steps, cuts) = (Kill::ALL.map(name), Cut::ALL.map(name));
         println!("  {kills} kills: {}", struck(&steps));
         println!("  lost in cut connections: {}", struck(&cuts));
         println!(
@@ -185,26 +170,8 @@ impl Run {
         Ok(findings)
     }
 
-    /// Adds a line of our own to the journal.
-    fn note(&self, what: &str, number: u64, pid: u32) -> Result<()> {
-        let line = format!("{what} {number} {pid} 0\n");
-        Ok((&self.journal).write_all(line.as_bytes())?)
-    }
-
-    fn one_in(&self, odds: usize) -> bool {
-        self.dice.below(odds) == 0
-    }
-
-    fn count(&self, what: impl Into<String>, times: usize) {
-        *lock(&self.counts).entry(what.into()).or_default() += times;
-    }
-
-    fn counted(&self, what: &str) -> usize {
-        lock(&self.counts).get(what).copied().unwrap_or_default()
-    }
-
     fn kills_struck(&self) -> usize {
-        let each = Kill::ALL.map(|it| self.counted(&crate::name(it)));
+        let each = Kill::ALL.map(|it| self.counted(&name(it)));
         each.iter().sum()
     }
 }

@@ -1,9 +1,10 @@
 //! Lambda's poller, on a queue that delivers some messages again later, and some twice at once.
 
-use super::Run;
 use super::function::{Function, key, number};
+use super::state::Run;
 use crate::faults::Plant;
-use crate::world::{lock, nap};
+use crate::lock::lock;
+use crate::world::nap;
 use anyhow::Result;
 use serde_json::Value;
 use std::sync::Arc;

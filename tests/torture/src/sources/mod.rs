@@ -3,12 +3,15 @@
 mod stream;
 mod verdict;
 
-use crate::faults::{Faults, Plant, lanes};
-use crate::storm::{self, Case};
-use crate::verdict::{Findings, Rule};
+use crate::case::{Case, missing, print_faults};
+use crate::faults::{Faults, Plant};
+use crate::findings::{Findings, Rule};
+use crate::lanes;
+use crate::lock::lock;
+use crate::name::name;
 use crate::world::lambda::Function;
 use crate::world::service::Handler;
-use crate::world::{PATIENCE, World, lock, nap, program, until};
+use crate::world::{PATIENCE, World, nap, program, until};
 use anyhow::{Result, ensure};
 use futures_util::future::{join_all, try_join_all};
 use lambda_inbox_testkit::consumer::{Consumer, Invocation};
@@ -55,7 +58,7 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
     };
     let ran = ran.await;
     if prints {
-        storm::print_faults(&world);
+        print_faults(&world);
     }
     verdict::of_effects(&world, &streams, &mut findings, prints).await?;
     if let Err(error) = ran {
@@ -65,8 +68,8 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
             .retain(|rule, _| ![Rule::Lost, Rule::Balance].contains(rule));
         findings.add(Rule::Stuck, format!("{error:#}"));
     }
-    if let Some(fault) = storm::missing(&world, case)? {
-        findings.add(Rule::NeverStruck, crate::name(fault));
+    if let Some(fault) = missing(&world, case)? {
+        findings.add(Rule::NeverStruck, name(fault));
     }
     crate::verdict::close(&world, findings, prints)
 }
@@ -76,7 +79,7 @@ async fn watch(world: &World, streams: &[Mutex<Stream>], case: &Case) -> Result<
     let (mut before, mut since, mut all_done) = (0, Instant::now(), None);
     loop {
         let slowest = streams.iter().map(|it| lock(it).done()).min().unwrap_or(0);
-        let missing = storm::missing(world, case)?;
+        let missing = missing(world, case)?;
         if slowest >= share(case)
             && (missing.is_none() || all_done.get_or_insert_with(Instant::now).elapsed() > PATIENCE)
         {

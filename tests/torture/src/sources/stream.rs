@@ -1,6 +1,7 @@
 //! The records of one consumer, in shards with checkpoints. A shard also stands for a partition of Kafka or a queue of a broker.
 
 use crate::faults::{Fault, Faults};
+use crate::name::name;
 use crate::world::service::{Handler, Payment, Service};
 use anyhow::Result;
 use lambda_inbox_testkit::source::{Item, Source, pack};
@@ -158,7 +159,7 @@ impl Stream {
             number: number as i64,
             account: self.random.random_range(0..ACCOUNTS),
             amount: self.random.random_range(1..100_000),
-            trouble: trouble.filter(|it| faults.has(*it)).map(crate::name),
+            trouble: trouble.filter(|it| faults.has(*it)).map(name),
         };
         match poison {
             Some(Poison::Fails) => payment.amount = 0,

@@ -1,9 +1,10 @@
 //! Compares the ledger and the parked records with what was sent.
 
 use super::stream::{Poison, Sent, Stream};
+use crate::findings::{Findings, Rule};
 use crate::ledger::Ledger;
-use crate::verdict::{Findings, Rule};
-use crate::world::{World, lock};
+use crate::lock::lock;
+use crate::world::World;
 use anyhow::Result;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Mutex;

@@ -2,8 +2,9 @@
 
 use super::program::{self, Variables, signal};
 use super::service::Service;
-use super::{World, lock, nap};
+use super::{World, nap};
 use crate::faults::{Fault, Plant};
+use crate::lock::lock;
 use anyhow::{Context, Result};
 use lambda_inbox_model::Event;
 use lambda_inbox_testkit::consumer::Invocation;

@@ -1,9 +1,10 @@
 //! A program that polls its queue. Like a container, it starts again when it has ended.
 
+use super::World;
 use super::program::{self, signal};
 use super::service::Service;
-use super::{World, lock};
 use crate::faults::Fault;
+use crate::lock::lock;
 use anyhow::{Context, Result};
 use std::fs::File;
 use std::sync::Arc;

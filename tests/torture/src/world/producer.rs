@@ -3,6 +3,7 @@
 use super::service::{Handler, Service};
 use super::{World, until};
 use crate::faults::Fault;
+use crate::name::name;
 use anyhow::Result;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -56,7 +57,7 @@ impl Producer {
                 11..=30 => Some(Fault::HandlerFails),
                 _ => None,
             };
-            let trouble = trouble.filter(|it| world.faults.has(*it)).map(crate::name);
+            let trouble = trouble.filter(|it| world.faults.has(*it)).map(name);
             let service = services[self.random.random_range(0..services.len())];
             queues.produce(
                 service,

@@ -1,6 +1,8 @@
 //! Faults on a timer. Those of one lane take turns, and all lanes run at once.
 
-use super::{Fault, server};
+mod server;
+
+use crate::faults::Fault;
 use crate::world::queues::RECEIVES_MAX;
 use crate::world::service::SERVICES;
 use crate::world::shim::{Cell, Disk, Shim};
