@@ -1,7 +1,7 @@
 //! A DynamoDB stream sends a change of an item instead of a payment. A consumer of one source needs none of this: it takes
 //! `Message<Payment>`, or a type for its changes.
 
-use crate::Payment;
+use crate::payment::Payment;
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{HandlerError, Message};
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};

@@ -1,21 +1,12 @@
 //! Moves money between accounts. Every source delivers a payment at least once; it is booked exactly once.
 
 mod dynamodb;
+mod payment;
 
 use dynamodb::Body;
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{HandlerError, Inbox, Message};
-use serde::Deserialize;
-
-/// The body of a message.
-#[derive(Deserialize)]
-struct Payment {
-    payment_id: String,
-    from: String,
-    to: String,
-    /// In cents.
-    amount: i64,
-}
+use payment::Payment;
 
 async fn handle(message: &Message<Body>, conn: &mut PgConnection) -> Result<(), HandlerError> {
     match &message.body {

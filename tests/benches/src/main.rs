@@ -11,13 +11,13 @@ mod handlers;
 mod retention;
 mod server;
 mod slow_disk;
+mod tools;
 
 use std::num::NonZeroU32;
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
@@ -95,7 +95,7 @@ async fn bench(arguments: &Arguments) -> Result<()> {
     let only = &arguments.only;
     let wants = |name: &str| only.is_empty() || only.iter().any(|only| only == name);
     let window = Duration::from_millis(arguments.window_ms.into());
-    let folder = target().join("bench");
+    let folder = tools::target().join("bench");
     // Build first, because that can fail for lack of a network, and the rest takes minutes.
     let functions = wants("cold").then(|| cold::build(&folder)).transpose()?;
 
@@ -119,23 +119,5 @@ async fn bench(arguments: &Arguments) -> Result<()> {
         .and_then(|()| std::fs::write(&path, text))
         .with_context(|| format!("cannot write {}", path.display()))?;
     eprintln!("written: {}", path.display());
-    Ok(())
-}
-
-/// Cargo's target folder.
-fn target() -> PathBuf {
-    match std::env::var_os("CARGO_TARGET_DIR") {
-        Some(folder) if !folder.is_empty() => folder.into(),
-        _ => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target"),
-    }
-}
-
-/// Runs a program to its end. What it prints is shown only if it fails.
-fn run(command: &mut Command) -> Result<()> {
-    let name = command.get_program().display().to_string();
-    let output = command.output();
-    let output = output.with_context(|| format!("cannot run {name}: install it"))?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{name} failed: {error}");
     Ok(())
 }

@@ -23,7 +23,7 @@ impl SlowDisk {
         let [library, flush] = [LIBRARY, FLUSH].map(|name| folder.path().join(name));
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/slow_disk.c");
         let mut cc = Command::new("cc");
-        crate::run(
+        crate::tools::run(
             cc.args(["-shared", "-fPIC", "-o"])
                 .args([&library, &source]),
         )?;

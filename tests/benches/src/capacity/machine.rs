@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::retention::SETTINGS;
-use crate::run;
 use crate::server::Server;
 use crate::slow_disk::SlowDisk;
+use crate::tools::run;
 
 /// The cores of the server and of this process.
 const CORES: [&str; 2] = ["0", "1"];

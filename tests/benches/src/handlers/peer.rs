@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 
 use super::arena::Arena;
-use crate::run;
+use crate::tools::{run, target};
 
 #[derive(Clone, Copy)]
 pub(super) enum Program {
@@ -67,7 +67,7 @@ async fn with_redis(peer: &str, arena: &mut Arena) -> Result<Command> {
 }
 
 fn python(peer: &str) -> Result<Command> {
-    let folder = crate::target().join("bench/python");
+    let folder = target().join("bench/python");
     if !folder.join("bin/pip").exists() {
         run(Command::new("python3").args(["-m", "venv"]).arg(&folder))?;
     }
@@ -81,7 +81,7 @@ fn python(peer: &str) -> Result<Command> {
 
 /// Node looks for packages beside the program, so that is copied.
 fn node() -> Result<Command> {
-    let folder = crate::target().join("bench/node");
+    let folder = target().join("bench/node");
     std::fs::create_dir_all(&folder)?;
     for file in ["package.json", "peer.mjs"] {
         std::fs::copy(source(file), folder.join(file))?;
