@@ -1,6 +1,13 @@
 //! SQL that a handler may send, and what one may expect of the message afterwards.
 
-use crate::program::Expected;
+/// What must hold of a message in the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Expected {
+    /// Every step works on a connection of its own, so the message has one effect and is no dead letter.
+    Once,
+    /// The message may fail for ever. It has one effect, or is a dead letter without any.
+    OnceOrDead,
+}
 
 /// One SQL text.
 #[derive(Debug)]

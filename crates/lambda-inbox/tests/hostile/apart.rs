@@ -2,14 +2,11 @@
 
 use crate::case::Case;
 use crate::finding::{Finding, Rule};
-use crate::published::judge_outbox;
+use crate::published::{NAME, judge_outbox};
 use crate::world::World;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
-
-/// Set in that process only. It is a part of the names of its queues.
-pub(crate) const NAME: &str = "HOSTILE_QUEUES";
 
 /// An emulator of SQS, and its address. It ends when this process does, which closes its input.
 pub(crate) static SQS: LazyLock<(Child, String)> = LazyLock::new(|| {

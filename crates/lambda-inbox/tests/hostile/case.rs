@@ -1,6 +1,7 @@
 //! One queue full of messages, and the function that is to survive them.
 
-use crate::program::{Expected, Program};
+use crate::act::Expected;
+use crate::program::Program;
 use lambda_inbox_testkit::source::Source;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

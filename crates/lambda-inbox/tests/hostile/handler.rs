@@ -1,29 +1,12 @@
 //! The handlers that the inbox calls. They look up the message's program and run it.
 
 use crate::case::Case;
+use crate::number::Number;
 use crate::perform::{Conflicts, Done, Run};
 use crate::program::Program;
 use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{BulkError, BulkHandler, Handler, HandlerError, Message};
-use serde::Deserialize;
-use serde_json::Value;
 use std::sync::atomic::AtomicUsize;
-
-/// A message's body is its number. A record of DynamoDB has it as a text in its new image.
-#[derive(Deserialize)]
-#[serde(try_from = "Value")]
-pub(crate) struct Number(pub(crate) usize);
-
-impl TryFrom<Value> for Number {
-    type Error = serde_json::Error;
-
-    fn try_from(body: Value) -> Result<Self, Self::Error> {
-        match body["dynamodb"]["NewImage"]["body"]["S"].as_str() {
-            Some(text) => serde_json::from_str(text).map(Self),
-            None => serde_json::from_value(body).map(Self),
-        }
-    }
-}
 
 /// The handler of a whole case.
 pub(crate) struct Performer {

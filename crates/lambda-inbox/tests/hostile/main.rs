@@ -17,6 +17,7 @@ mod handler;
 mod judge;
 mod mapped;
 mod menu;
+mod number;
 mod perform;
 mod polled;
 mod program;
@@ -25,6 +26,7 @@ mod published;
 mod redis;
 #[cfg(feature = "redis")]
 mod redis_polled;
+mod service;
 mod shrink;
 mod steps;
 mod words;
@@ -72,7 +74,7 @@ async fn search(arguments: Arguments) {
     } = arguments;
     let ended = match seed {
         _ if sources.is_empty() => return,
-        Some(seed) if std::env::var_os(apart::NAME).is_some() => {
+        Some(seed) if std::env::var_os(published::NAME).is_some() => {
             return polled::run(&generate::case(seed, None, &menu)).await;
         }
         Some(seed) => try_join_all(sources.iter().map(|it| run(seed, *it, &menu)))

@@ -1,11 +1,11 @@
 //! Delivers the messages of a case from a source other than SQS. A parked record takes the place of a dead letter.
 
 use crate::case::Case;
-use crate::deliver::{FUNCTION_TIMEOUT, Verdicts, body, of_numbers, service};
 use crate::finding::{Finding, Rule};
 use crate::judge::{Ended, judge};
 use crate::program::Step;
 use crate::published::judge_outbox;
+use crate::service::{FUNCTION_TIMEOUT, Verdicts, body, of_numbers, service};
 use crate::world::World;
 use lambda_inbox::{Inbox, InboxEvent, InboxService};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};

@@ -1,6 +1,6 @@
 //! Runs a program on the connection that the inbox hands to a handler.
 
-use crate::handler::Number;
+use crate::number::Number;
 use crate::program::{End, Errors, Step};
 use crate::published::destination;
 use futures_util::future::BoxFuture;

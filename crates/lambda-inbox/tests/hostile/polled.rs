@@ -2,8 +2,8 @@
 //! effect, and the next service must have heard of each.
 
 use crate::case::{Case, Kind};
-use crate::deliver::{body, service};
 use crate::published::{destination, judge_told};
+use crate::service::{body, service};
 use crate::world::MEND;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::Builder;

@@ -1,15 +1,6 @@
 //! What a handler does for one message, as data: it can be printed, shortened and run again.
 
-use crate::act::Act;
-
-/// What must hold of a message in the end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Expected {
-    /// Every step works on a connection of its own, so the message has one effect and is no dead letter.
-    Once,
-    /// The message may fail for ever. It has one effect, or is a dead letter without any.
-    OnceOrDead,
-}
+use crate::act::{Act, Expected};
 
 /// What the handler does with an SQL error.
 #[derive(Clone, Copy, Debug, PartialEq)]

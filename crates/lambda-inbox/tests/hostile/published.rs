@@ -16,7 +16,7 @@ const TOLD: &str =
 
 /// A FIFO queue of this process.
 pub(crate) fn destination(name: &str) -> String {
-    let own = std::env::var(crate::apart::NAME).unwrap_or_default();
+    let own = std::env::var(NAME).unwrap_or_default();
     format!("arn:aws:sqs:eu-central-1:000000000000:{name}-{own}.fifo")
 }
 
@@ -60,3 +60,6 @@ pub(crate) fn judge_told(case: &Case, bodies: &[String], effects: &[usize]) -> R
         )),
     }
 }
+
+/// Set only in a process that runs one case apart. It is a part of the names of its queues.
+pub(crate) const NAME: &str = "HOSTILE_QUEUES";

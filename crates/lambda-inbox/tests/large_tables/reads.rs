@@ -1,13 +1,9 @@
 //! Counts what is read, by the server's own statistics. That needs no extension, and sees into functions and triggers.
 
-use crate::tables::Tables;
+use crate::tables::{Reads, Tables};
 use sqlx::PgConnection;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
-
-/// For each table, with its partitions: rows, and pages of its indexes. The pages show a scan that passes entries by.
-pub(crate) type Reads = BTreeMap<String, (i64, i64)>;
 
 /// What some dozens of look-ups may read of a table.
 const FEW: i64 = 1_000;

@@ -1,12 +1,15 @@
 //! A database with large tables. Half of the rows are from the consumer `mails`, and half from `payments`.
 
-use crate::reads::Reads;
 use lambda_inbox::tables::{Schema, create_time_ordered, migrate};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::AssertSqlSafe;
+use std::collections::BTreeMap;
 
 /// Half of this is still well above the 10,000 rows at which a count stops.
 const ROWS_MIN: i64 = 30_000;
+
+/// For each table, with its partitions: rows, and pages of its indexes. The pages show a scan that passes entries by.
+pub(crate) type Reads = BTreeMap<String, (i64, i64)>;
 
 /// What waits in the outbox.
 pub(crate) enum Backlog {
