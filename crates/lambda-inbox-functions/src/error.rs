@@ -216,6 +216,7 @@ pub(crate) fn duration(field: &'static str, text: &str) -> Result<Duration, Func
 }
 
 /// A command about parked records did nothing.
+#[cfg(feature = "sqs")]
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ParkedError {
@@ -263,4 +264,5 @@ pub enum ParkedError {
     Running(String),
 }
 
+#[cfg(feature = "sqs")]
 lambda_inbox_connect::debug_is_text!(ParkedError);

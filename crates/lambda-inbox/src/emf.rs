@@ -36,7 +36,7 @@ static RECORDED: AtomicUsize = AtomicUsize::new(0);
 /// Writes an invocation's metrics to standard output before the answer: one line for each set of labels, and more in a
 /// large batch. A histogram of your own may have a hundred values between two lines; further ones are lost.
 ///
-/// With the feature `emf`, [`run`](crate::host) does this by itself, unless the process has another recorder. For other
+/// With the feature `emf`, [`run`](crate::run) does this by itself, unless the process has another recorder. For other
 /// functions it is a tower layer, and [`Emf::write`].
 ///
 /// Source: Amazon CloudWatch User Guide, "Embedding metrics within logs".

@@ -21,7 +21,7 @@ use tracing::Instrument;
 /// events of Kinesis, DynamoDB, Kafka or Amazon MQ it fails unless each record has committed or is parked.
 ///
 /// It wraps the handler, not the runtime. You can add tower layers of your own; they see the undecoded event and the
-/// response. Run it with [`run`](crate::host()).
+/// response. Run it with [`run`](crate::run()).
 ///
 /// # Cancellation
 /// If a call is dropped, its connections are closed, so that the server rolls back. A COMMIT that has been sent is

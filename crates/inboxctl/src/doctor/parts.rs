@@ -4,7 +4,6 @@ use super::cache::Cache;
 use super::file::Written;
 use super::place::Place;
 use super::setting::Setting;
-use lambda_inbox_connect::Arn;
 use lambda_inbox_connect::facts::{INVOCATIONS_PER_POLLER, MAXIMUM_POLLERS_DEFAULT};
 use lambda_inbox_connect::table::REDIS_URL;
 use std::collections::BTreeMap;
@@ -90,7 +89,7 @@ pub(crate) fn function_name(name: &str) -> &str {
 }
 
 pub(crate) fn account(arn: &str) -> Option<&str> {
-    Some(Arn::parse(arn)?.account).filter(|it| it.parse::<u64>().is_ok())
+    arn.split(':').nth(4).filter(|it| it.parse::<u64>().is_ok())
 }
 
 /// Whether two ARNs are known to be of different accounts.

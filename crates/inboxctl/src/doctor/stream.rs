@@ -90,8 +90,9 @@ impl StreamMapping {
     }
 }
 
+/// Not by [`Arn`], because a template may hide all that follows the service in one parameter.
 fn service(arn: &str) -> Option<&str> {
-    Some(Arn::parse(arn)?.service)
+    arn.strip_prefix("arn:")?.split(':').nth(1)
 }
 
 /// The name of the stream, the table, the cluster or the broker.

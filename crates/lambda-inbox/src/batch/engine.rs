@@ -9,11 +9,20 @@ use futures_util::future::BoxFuture;
 
 /// A handler, together with the store of its keys. An engine that reads only SQS needs the first two methods.
 pub(crate) trait Engine: Send + Sync {
-    /// Refuses an event for which it cannot keep the promise, before any record runs.
+    /// Refuses an event that it cannot run safely, before any record runs. An engine that parks no records must refuse
+    /// [`Delivery::Whole`], because one bad record would hold up its shard for ever.
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError>;
 
-    /// Claims, runs and settles the records, and gives each its verdict with [`Batch::decide`]. It may call a record
-    /// committed only if that is proven. A record without a verdict counts as not started.
+    /// Claims, runs and settles the records, and gives each its verdict with [`Batch::decide`]. A record without a
+    /// verdict counts as not started. The engine must:
+    ///
+    /// - call a record committed only if that is proven;
+    /// - run the records of a [lane](Batch::make_lanes) one after the other;
+    /// - give a record with a [refusal](Record::refusal) that verdict, and never run it;
+    /// - run no record behind one of its [group](Record::group) that [goes back](Record::goes_back);
+    /// - start a record only if the deadline [allows it](Deadline::may_start);
+    /// - run each handler under [`supervise`](super::supervise::supervise) until [`Batch::stop_at`], and that within
+    ///   [`span::around`](super::span::around).
     ///
     /// # Errors
     /// If the store cannot be used. The verdicts that were given still hold.

@@ -1,4 +1,4 @@
-//! The connections of all inboxes, for the host. [`run`](crate::run) takes any service, so it cannot ask that.
+//! A list of the connections of all inboxes. [`run`](crate::run) needs it, because the user's layers may hide the inbox.
 
 #[cfg(feature = "poll")]
 use futures_util::future::BoxFuture;

@@ -5,7 +5,7 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 
 /// Writes the log as JSON lines to standard output, unless the process already has a `tracing` subscriber. The level is
-/// `AWS_LAMBDA_LOG_LEVEL`, else `RUST_LOG`, else `info`. [`run`](crate::host) calls this.
+/// `AWS_LAMBDA_LOG_LEVEL`, else `RUST_LOG`, else `info`. [`run`](crate::run) calls this.
 ///
 /// Each line has a timestamp. Lambda treats a line without one as INFO, and drops it if the function's level is above
 /// that (AWS Lambda Developer Guide, "Log-level filtering").

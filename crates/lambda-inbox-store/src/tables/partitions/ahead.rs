@@ -113,7 +113,7 @@ pub(crate) fn days_covered_sql(schema: &Schema) -> String {
 /// block them. The new table is empty and nobody else sees it, so there is nothing to scan. If an interrupted run
 /// detached a table of this name and did not drop it, we attach it again.
 ///
-/// Source: PostgreSQL documentation, ALTER TIME_ORDERED, "ATTACH PARTITION".
+/// Source: PostgreSQL documentation, ALTER TABLE, "ATTACH PARTITION".
 pub(super) fn create_sql(schema: &Schema, name: &str, lower: &str, upper: &str) -> String {
     let parent = time_ordered_table(schema);
     let partition = format!("{}.{name}", schema.quoted());

@@ -1,4 +1,4 @@
-//! The failure log, if it is on: a table of the messages that failed, written after everything else is done.
+//! The failure log, if it is on: a table of the messages that failed, written when each message has its verdict.
 //!
 //! It is for people and must not affect the batch. It waits for no connection and takes a second at most. If it cannot be
 //! written, we log a warning and the response stays the same.

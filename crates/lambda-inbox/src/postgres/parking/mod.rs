@@ -27,9 +27,6 @@ use uuid::Uuid;
 /// The namespace of the rows' ids. The packages have the same.
 const ROWS: Uuid = Uuid::from_u128(0x6c61_6d62_6461_5d69_8e62_6f78_0000_0002);
 
-/// In this delivery we park what a broker would soon give up. ActiveMQ makes six, which leaves one to spare.
-const LAST_DELIVERY: u32 = 5;
-
 /// Finds out which records have failed before, and keeps those from running that are parked. Returns whether others are due.
 pub(crate) async fn look_up(
     database: &Database,
@@ -225,7 +222,8 @@ fn failure<'a>(record: &'a Record, settings: &Settings) -> Option<FailedRecord<'
     let item = &record.raw.origin.as_ref()?.item;
     let verdict = record.verdict.get().filter(|it| it.goes_back())?;
     let is_counted = item.is_given_up_soon() && !record.row.is_due && record.row.id.is_some();
-    let if_not_at_fault = match is_counted && record.receives >= LAST_DELIVERY {
+    let last = item.system.last_delivery(&item.headers);
+    let if_not_at_fault = match is_counted && last.is_some_and(|last| record.receives >= last) {
         true => Duration::ZERO,
         false => Duration::MAX,
     };
