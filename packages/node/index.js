@@ -2,18 +2,18 @@
 
 const { checkConsumer, isPlain } = require('./key');
 const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, isSuspect, messageOf, read, share, split, warnOfNil } = require('./messages');
-const { count } = require('./metrics');
+const { count } = require('./report');
 const { Parking, isHopeless, isOpen, mayStillCommit } = require('./parking');
 const { onceOnRedis } = require('./redis');
 const { printable, reason, withFix } = require('./setup');
 const { checkName } = require('./shared-name');
-const { Permanent, itemsOf, recordOf } = require('./sources');
+const { Permanent, itemsOf, recordOf } = require('./source');
 const { first, literal, rollBack, schema } = require('./sql');
 
 /** @import { Claim, Run, SqsRecord } from './index.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './parking.js' */
-/** @import { Item } from './sources.js' */
+/** @import { Item } from './source.js' */
 
 /**
  * @typedef {object} Invocation

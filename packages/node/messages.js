@@ -6,7 +6,7 @@ const { keyOf } = require('./key');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Message } from './parking.js' */
-/** @import { Item } from './sources.js' */
+/** @import { Item } from './source.js' */
 
 /** What is left of the function's time for the last question to the database, and for the answer to SQS. */
 const RESERVE_MS = 1000;

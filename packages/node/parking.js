@@ -6,12 +6,12 @@
 const { createHash, randomUUID } = require('node:crypto');
 const { storedId, uuid } = require('./key');
 const { hasState, reason, withFix } = require('./setup');
-const { Permanent, recordOf } = require('./sources');
+const { Permanent, recordOf } = require('./source');
 const { first, literal, rollBack, schema } = require('./sql');
 
 /** @import { Run, SqsRecord } from './index.js' */
 /** @import { Key } from './key.js' */
-/** @import { Item } from './sources.js' */
+/** @import { Item } from './source.js' */
 
 /**
  * @template {SqsRecord} [R=SqsRecord]

@@ -5,10 +5,10 @@
 const { randomUUID } = require('node:crypto');
 const { checkConsumer } = require('./key');
 const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, split, warnOfNil } = require('./messages');
-const { count } = require('./metrics');
+const { count } = require('./report');
 const { ask, keptMs, namesOf, within } = require('./redis-store');
 const { printable, reason } = require('./setup');
-const { itemsOf } = require('./sources');
+const { itemsOf } = require('./source');
 
 /** @import { RedisClient } from './index.js' */
 /** @import { Message } from './parking.js' */

@@ -5,7 +5,7 @@
 const { existsSync, readFileSync } = require('node:fs');
 const { extname } = require('node:path');
 const { pathToFileURL } = require('node:url');
-const { itemsOf } = require('../sources');
+const { itemsOf } = require('../source');
 
 const TIMEOUT_MS = 30_000;
 const EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}';

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from ._sources import Item
+    from ._source import Item
 
 Record = dict[str, Any]
 

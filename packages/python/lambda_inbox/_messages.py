@@ -6,7 +6,7 @@ import random
 from dataclasses import dataclass
 
 from ._key import Key, Record, key_of, system_attribute
-from ._sources import Item
+from ._source import Item
 
 
 @dataclass

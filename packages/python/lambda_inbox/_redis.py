@@ -21,7 +21,7 @@ from ._messages import Message, _place, _read
 from ._redis_store import ask, kept_ms, names_of
 from ._report import _count, _text, _warn_of_nil, log
 from ._setup import printable
-from ._sources import items_of
+from ._source import items_of
 
 RedisHandler = Callable[[Record, str], Any]
 

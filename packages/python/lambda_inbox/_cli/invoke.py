@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from .._sources import items_of
+from .._source import items_of
 
 TIMEOUT = 30
 EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'
