@@ -3,7 +3,7 @@
 // What is the same for each delivery of a message. The Rust library finds the same key.
 
 /** @import { SqsRecord } from './index.js' */
-/** @import { Item } from './source.js' */
+/** @import { Item } from './item.js' */
 
 /** @typedef {SqsRecord & { item?: Item }} Subject A record, and its item if it is not from SQS. */
 

@@ -5,8 +5,29 @@
 const { keyOf } = require('./key');
 
 /** @import { SqsRecord } from './index.js' */
-/** @import { Message } from './parking.js' */
-/** @import { Item } from './source.js' */
+/** @import { Item } from './item.js' */
+/** @import { Key } from './key.js' */
+
+/**
+ * @template {SqsRecord} [R=SqsRecord]
+ * @typedef {object} Message
+ * @property {R} record
+ * @property {string} outcome
+ * @property {Key} [key]
+ * @property {'no' | 'asked' | 'yes'} [claimed]
+ * @property {boolean} [isDuplicate]
+ * @property {boolean} [wasStopped]
+ * @property {boolean} [isRunning] Whether its handler has begun and not ended. One that was stopped goes on.
+ * @property {any} [error] Whatever was thrown.
+ * @property {boolean} [done]
+ * @property {Item} [item] This and the following are for sources other than SQS.
+ * @property {any} [claimError] Why the database refused its claim.
+ * @property {boolean} [hadLittleTime]
+ * @property {string} [row] The id of its row among the parked records, unless nothing tells it from another with the same body.
+ * @property {boolean} [hadRow] Whether that row was there before this batch.
+ * @property {boolean} [isNoted] Whether this invocation has noted a failure.
+ * @property {boolean} [isParked]
+ */
 
 /** What is left of the function's time for the last question to the database, and for the answer to SQS. */
 const RESERVE_MS = 1000;
@@ -71,14 +92,4 @@ function share(left, waiting, time) {
   return waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
 }
 
-/** @type {(consumer: string, messages: Message[]) => void} */
-function warnOfNil(consumer, messages) {
-  if (messages.some(({ key }) => key?.nil)) {
-    console.warn(
-      `lambda-inbox: ${consumer}: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the ` +
-        "id that AWS gave them, so a producer's retry is booked again: let the producer set a new id for each event",
-    );
-  }
-}
-
-module.exports = { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, isSuspect, messageOf, read, share, split, warnOfNil };
+module.exports = { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, isSuspect, messageOf, read, share, split };

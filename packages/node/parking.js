@@ -4,35 +4,14 @@
 // failing. Its group then goes on. The rules are in migrations/0010_parked.sql, for all languages.
 
 const { createHash, randomUUID } = require('node:crypto');
+const { Permanent, recordOf } = require('./item');
 const { storedId, uuid } = require('./key');
 const { hasState, reason, withFix } = require('./setup');
-const { Permanent, recordOf } = require('./source');
 const { first, literal, rollBack, schema } = require('./sql');
 
-/** @import { Run, SqsRecord } from './index.js' */
-/** @import { Key } from './key.js' */
-/** @import { Item } from './source.js' */
-
-/**
- * @template {SqsRecord} [R=SqsRecord]
- * @typedef {object} Message
- * @property {R} record
- * @property {string} outcome
- * @property {Key} [key]
- * @property {'no' | 'asked' | 'yes'} [claimed]
- * @property {boolean} [isDuplicate]
- * @property {boolean} [wasStopped]
- * @property {boolean} [isRunning] Whether its handler has begun and not ended. One that was stopped goes on.
- * @property {any} [error] Whatever was thrown.
- * @property {boolean} [done]
- * @property {Item} [item] This and the following are for sources other than SQS.
- * @property {any} [claimError] Why the database refused its claim.
- * @property {boolean} [hadLittleTime]
- * @property {string} [row] The id of its row among the parked records, unless nothing tells it from another with the same body.
- * @property {boolean} [hadRow] Whether that row was there before this batch.
- * @property {boolean} [isNoted] Whether this invocation has noted a failure.
- * @property {boolean} [isParked]
- */
+/** @import { Run } from './index.js' */
+/** @import { Item } from './item.js' */
+/** @import { Message } from './messages.js' */
 
 /** The namespace of the rows' ids. The Rust library has the same. */
 const ROWS = Buffer.from('6c616d6264615d698e626f7800000002', 'hex');

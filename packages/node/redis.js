@@ -4,14 +4,14 @@
 
 const { randomUUID } = require('node:crypto');
 const { checkConsumer } = require('./key');
-const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, split, warnOfNil } = require('./messages');
-const { count } = require('./report');
+const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, split } = require('./messages');
 const { ask, keptMs, namesOf, within } = require('./redis-store');
+const { count, warnOfNil } = require('./report');
 const { printable, reason } = require('./setup');
 const { itemsOf } = require('./source');
 
 /** @import { RedisClient } from './index.js' */
-/** @import { Message } from './parking.js' */
+/** @import { Message } from './messages.js' */
 
 /**
  * One key of the batch. Messages with the same key share it, and only one of them runs.

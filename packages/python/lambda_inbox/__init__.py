@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 from ._batch import OUTSIDE_OF_LAMBDA, TURNS_FAIR, TURNS_MAX, Function, Incomplete, Invocation, _run, _run_batch, _run_whole
 from ._driver import _check, _execute, _finish, _first, _roll_back, _started
 from ._handler import RESERVE, Claim, Duplicate, Handler, Stopped, _attempt, _stopped_after
-from ._key import Key, Record, check_consumer, is_plain, key_of, system_attribute
+from ._item import Item, Permanent, Record, record_of
+from ._key import Key, check_consumer, is_plain, key_of, system_attribute
 from ._messages import Message, _is_suspect, _message, _place, _read
 from ._parking import Parking, is_hopeless
 from ._postgres import _give_up, _insist, _settle
@@ -21,7 +22,7 @@ from ._redis import once_on_redis
 from ._report import _count, _explain, _text, log
 from ._setup import FIX, first_line, name_the_fix
 from ._shared_name import check_name
-from ._source import Item, Permanent, items_of, record_of
+from ._source import items_of
 from ._sql import claim_sql, committed_sql
 
 __all__ = ["Claim", "Duplicate", "Incomplete", "Permanent", "exactly_once", "once_on_redis"]

@@ -9,13 +9,14 @@ from typing import Any
 
 from ._driver import _roll_back
 from ._handler import RESERVE, Handler, _attempt
+from ._item import Item, record_of
 from ._messages import Message, _is_suspect, _message, _place, _read
 from ._parking import Parking, is_hopeless
 from ._postgres import _insist, _settle
 from ._report import _count, _explain, _warn_of_nil, log
 from ._setup import printable
 from ._shared_name import check_name
-from ._source import Item, items_of, record_of
+from ._source import items_of
 
 # An equal part is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 TURNS_MAX = 100

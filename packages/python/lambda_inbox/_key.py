@@ -7,12 +7,8 @@ import re
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
 
-if TYPE_CHECKING:
-    from ._source import Item
-
-Record = dict[str, Any]
+from ._item import Item, Record
 
 NIL = re.compile(r"(?ai)\s*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?\s*")
 

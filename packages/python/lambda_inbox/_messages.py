@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass
 
-from ._key import Key, Record, key_of, system_attribute
-from ._source import Item
+from ._item import Item, Record
+from ._key import Key, key_of, system_attribute
 
 
 @dataclass

@@ -15,10 +15,10 @@ from dataclasses import asdict, fields
 from typing import Any
 
 from ._driver import _execute, _first, _roll_back
+from ._item import Item, Permanent, record_of
 from ._key import stored_id, system_attribute
 from ._messages import Message
 from ._setup import could_not_connect, first_line, name_the_fix, sqlstate
-from ._source import Item, Permanent, record_of
 from ._sql import _literal, _schema
 
 # The namespace of the rows' ids. The Rust library has the same.

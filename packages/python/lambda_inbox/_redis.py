@@ -16,7 +16,8 @@ from typing import Any
 
 from ._batch import OUTSIDE_OF_LAMBDA, Function, _share
 from ._handler import RESERVE, Stopped, _stopped_after
-from ._key import Record, check_consumer
+from ._item import Record
+from ._key import check_consumer
 from ._messages import Message, _place, _read
 from ._redis_store import ask, kept_ms, names_of
 from ._report import _count, _text, _warn_of_nil, log

@@ -6,43 +6,17 @@ import base64
 import hashlib
 import json
 import re
-import time
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
-from typing import Any, NoReturn
+from dataclasses import replace
+from typing import Any
 
-from ._key import NIL, Record
-
-# A producer's time that is further ahead is no time, in seconds. Some producers write microseconds.
-AHEAD_MAX = 86_400
+from ._item import Item, _decode, _utf8
+from ._key import NIL
 
 # How a record begins that the Kinesis Producer Library has packed.
 MAGIC = b"\xf3\x89\x9a\xc2"
 
 LONE_SURROGATE = re.compile("[\ud800-\udfff]")
-
-
-class Permanent(Exception):
-    """Raise it if a record can never succeed, so that it is parked at once. On SQS it is like any other error."""
-
-
-@dataclass
-class Item:
-    """A record of any source but SQS. A parked record is stored with these fields, in each language."""
-
-    # The source and the id of the default key. Only a message of RabbitMQ can lack an id.
-    source: str
-    id: str | None = None
-    # The name of the stream, table, topic or queue.
-    queue: str = ""
-    arn: str | None = None
-    group: str | None = None
-    # In milliseconds since 1970.
-    sentAt: int | None = None
-    # The body in base64; None if there is none, as in a tombstone.
-    data: str | None = None
-    # The values are in base64.
-    headers: dict[str, str] = field(default_factory=dict)
 
 
 def items_of(event: Any) -> list[Item] | None:
@@ -70,46 +44,8 @@ def items_of(event: Any) -> list[Item] | None:
     return None
 
 
-def record_of(item: Item, position: int) -> Record:
-    """Puts a record into SQS's words, so that one handler reads every source. It lacks `bytes` if its data is not base64."""
-    attributes = {"ApproximateReceiveCount": "1"}
-    if item.group is not None:
-        # Postgres cannot take a NUL.
-        attributes["MessageGroupId"] = item.group.replace("\0", "\ufffd")
-    if item.sentAt and item.sentAt < 1000 * (time.time() + AHEAD_MAX):
-        attributes["SentTimestamp"] = str(item.sentAt)
-    record = _Record(
-        messageId=item.id.replace("\0", "\ufffd") if item.id else f"without-id-{position}",
-        eventSource=item.source.partition(":")[0],
-        eventSourceARN=item.arn or "",
-        attributes=attributes,
-        messageAttributes={name: _attribute(value) for name, value in item.headers.items()},
-    )
-    if item.data is None:
-        record.update(body="null", bytes=None)
-    elif (data := _decode(item.data)) is not None:
-        record["bytes"] = data
-        if (body := _utf8(data)) is not None:
-            record["body"] = body
-    return record
-
-
-class _Record(dict[str, Any]):
-    def __missing__(self, name: str) -> NoReturn:
-        raise Permanent('the body is not UTF-8 text; read record["bytes"]') if name == "body" else KeyError(name)
-
-    def get(self, name: str, default: Any = None) -> Any:
-        # Otherwise a handler could take a body that is no text for none, and skip its record.
-        return self[name] if name == "body" else super().get(name, default)
-
-
 class _Lacks(Exception):
     """The event lacks this field."""
-
-
-def _attribute(value: str) -> dict[str, str]:
-    text = _utf8(_decode(value))
-    return {"dataType": "Binary", "binaryValue": value} if text is None else {"dataType": "String", "stringValue": text}
 
 
 def _kinesis(records: list[Any]) -> Iterator[Item]:
@@ -281,19 +217,3 @@ def _signed_bytes(value: Any) -> bytes | None:
 
 def _encode(value: bytes) -> str:
     return base64.b64encode(value).decode()
-
-
-def _decode(text: str) -> bytes | None:
-    """None if it is not base64. Python itself skips what it cannot read."""
-    try:
-        value = base64.b64decode(text)
-    except ValueError:
-        return None
-    return value if _encode(value) == text else None
-
-
-def _utf8(value: bytes | None) -> str | None:
-    try:
-        return None if value is None else value.decode()
-    except UnicodeDecodeError:
-        return None

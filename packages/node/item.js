@@ -1,0 +1,74 @@
+'use strict';
+
+// A record of any source but SQS, and how a handler sees it.
+
+/** @import { SqsRecord } from './index.js' */
+
+/**
+ * A record of any source but SQS. A parked record is stored in this form, in each language.
+ * @typedef {object} Item
+ * @property {string} source The source of the default key.
+ * @property {string | null} id The id of the default key. Only a message of RabbitMQ can lack one.
+ * @property {string} queue The name of the stream, table, topic or queue.
+ * @property {string | null} arn
+ * @property {string | null} group
+ * @property {number | null} sentAt In milliseconds since 1970.
+ * @property {string | null} data The body in base64; null if there is none, as in a tombstone.
+ * @property {Record<string, string>} headers The values are in base64.
+ */
+
+/** A producer's time that is further ahead is no time. Some producers write microseconds. */
+const AHEAD_MAX_MS = 86_400_000;
+
+/** See index.d.ts. */
+class Permanent extends Error {
+  name = 'Permanent';
+}
+
+/**
+ * Puts a record into SQS's words, so that one handler reads every source.
+ * @type {(item: Item, position: number) => SqsRecord}
+ */
+function recordOf(item, position) {
+  /** @type {any} */
+  const attributes = { ApproximateReceiveCount: '1' };
+  // Postgres cannot take a NUL.
+  if (item.group != null) attributes.MessageGroupId = item.group.replaceAll('\0', '\ufffd');
+  if (item.sentAt && item.sentAt < Date.now() + AHEAD_MAX_MS) attributes.SentTimestamp = String(item.sentAt);
+  const headers = Object.entries(item.headers).map(([name, binaryValue]) => {
+    const stringValue = utf8(decode(binaryValue));
+    return [name, stringValue === undefined ? { dataType: 'Binary', binaryValue } : { dataType: 'String', stringValue }];
+  });
+  const bytes = item.data == null ? null : decode(item.data);
+  const body = bytes === null ? 'null' : utf8(bytes);
+  const record = {
+    messageId: item.id?.replaceAll('\0', '\ufffd') ?? `without-id-${position}`,
+    body: body ?? '',
+    bytes,
+    eventSource: item.source.split(':')[0],
+    eventSourceARN: item.arn ?? '',
+    attributes,
+    messageAttributes: Object.fromEntries(headers),
+  };
+  const get = () => {
+    throw new Permanent('the body is not UTF-8 text; read record.bytes');
+  };
+  return body === undefined ? Object.defineProperty(record, 'body', { get, enumerable: false }) : record;
+}
+
+/**
+ * Undefined if it is not base64. Node itself skips what it cannot read.
+ * @type {(base64: string) => Buffer | undefined}
+ */
+function decode(base64) {
+  const bytes = Buffer.from(base64, 'base64');
+  return bytes.toString('base64') === base64 ? bytes : undefined;
+}
+
+/** @type {(bytes?: Buffer) => string | undefined} */
+function utf8(bytes) {
+  const text = bytes?.toString();
+  return bytes?.equals(Buffer.from(text ?? '')) ? text : undefined;
+}
+
+module.exports = { Permanent, decode, recordOf, utf8 };
