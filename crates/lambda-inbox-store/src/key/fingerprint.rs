@@ -3,6 +3,7 @@
 //! would lose money.
 
 use crate::key::canonical_json::{self, without_bom};
+use crate::key::path_list;
 use sha2::{Digest, Sha256};
 use std::fmt;
 
@@ -42,7 +43,7 @@ impl Fingerprint {
         }
         let paths: Vec<_> = ignored.0.iter().map(Vec::as_slice).collect();
         // The list is part of the hash, so hashes without other fields differ.
-        let mut canonical = format!("{paths:?}").into_bytes();
+        let mut canonical = path_list::write(&ignored.0).into_bytes();
         if canonical_json::write(without_bom(body), &paths, &mut canonical).is_some() {
             fingerprint = fingerprint.or(&canonical);
         }

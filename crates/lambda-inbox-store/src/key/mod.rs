@@ -3,6 +3,7 @@
 mod canonical_json;
 mod entry;
 mod fingerprint;
+mod path_list;
 
 pub use canonical_json::without_bom;
 pub use entry::{Entry, FormerKey, Status};
