@@ -51,9 +51,9 @@ pub struct FormerKey {
 }
 
 impl Entry {
-    /// The SQS MessageId as it is stored: `None` if the key already contains it.
+    /// The SQS MessageId as it is stored: `None` if the key already contains it, or if Postgres cannot store it.
     pub(crate) fn transport(&self) -> Option<&str> {
-        Some(&*self.transport_message_id).filter(|id| *id != self.key.id())
+        Some(&*self.transport_message_id).filter(|id| *id != self.key.id() && !id.contains('\0'))
     }
 }
 

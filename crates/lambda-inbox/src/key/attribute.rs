@@ -1,6 +1,6 @@
 //! A key that the producer sets once and repeats when it sends the message again.
 
-use super::{Key, KeyProblem, Keyed, StrategyError, Subject};
+use super::{Key, KeyProblem, Keyed, StrategyError, Subject, former_key};
 use aws_lambda_events::sqs::SqsMessageAttribute;
 use uuid::Uuid;
 
@@ -9,8 +9,8 @@ const EXPECTED: &str = "text, or the 16 bytes of a UUID";
 /// Keys by a message attribute.
 ///
 /// A String or Number attribute is taken as written, but a UUID is trimmed and lower-cased. A Binary attribute must be
-/// the 16 bytes of a UUID. If an SNS envelope is removed, we look at the record's own attributes first, then at the
-/// envelope's.
+/// the 16 bytes of a UUID. A float in a header of Amazon MQ has its shortest form, so `17.0` is `17`. If an SNS envelope
+/// is removed, we look at the record's own attributes first, then at the envelope's.
 #[derive(Clone, Debug)]
 pub struct Attribute {
     name: String,
@@ -58,7 +58,13 @@ impl Attribute {
             (None, Some(_)) => return Err(self.wrong_type("binary within SNS".to_owned())),
             (None, None) => return Err(KeyProblem::Missing { field: field() }),
         };
-        Keyed::new(self.scope.clone(), &value, field)
+        let mut keyed = Keyed::new(self.scope.clone(), &value, field)?;
+        let origins = message.record.origin.iter();
+        let mut respelled = origins.flat_map(|it| &it.item.former_headers);
+        if let Some((_, spelling)) = respelled.find(|(name, _)| *name == self.name) {
+            keyed.former = former_key(&keyed.key, spelling);
+        }
+        Ok(keyed)
     }
 
     fn value(&self, attribute: &SqsMessageAttribute) -> Result<String, KeyProblem> {

@@ -268,14 +268,24 @@ impl Keyed {
                 error,
             }
         })?;
+        // The packages have left it to Postgres to trim a UUID, and Postgres may know only the white space of ASCII.
+        let is_padded = key.id() != value && !value.is_ascii();
         Ok(Self {
+            former: is_padded.then(|| former_key(&key, value)).flatten(),
             key,
             sent_at: None,
             fingerprint: None,
-            former: None,
             weak: is_nil(value).then_some(Weak::Nil),
         })
     }
+}
+
+/// The same key with its id in another spelling, under which an earlier release may have stored the message.
+fn former_key(key: &Key, id: &str) -> Option<Box<FormerKey>> {
+    Some(Box::new(FormerKey {
+        key: Key::new(key.source().to_owned(), id).ok()?,
+        deliveries: None,
+    }))
 }
 
 #[cfg(test)]

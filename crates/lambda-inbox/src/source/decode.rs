@@ -64,6 +64,11 @@ fn mend(mut record: Value) -> Value {
                     attributes.retain(|_, value| !value.is_null());
                     for attribute in attributes.values_mut().filter_map(Value::as_object_mut) {
                         attribute.retain(|_, value| !value.is_null());
+                        if let Some(text) = attribute.get_mut("stringValue")
+                            && (text.is_i64() || text.is_u64())
+                        {
+                            *text = Value::String(text.to_string());
+                        }
                     }
                 }
                 _ => {}

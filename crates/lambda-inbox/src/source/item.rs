@@ -23,6 +23,8 @@ pub(crate) struct Item {
     pub(crate) data: Option<String>,
     /// The values are in base64. If a name stands twice, the last counts.
     pub(crate) headers: Vec<(String, String)>,
+    /// The headers that an earlier release spelled otherwise, as text. They are not stored.
+    pub(crate) former_headers: Vec<(String, String)>,
 }
 
 /// What a [`Raw`](super::raw::Raw) has of a source other than SQS.
@@ -100,6 +102,7 @@ impl Item {
             sent_at: item.time("sentAt", 1.0),
             data: item.text("data"),
             headers: headers.names().filter_map(header).collect(),
+            former_headers: Vec::new(),
         })
     }
 }

@@ -19,12 +19,12 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
         for message in queues.objects(name).ok_or(QUEUES)? {
             let properties = message.object("basicProperties");
             let id = properties.needed("messageId").ok();
+            let item = Item::new(System::RabbitMq, queue.to_owned());
             items.push(Item {
                 id: id.filter(|id| !is_nil(id)),
                 arn: event.text("eventSourceArn"),
                 data: message.text("data"),
-                headers: headers(&properties, "headers"),
-                ..Item::new(System::RabbitMq, queue.to_owned())
+                ..with_headers(item, &properties, "headers")
             });
         }
     }
@@ -34,13 +34,13 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
 pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
     let item = |message: &Object<'_>| {
         let queue = message.object("destination").text("physicalName");
+        let item = Item::new(System::ActiveMq, queue.unwrap_or_default());
         Ok(Item {
             id: Some(message.needed("messageID")?),
             arn: event.text("eventSourceArn"),
             sent_at: message.time("timestamp", 1.0),
             data: message.text("data"),
-            headers: headers(message, "properties"),
-            ..Item::new(System::ActiveMq, queue.unwrap_or_default())
+            ..with_headers(item, message, "properties")
         })
     };
     event
@@ -51,20 +51,45 @@ pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
         .collect()
 }
 
-/// The producer's own headers, and the standard properties that handlers look at.
-fn headers(properties: &Object<'_>, own: &str) -> Vec<(String, String)> {
+/// Adds the producer's own headers, and the standard properties that handlers look at.
+fn with_headers(mut item: Item, properties: &Object<'_>, own: &str) -> Item {
     let own = properties.object(own);
     let standard =
         ["type", "correlationId", "contentType", "replyTo"].map(|name| (properties, name));
-    let mut headers = Vec::new();
     for (object, name) in standard
         .into_iter()
         .chain(own.names().map(|name| (&own, name)))
     {
-        let text = || object.text(name).map(String::into_bytes);
+        let json = object.raw(name).unwrap_or_default();
+        let float = float(json).filter(|it| it != json);
+        if float.is_some() {
+            item.former_headers.push((name.to_owned(), json.to_owned()));
+        }
+        let text = || Some(float.or_else(|| object.text(name))?.into_bytes());
         if let Some(value) = object.object(name).bytes("bytes").or_else(text) {
-            headers.push((name.to_owned(), encode(&value)));
+            item.headers.push((name.to_owned(), encode(&value)));
         }
     }
-    headers
+    item
+}
+
+/// A float as JavaScript writes it, because Node never sees how the event spelled it: `17.0` is `17`, and `1.0E21` is `1e+21`.
+fn float(json: &str) -> Option<String> {
+    let value = json.parse::<f64>().ok();
+    // Adding zero takes the sign off -0.0.
+    let value = value.filter(|_| json.contains(['.', 'e', 'E']))? + 0.0;
+    let (shortest, is_plain) = match value.abs() {
+        0.0 | 1e-6..1e21 => (value.to_string(), true),
+        _ => (format!("{value:e}"), false),
+    };
+    // If two last digits are equally near, JavaScript takes the even one. Rust does so only if it is given a precision.
+    let fraction = shortest.split(['.', 'e']).nth(1);
+    let digits = fraction.filter(|_| shortest.contains('.')).map(str::len);
+    let even = digits.map(|digits| match is_plain {
+        true => format!("{value:.digits$}"),
+        false => format!("{value:.digits$e}"),
+    });
+    let text = even.filter(|it| it.parse() == Ok(value));
+    let text = text.unwrap_or(shortest);
+    Some(text.replace('e', "e+").replace("+-", "-"))
 }

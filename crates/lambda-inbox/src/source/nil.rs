@@ -1,9 +1,15 @@
 //! An id that a producer has forgotten to set.
 
-use uuid::Uuid;
-
 /// Whether a value is the all-zero UUID: with or without hyphens, in braces, or as a URN.
 pub(crate) fn is_nil(value: &str) -> bool {
+    const URN: &str = "urn:uuid:";
     let value = value.trim().trim_matches(['{', '}']);
-    value.ends_with("0000") && Uuid::try_parse(value).is_ok_and(|uuid| uuid.is_nil())
+    let value = match value.split_at_checked(URN.len()) {
+        Some((prefix, rest)) if prefix.eq_ignore_ascii_case(URN) => rest,
+        _ => value,
+    };
+    matches!(
+        value,
+        "00000000-0000-0000-0000-000000000000" | "00000000000000000000000000000000"
+    )
 }

@@ -15,10 +15,8 @@ impl Raw {
     pub(crate) fn of_item(item: Item, position: usize) -> Self {
         let attributes = system_attributes(&item);
         let raw = Self::new(attributes.iter().map(|(name, value)| (*name, &**value)));
-        let id = item
-            .id
-            .clone()
-            .unwrap_or_else(|| format!("without-id-{position}"));
+        let id = item.id.as_deref().map(without_nul);
+        let id = id.unwrap_or_else(|| format!("without-id-{position}"));
         let (body, bytes) = match item
             .data
             .as_deref()
@@ -44,9 +42,13 @@ impl Raw {
     }
 }
 
+/// Postgres cannot take a NUL, and a statement gets the id and the group.
+fn without_nul(text: &str) -> String {
+    text.replace('\0', "\u{fffd}")
+}
+
 fn system_attributes(item: &Item) -> Vec<(&'static str, String)> {
-    // Postgres cannot take a NUL, and a statement gets the group.
-    let group = item.group.as_ref().map(|it| it.replace('\0', "\u{fffd}"));
+    let group = item.group.as_deref().map(without_nul);
     let latest = UNIX_EPOCH.elapsed().unwrap_or_default() + AHEAD_MAX;
     let is_a_time = |it: &u64| item.system.has_a_true_time() || Duration::from_millis(*it) < latest;
     let sent_at = item.sent_at.filter(is_a_time);
