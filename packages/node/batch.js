@@ -3,18 +3,15 @@
 // Runs the messages of one event: their order, their share of the time, and the answer to the source.
 
 const { attempt } = require('./handler');
-const { recordOf } = require('./item');
-const { RESERVE_MS, isSuspect, messageOf, read, share, split } = require('./messages');
+const { RESERVE_MS, isSuspect, read, readItem, share, split } = require('./messages');
 const { Parking, isHopeless, isOpen, mayStillCommit } = require('./parking');
-const { insist, settle } = require('./postgres');
+const { findFormerKeys, insist, settle } = require('./postgres');
 const { count, explain, warnOfNil } = require('./report');
 const { printable } = require('./setup');
 const { checkName } = require('./shared-name');
-const { itemsOf } = require('./source');
 const { first, literal, rollBack, schema } = require('./sql');
 
 /** @import { Claim, Run } from './index.js' */
-/** @import { Item } from './item.js' */
 /** @import { Message } from './messages.js' */
 
 /**
@@ -40,13 +37,12 @@ const TURNS_FAIR_IF_DUE = 3;
 
 /** @type {(invocation: Invocation, event: unknown) => Promise<{ batchItemFailures: { itemIdentifier: string }[] }>} */
 async function run(invocation, event) {
-  const items = itemsOf(event);
-  if (items) {
-    await runWhole(invocation, items);
+  const { messages, isWhole } = read(event, invocation.attribute);
+  if (isWhole) {
+    await runWhole(invocation, messages);
     // This means success to every mapping, with or without ReportBatchItemFailures.
     return { batchItemFailures: [] };
   }
-  const messages = read(event, invocation.attribute);
   await runBatch(invocation, messages);
   const failed = messages.filter(isOpen).map(({ record }) => record.messageId);
   return { batchItemFailures: [...new Set(failed)].map((itemIdentifier) => ({ itemIdentifier })) };
@@ -54,14 +50,11 @@ async function run(invocation, event) {
 
 /**
  * For a source that takes no single record back: throws unless each has committed or is parked.
- * @type {(invocation: Invocation, items: Item[]) => Promise<void>}
+ * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
  */
-async function runWhole(invocation, items) {
+async function runWhole(invocation, messages) {
   const { consumer, query, attribute, ends } = invocation;
   const parking = new Parking(consumer, query);
-  /** @type {(item: Item, position: number) => Message} */
-  const readItem = (item, position) => messageOf(recordOf(item, position), attribute, item);
-  const messages = items.map(readItem);
   let areDue = await parking.lookUp(messages, (sql, fix) => insist(consumer, query, sql, fix));
   await runBatch(invocation, messages, parking);
   if (process.env.AWS_LAMBDA_FUNCTION_NAME && messages.some(mayStillCommit)) {
@@ -80,7 +73,7 @@ async function runWhole(invocation, items) {
   }
   // They come last and change no response, so that they cannot hold up the source.
   while (areDue && Date.now() < ends - RESERVE_MS) {
-    const due = await parking.takeDue(ends, readItem);
+    const due = await parking.takeDue(ends, (item, position) => readItem(item, position, attribute));
     if (due.length) await runBatch(invocation, due, parking, true);
     areDue = due.length > 0 && !due.some(isOpen);
   }
@@ -90,14 +83,15 @@ async function runWhole(invocation, items) {
  * Runs each message that is not done, and reports the outcomes. `wereDue` if they are from the table of parked records.
  * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof Parking>, wereDue?: boolean) => Promise<void>}
  */
-async function runBatch({ consumer, query, handler, concurrency, time, ends, printOutcome }, messages, parking, wereDue = false) {
+async function runBatch({ consumer, query, handler, attribute, concurrency, time, ends, printOutcome }, messages, parking, wereDue = false) {
   warnOfNil(consumer, messages);
   const arn = messages[0]?.record.eventSourceARN;
-  const isOrdered = Boolean(parking) || String(arn).endsWith('.fifo');
+  const isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
   // What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
   await settle(consumer, messages, query);
+  await findFormerKeys(consumer, messages, attribute, query);
   await checkName(consumer, arn, async (sql) => first(await query(sql)), schema(), literal);
-  const lanes = split(messages.filter(isOpen), isOrdered);
+  const lanes = split(messages.filter(isOpen));
   let waiting = lanes.flat().length;
   let wasAnyStopped = false;
   let leastPart = time / TURNS_MAX;
@@ -146,7 +140,7 @@ async function runBatch({ consumer, query, handler, concurrency, time, ends, pri
     printOutcome?.(message.record.messageId, message.isParked ? 'parked' : message.outcome);
   }
   const parked = messages.filter(({ isParked, isNoted }) => isParked && isNoted).map(() => 'parked');
-  count(consumer, [...messages.flatMap(({ outcome, key }) => (key?.nil ? [outcome, 'weak_ids'] : outcome)), ...parked]);
+  count(consumer, [...messages.flatMap(({ outcome, key }) => (key?.isWeak ? [outcome, 'weak_ids'] : outcome)), ...parked]);
 }
 
 module.exports = { run };

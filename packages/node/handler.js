@@ -2,6 +2,7 @@
 
 // Runs the user's handler for one message: gives it `claim`, and stops waiting if it takes too long.
 
+const { isStorable } = require('./key');
 const { RESERVE_MS } = require('./messages');
 const { withFix } = require('./setup');
 const { first, literal, schema } = require('./sql');
@@ -32,7 +33,7 @@ async function attempt(consumer, message, key, handler, limit) {
     message.claimed = 'asked';
     const values = [consumer, key.id, key.source].map(literal).join(', ');
     const sentAt = /^\d{1,14}$/.test(key.sentAt ?? '') ? `to_timestamp(${key.sentAt} / 1000.0)` : 'NULL';
-    const delivery = `${literal(record.messageId)}, '${Math.round(ends - Date.now())} ms'`;
+    const delivery = `${isStorable(record.messageId) ? literal(record.messageId) : 'NULL'}, '${Math.round(ends - Date.now())} ms'`;
     let isNew;
     try {
       isNew = first(await run(`SELECT CAST(${schema()}.claim(${values}, ${sentAt}, ${delivery}) AS text)`));

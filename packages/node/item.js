@@ -34,7 +34,7 @@ function recordOf(item, position) {
   const attributes = { ApproximateReceiveCount: '1' };
   // Postgres cannot take a NUL.
   if (item.group != null) attributes.MessageGroupId = item.group.replaceAll('\0', '\ufffd');
-  if (item.sentAt && item.sentAt < Date.now() + AHEAD_MAX_MS) attributes.SentTimestamp = String(item.sentAt);
+  if (item.sentAt && (hasATrueTime(item) || item.sentAt < Date.now() + AHEAD_MAX_MS)) attributes.SentTimestamp = String(item.sentAt);
   const headers = Object.entries(item.headers).map(([name, binaryValue]) => {
     const stringValue = utf8(decode(binaryValue));
     return [name, stringValue === undefined ? { dataType: 'Binary', binaryValue } : { dataType: 'String', stringValue }];
@@ -57,6 +57,14 @@ function recordOf(item, position) {
 }
 
 /**
+ * Whether the time is AWS's, and not the producer's.
+ * @type {(item: Item) => boolean}
+ */
+function hasATrueTime({ source }) {
+  return /^(kinesis|dynamodb):/.test(source);
+}
+
+/**
  * Undefined if it is not base64. Node itself skips what it cannot read.
  * @type {(base64: string) => Buffer | undefined}
  */
@@ -71,4 +79,4 @@ function utf8(bytes) {
   return bytes?.equals(Buffer.from(text ?? '')) ? text : undefined;
 }
 
-module.exports = { Permanent, decode, recordOf, utf8 };
+module.exports = { Permanent, decode, hasATrueTime, recordOf, utf8 };

@@ -1,115 +1,150 @@
 'use strict';
 
-// What is the same for each delivery of a message. The Rust library finds the same key.
+// What is the same for each delivery of a message. The cases in tests/conformance hold all languages to these rules.
+
+const { createHash } = require('node:crypto');
+const { decode } = require('./item');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Item } from './item.js' */
-
-/** @typedef {SqsRecord & { item?: Item }} Subject A record, and its item if it is not from SQS. */
 
 /**
  * @typedef {object} Key
  * @property {string} source
  * @property {string} id
  * @property {string} [sentAt]
- * @property {{ source: string, id: string, deliveries: string[] }} [nil] The all-zero id that this key replaces, and the
- *   MessageIds that the message has had.
+ * @property {boolean} [isWeak] Whether it replaces an all-zero id.
  */
 
-const NIL = /^[\t-\r ]*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?[\t-\r ]*$/i;
+/** @typedef {Key & { problem?: string }} Found An id as the message has it, and why it cannot be a key, if so. */
+
+// White space is Unicode's, which differs from \s.
+const BLANK = /^\p{White_Space}*$/u;
+const UUID = /^\p{White_Space}*([\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})\p{White_Space}*$/iu;
+const NIL = /^\p{White_Space}*[{}]*(urn:uuid:)?(0{8}(-0{4}){3}-0{12}|0{32})[{}]*\p{White_Space}*$/iu;
+
+/** A UUID that has a time: one of version 1, 6 or 7. */
+const TIMED = String.raw`[\da-f]{8}-[\da-f]{4}-[167][\da-f]{3}-[\da-f]{4}-[\da-f]{12}`;
+const SPELLINGS = [`(urn:uuid:)?${TIMED}`, `[{]${TIMED}[}]`, TIMED.replaceAll('}-', '}')];
+const OUTBOX_ID = new RegExp(`^\\p{White_Space}*(${SPELLINGS.join('|')})\\p{White_Space}*$`, 'iu');
+
+const PART_BYTES_MAX = 512;
+
+const IDEMPOTENCY_KEYS = '6c616d6264615d698e626f7800000001';
 
 /**
- * Throws if the message has no key.
- * @type {(delivered: SqsRecord, attribute?: string, item?: Item) => Key}
+ * Throws if the message has no key. A record has an item if it is not from SQS.
+ * @type {(record: SqsRecord, attribute?: string, item?: Item) => Key}
  */
-function keyOf(delivered, attribute, item) {
-  const record = { ...delivered, item };
-  const key = attribute ? byAttribute(record, attribute) : byDefault(record);
-  if (!NIL.test(key.id)) return key;
-  // A producer that forgets to set its UUID gives this id to each message.
-  const deliveries = item ? [] : [record.messageId, orMessageId(record, byStamp).id].filter(isPlain);
-  return { ...orMessageId(record, byDefault), nil: { source: key.source, id: key.id, deliveries } };
+function keyOf(record, attribute, item) {
+  const [found, ...given] = idsOf(record, attribute, item);
+  // A producer that forgets to set its UUID gives the all-zero one to each message.
+  const isWeak = !found.problem && isNil(found.id);
+  const other = () => given.find(({ id, problem }) => !problem && !isNil(id)) ?? given[given.length - 1];
+  const { source, id, sentAt, problem } = isWeak ? other() : found;
+  if (problem) throw new Error(problem);
+  return { source, id: storedId(id), sentAt, isWeak };
 }
 
-/** @type {(record: Subject, attribute: string) => Key} */
-function byAttribute(record, attribute) {
-  // A header may have a UUID as its 16 bytes.
-  const bytes = Buffer.from((record.item && record.messageAttributes[attribute]?.binaryValue) ?? '', 'base64');
-  const id = text(record, attribute) || (bytes.length === 16 && uuid(bytes));
-  if (!id) throw new Error(`its attribute "${attribute}" is not there, or no text; the producer must set it`);
-  return { source: attribute, id, sentAt: record.attributes?.SentTimestamp };
+/**
+ * First the id that the consumer asks for. Then those that the message has got on its way, the earliest first.
+ * @type {(record: SqsRecord, attribute?: string, item?: Item) => Found[]}
+ */
+function idsOf(record, attribute, item) {
+  const given = [byOutbox(record), byStamp(record), byMessageId(record, item)].flatMap((it) => (it ? checked(it) : []));
+  return [attribute ? checked(byAttribute(record, attribute)) : given[0], ...given];
 }
 
-/** @type {(record: SqsRecord) => Key} */
-function byDefault(record) {
+/** @type {(record: SqsRecord, name: string) => Found} */
+function byAttribute(record, name) {
+  const { stringValue, binaryValue } = record.messageAttributes?.[name] ?? {};
+  const bytes = typeof binaryValue === 'string' ? decode(binaryValue) : undefined;
+  const id = String(stringValue ?? (bytes?.length === 16 ? uuid(bytes) : ''));
+  const problem = id ? undefined : `its attribute "${name}" is not there, or no text or UUID; the producer must set it`;
+  return { source: name, id, sentAt: record.attributes?.SentTimestamp, problem };
+}
+
+/** @type {(record: SqsRecord) => Found | undefined} */
+function byOutbox(record) {
   const id = text(record, 'inbox-id');
-  if (id === undefined) return byStamp(record);
-  if (!/^\s*[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}\s*$/i.test(id)) {
-    throw new Error('its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it');
-  }
-  return { source: 'outbox', id };
+  if (id === undefined) return undefined;
+  const problem = OUTBOX_ID.test(id) ? undefined : 'its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it';
+  return { source: 'outbox', id, problem };
 }
 
-/** @type {(record: SqsRecord) => Key} */
+/** @type {(record: SqsRecord) => Found | undefined} */
 function byStamp(record) {
   const stamp = text(record, 'inbox-redrive');
-  if (stamp === undefined) return byMessageId(record);
-  const [, id, sentAt] = /^v1;([^;]+);(\d{1,19})$/.exec(stamp) ?? [];
-  if (!id) throw new Error('its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>');
-  return { source: 'sqs', id, sentAt };
+  if (stamp === undefined) return undefined;
+  const [, id, sentAt] = /^v1;([^;]+);(\d+)$/.exec(stamp) ?? [];
+  if (id && BigInt(sentAt) < 2n ** 64n) return { source: 'sqs', id, sentAt };
+  return { source: 'sqs', id: '', problem: 'its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>' };
 }
 
-/** @type {(record: Subject) => Key} */
-function byMessageId({ messageId, attributes, item }) {
-  if (!item) return { source: 'sqs', id: messageId, sentAt: attributes?.SentTimestamp };
-  if (!item.id) throw new Error('it has no messageId; the producer must set one, or the function must take its key from a header');
-  if (item.id.includes('\0')) throw new Error('its id has a NUL, which Postgres cannot store; the producer must leave it out');
-  return { source: item.source, id: item.id, sentAt: attributes.SentTimestamp };
+/** @type {(record: SqsRecord, item?: Item) => Found} */
+function byMessageId({ messageId, attributes }, item) {
+  const id = String((item ? item.id : messageId) ?? '');
+  const problem = id ? undefined : 'it has no messageId; the producer must set one, or the function must take its key from a header';
+  return { source: item?.source ?? 'sqs', id, sentAt: attributes?.SentTimestamp, problem };
 }
 
-/** @type {(record: SqsRecord, find: (record: SqsRecord) => Key) => Key} */
-function orMessageId(record, find) {
-  try {
-    const key = find(record);
-    return NIL.test(key.id) ? byMessageId(record) : key;
-  } catch {
-    return byMessageId(record);
-  }
+/** @type {(found: Found) => Found} */
+function checked(found) {
+  const fits = (part) => !isBlank(part) && isStorable(part) && Buffer.byteLength(part) <= PART_BYTES_MAX;
+  if (found.problem || (fits(found.source) && fits(storedId(found.id)))) return found;
+  const rule = `must be 1 to ${PART_BYTES_MAX} bytes of UTF-8, without a NUL, and not only white space`;
+  return { ...found, problem: `its id from "${found.source}" ${rule}; the producer must set another` };
 }
 
 /** @type {(record: SqsRecord, name: string) => string | undefined} */
 function text(record, name) {
   const attribute = record.messageAttributes?.[name];
-  if (attribute === undefined) return undefined;
-  const value = String(attribute?.stringValue || '');
-  if (value.includes('\0')) throw new Error(`its attribute "${name}" has a NUL, which Postgres cannot store; the producer must leave it out`);
-  return value;
+  return attribute == null ? undefined : String(attribute.stringValue ?? '');
+}
+
+/**
+ * A UUID for the services that a handler calls. The lengths tell ("ab", "c") from ("a", "bc").
+ * @type {(consumer: string, key: Key) => string}
+ */
+function idempotencyKey(consumer, { source, id }) {
+  const length = (part) => Buffer.from(Buffer.byteLength(part).toString(16).padStart(16, '0'), 'hex');
+  return uuid5(IDEMPOTENCY_KEYS, [consumer, source, id].flatMap((part) => [length(part), part]));
 }
 
 /**
  * Whether each database takes this text, whatever its encoding.
  * @type {(text: string) => boolean}
  */
-function isPlain(text) {
-  return /^[ -~]*$/.test(text);
-}
-
-/** @type {(id: string) => boolean} */
-function isNil(id) {
-  return NIL.test(id);
-}
+const isPlain = (text) => /^[ -~]*$/.test(text);
 
 /**
- * An id as the inbox stores it: a UUID is in lower case.
+ * Postgres takes neither a NUL nor half of a surrogate pair.
+ * @type {(text: string) => boolean}
+ */
+const isStorable = (text) => !/[\0\p{Surrogate}]/u.test(text);
+
+/** @type {(text: string) => boolean} */
+const isBlank = (text) => BLANK.test(text);
+
+/** @type {(id: string) => boolean} */
+const isNil = (id) => NIL.test(id);
+
+/**
+ * An id as the inbox stores it: a UUID is trimmed and in lower case.
  * @type {(id: string) => string}
  */
-function storedId(id) {
-  return /^\s*[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\s*$/i.test(id) ? id.trim().toLowerCase() : id;
-}
+const storedId = (id) => UUID.exec(id)?.[1].toLowerCase() ?? id;
 
 /** @type {(bytes: Buffer) => string} */
-function uuid(bytes) {
-  return bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+const uuid = (bytes) => bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+
+/** @type {(namespace: string, name: (Buffer | string)[]) => string} */
+function uuid5(namespace, name) {
+  const sha1 = createHash('sha1').update(namespace, 'hex');
+  for (const part of name) sha1.update(part);
+  const hash = sha1.digest();
+  [hash[6], hash[8]] = [(hash[6] & 0x0f) | 0x50, (hash[8] & 0x3f) | 0x80];
+  return uuid(hash);
 }
 
 /** @type {(consumer: string) => void} */
@@ -119,4 +154,4 @@ function checkConsumer(consumer) {
   }
 }
 
-module.exports = { checkConsumer, isNil, isPlain, keyOf, storedId, uuid };
+module.exports = { checkConsumer, idempotencyKey, idsOf, isBlank, isNil, isPlain, isStorable, keyOf, storedId, uuid5 };

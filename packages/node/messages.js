@@ -2,7 +2,9 @@
 
 // The messages of a batch: their order, and their share of the time. It is the same on Postgres and on Redis.
 
+const { recordOf } = require('./item');
 const { keyOf } = require('./key');
+const { itemsOf } = require('./source');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Item } from './item.js' */
@@ -14,6 +16,7 @@ const { keyOf } = require('./key');
  * @property {R} record
  * @property {string} outcome
  * @property {Key} [key]
+ * @property {string} [group] Messages that share it run in order.
  * @property {'no' | 'asked' | 'yes'} [claimed]
  * @property {boolean} [isDuplicate]
  * @property {boolean} [wasStopped]
@@ -35,14 +38,31 @@ const RESERVE_MS = 1000;
 /** The time for a batch if nobody says how much there is, as in a test of yours. */
 const OUTSIDE_OF_LAMBDA_MS = 30_000;
 
-/** @type {(event: any, attribute?: string) => Message[]} */
+/**
+ * The messages of an event from any source. `isWhole` if the source takes no single record back.
+ * @type {(event: any, attribute?: string) => { messages: Message[], isWhole: boolean }}
+ */
 function read(event, attribute) {
+  const items = itemsOf(event);
+  if (items) return { messages: items.map((item, position) => readItem(item, position, attribute)), isWhole: true };
   if (!Array.isArray(event?.Records) || !event.Records.every((record) => record?.messageId)) {
     throw new TypeError(
       'this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or Amazon MQ',
     );
   }
-  return event.Records.map((record) => messageOf(record, attribute));
+  const messages = event.Records.map((record) => messageOf(record, attribute));
+  if (messages.some(({ record }) => String(record.eventSourceARN).endsWith('.fifo'))) {
+    // If one record does not name its group, all are one group, because it might belong to any.
+    const areKnown = messages.every(({ record }) => record.attributes?.MessageGroupId != null);
+    for (const message of messages) message.group = areKnown ? String(message.record.attributes.MessageGroupId) : '';
+  }
+  return { messages, isWhole: false };
+}
+
+/** @type {(item: Item, position: number, attribute?: string) => Message} */
+function readItem(item, position, attribute) {
+  const record = recordOf(item, position);
+  return { ...messageOf(record, attribute, item), group: record.attributes.MessageGroupId };
 }
 
 /** @type {(record: SqsRecord, attribute?: string, item?: Item) => Message} */
@@ -59,13 +79,12 @@ function messageOf(record, attribute, item) {
  * Splits the messages into lanes, in which they run one after the other: a lane is a group on a FIFO queue or a stream, else one message.
  * @template {SqsRecord} R
  * @param {Message<R>[]} messages
- * @param {boolean} isOrdered
  */
-function split(messages, isOrdered) {
+function split(messages) {
   /** @type {Map<unknown, Message<R>[]>} */
   const lanes = new Map();
   for (const message of messages) {
-    const name = isOrdered && message.item?.group !== null ? message.record.attributes?.MessageGroupId : message;
+    const name = message.group ?? message;
     if (!lanes.has(name)) lanes.set(name, []);
     lanes.get(name)?.push(message);
   }
@@ -92,4 +111,4 @@ function share(left, waiting, time) {
   return waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
 }
 
-module.exports = { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, isSuspect, messageOf, read, share, split };
+module.exports = { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, isSuspect, read, readItem, share, split };

@@ -3,10 +3,10 @@
 // Sources other than SQS take no single record back. So we count a record's failures in a table, and park it there if it goes on
 // failing. Its group then goes on. The rules are in migrations/0010_parked.sql, for all languages.
 
-const { createHash, randomUUID } = require('node:crypto');
-const { Permanent, recordOf } = require('./item');
-const { storedId, uuid } = require('./key');
-const { hasState, reason, withFix } = require('./setup');
+const { randomUUID } = require('node:crypto');
+const { Permanent, hasATrueTime, recordOf } = require('./item');
+const { uuid5 } = require('./key');
+const { hasState, isUnstorable, reason, withFix } = require('./setup');
 const { first, literal, rollBack, schema } = require('./sql');
 
 /** @import { Run } from './index.js' */
@@ -14,7 +14,7 @@ const { first, literal, rollBack, schema } = require('./sql');
 /** @import { Message } from './messages.js' */
 
 /** The namespace of the rows' ids. The Rust library has the same. */
-const ROWS = Buffer.from('6c616d6264615d698e626f7800000002', 'hex');
+const ROWS = '6c616d6264615d698e626f7800000002';
 
 /** In this delivery we park what a broker would soon give up. ActiveMQ makes six, which leaves one to spare. */
 const LAST_DELIVERY = 5;
@@ -45,7 +45,7 @@ class Parking {
    * @param {(sql: string, fix: string) => Promise<unknown>} ask Returns the first value of a query, and tries twice.
    */
   async lookUp(messages, ask) {
-    for (const message of messages) message.row = this.#rowId(message);
+    for (const message of messages) message.row = rowId(this.consumer, message);
     const sql =
       "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) " +
       `FROM ${schema()}.failed_before(${literal(this.consumer)}, ${ids(messages)})`;
@@ -120,20 +120,6 @@ class Parking {
   }
 
   /**
-   * A UUID of version 5. Only RabbitMQ's ids are the producer's, who may use one twice or none; the inbox's key counts there. The data
-   * counts too, unless AWS writes it and may add a field.
-   * @param {Message} message
-   */
-  #rowId({ item, key }) {
-    const id = item?.source === 'rabbitmq' ? key && storedId(key.id) : item?.id;
-    if (!item || !id) return undefined;
-    const data = item.source.startsWith('dynamodb:') ? '' : (item.data ?? '');
-    const hash = createHash('sha1').update(ROWS).update(`${this.consumer}\n${item.source}\n${id}\n${data}`).digest();
-    [hash[6], hash[8]] = [(hash[6] & 0x0f) | 0x50, (hash[8] & 0x3f) | 0x80];
-    return uuid(hash);
-  }
-
-  /**
    * Undefined unless the record itself has failed, or lack of time counts.
    * @param {Message} message
    * @param {boolean} lackedTime
@@ -144,7 +130,7 @@ class Parking {
     if (!item || !(isPermanent || lackedTime || isAtFault(message))) return undefined;
     const withoutError = lackedTime ? 'too little time was left to start it' : 'the handler returned, but no claim has committed';
     const why = error ? reason(error, 0) : withoutError;
-    const texts = [item.source, item.id, key && storedId(key.id), message.record.attributes.MessageGroupId, why, JSON.stringify(item)];
+    const texts = [item.source, item.id, key?.id, message.group, why, JSON.stringify(item)];
     const bytes = texts.map((text) => (text == null ? 'NULL' : `decode('${Buffer.from(text).toString('hex')}', 'hex')`));
     const patience = this.#patience(message, lackedTime);
     const values = [literal(this.consumer), literal(row ?? randomUUID()), ...bytes, isPermanent, patience];
@@ -184,6 +170,18 @@ class Parking {
 }
 
 /**
+ * The id of a record's row. Only RabbitMQ's ids are the producer's, who may use one twice or none; the inbox's key counts there. The
+ * data counts too, unless AWS writes it and may add a field.
+ * @type {(consumer: string, message: Message) => string | undefined}
+ */
+function rowId(consumer, { item, key }) {
+  const id = item?.source === 'rabbitmq' ? key?.id : item?.id;
+  if (!item || !id) return undefined;
+  const data = item.source.startsWith('dynamodb:') ? '' : (item.data ?? '');
+  return uuid5(ROWS, [`${consumer}\n${item.source}\n${id}\n${data}`]);
+}
+
+/**
  * Whether the source must deliver it again.
  * @type {(message: Message) => boolean}
  */
@@ -204,7 +202,7 @@ function mayStillCommit({ done, isRunning, claimed }) {
  * @type {(message: Message) => boolean}
  */
 function isHopeless({ error, claimError }) {
-  return Boolean(error) && (error instanceof Permanent || hasState(claimError, /^(22...|0A000)$/));
+  return Boolean(error) && (error instanceof Permanent || isUnstorable(claimError));
 }
 
 /**
@@ -243,9 +241,8 @@ function ids(messages) {
 /** Whether a record may go on failing for a while before it is parked. @param {Item} item */
 function canWait(item) {
   if (isGivenUpSoon({ item })) return false;
-  const { source, sentAt } = item;
-  // A shard that is six hours behind must catch up before its records expire. Only these two have a time that is AWS's.
-  return !(/^(kinesis|dynamodb):/.test(source) && sentAt && Date.now() - sentAt > 6 * 3_600_000);
+  // A shard that is six hours behind must catch up before its records expire.
+  return !(hasATrueTime(item) && item.sentAt && Date.now() - item.sentAt > 6 * 3_600_000);
 }
 
-module.exports = { Parking, isHopeless, isOpen, mayStillCommit };
+module.exports = { Parking, isHopeless, isOpen, mayStillCommit, rowId };

@@ -2,12 +2,14 @@
 
 // Asks the inbox which messages have committed, and ends the process if it gets no answer.
 
+const { formerKeys } = require('./former');
 const { isPlain } = require('./key');
 const { isOpen } = require('./parking');
 const { count } = require('./report');
-const { reason, withFix } = require('./setup');
+const { isUnstorable, reason, withFix } = require('./setup');
 const { first, literal, rollBack, schema } = require('./sql');
 
+/** @import { FormerKey } from './former.js' */
 /** @import { Run } from './index.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
@@ -36,6 +38,29 @@ async function settle(consumer, messages, query) {
 }
 
 /**
+ * A message that an earlier release has committed under another key is a duplicate.
+ * @type {(consumer: string, messages: Message[], attribute: string | undefined, query: Run) => Promise<void>}
+ */
+async function findFormerKeys(consumer, messages, attribute, query) {
+  /** @type {Run} */
+  const tolerant = async (sql) => {
+    try {
+      return await query(sql);
+    } catch (error) {
+      // If the database's encoding lacks a character of the key, nobody has stored it.
+      if (isUnstorable(error)) return '0';
+      throw error;
+    }
+  };
+  for (const message of messages.filter(isOpen)) {
+    for (const former of formerKeys(message, attribute)) {
+      const answer = await insist(consumer, tolerant, `SELECT CAST(CAST(${hasCommitted(consumer, former)} AS int) AS text)`);
+      if (String(answer) === '1') Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
+    }
+  }
+}
+
+/**
  * The first value of a query. Asks twice, because the connection may have died.
  * @type {(consumer: string, query: Run, sql: string, fix?: string) => Promise<unknown>}
  */
@@ -53,16 +78,16 @@ async function insist(consumer, query, sql, fix) {
 }
 
 /**
- * SQL for whether a message has committed. An earlier release may have stored it under its all-zero id.
- * @type {(consumer: string, key: Key) => string}
+ * SQL for whether a key has committed, and if `deliveries` are given, by one of them.
+ * @type {(consumer: string, key: FormerKey) => string}
  */
-function hasCommitted(consumer, { source, id, nil }) {
-  const sql = `${schema()}.has_committed(${[consumer, id, source].map(literal).join(', ')})`;
-  if (!nil?.deliveries.length) return sql;
+function hasCommitted(consumer, { source, id, deliveries }) {
+  if (!deliveries) return `${schema()}.has_committed(${[consumer, id, source].map(literal).join(', ')})`;
   // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
   return (
-    `${sql} OR EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(nil.source)} ` +
-    `AND message_id = ${schema()}.stored_id(${literal(nil.id)}) AND transport_message_id IN (${nil.deliveries.map(literal).join(', ')}))`
+    `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +
+    `AND message_id = ${schema()}.stored_id(${literal(id)}) ` +
+    `AND coalesce(transport_message_id, message_id) IN (${deliveries.map(literal).join(', ')}))`
   );
 }
 
@@ -77,4 +102,4 @@ function giveUp(consumer, error) {
   process.exit(1);
 }
 
-module.exports = { insist, settle };
+module.exports = { findFormerKeys, insist, settle };

@@ -2,9 +2,7 @@
 
 // What the inbox keeps in Redis, and how we ask for it. Keys, values and the script are the same in Rust and Python.
 
-const { createHash } = require('node:crypto');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { uuid } = require('./key');
 const { RESERVE_MS } = require('./messages');
 
 /** @import { RedisClient } from './index.js' */
@@ -18,29 +16,17 @@ if ARGV[2] ~= '' then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
 return 'ok'
 `;
 
-/** The namespace of idempotency keys. The Rust library has the same. */
-const IDEMPOTENCY_KEYS = Buffer.from('6c616d6264615d698e626f7800000001', 'hex');
-
 /** The longest wait for one answer (clients wait for ever), how long we repeat a mark (a failover takes less), and the pause. */
 const [ANSWER_MS, INSIST_MS, PAUSE_MS] = [5000, 30_000, 200];
 
 const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000 };
 
 /**
- * The name of a message's key in Redis, and its idempotency key. Throws for the ids that Rust refuses.
- * @type {(consumer: string, key: Key) => { name: string, idempotencyKey: string }}
+ * The name of a message's key in Redis.
+ * @type {(consumer: string, key: Key) => string}
  */
-function namesOf(consumer, { source, id: given }) {
-  // Rust's white space, which differs from \s.
-  const id = /^\p{White_Space}*([\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})\p{White_Space}*$/iu.exec(given)?.[1].toLowerCase() ?? String(given);
-  if ([source, id].some((part) => /^\p{White_Space}*$|[\0\p{Surrogate}]/u.test(part) || Buffer.byteLength(part) > 512)) {
-    throw new Error('its id and source must each be 1 to 512 bytes of UTF-8, without a NUL, and not only spaces');
-  }
-  const sha1 = createHash('sha1').update(IDEMPOTENCY_KEYS);
-  for (const part of [consumer, source, id]) sha1.update(Buffer.byteLength(part).toString(16).padStart(16, '0'), 'hex').update(part);
-  const hash = sha1.digest();
-  [hash[6], hash[8]] = [(hash[6] & 0x0f) | 0x50, (hash[8] & 0x3f) | 0x80];
-  return { name: `lambda-inbox|${consumer}|${source.replace(/[%|]/g, encodeURIComponent)}|${id}`, idempotencyKey: uuid(hash) };
+function nameOf(consumer, { source, id }) {
+  return `lambda-inbox|${consumer}|${source.replace(/[%|]/g, encodeURIComponent)}|${id}`;
 }
 
 /**
@@ -93,4 +79,4 @@ async function within(work, ms) {
   clearTimeout(timer);
 }
 
-module.exports = { STEP, ask, keptMs, namesOf, within };
+module.exports = { STEP, ask, keptMs, nameOf, within };

@@ -3,12 +3,11 @@
 // The inbox on Redis. We claim a message's key, run its handler, and then mark the key as done or release it.
 
 const { randomUUID } = require('node:crypto');
-const { checkConsumer } = require('./key');
+const { checkConsumer, idempotencyKey } = require('./key');
 const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, split } = require('./messages');
-const { ask, keptMs, namesOf, within } = require('./redis-store');
+const { ask, keptMs, nameOf, within } = require('./redis-store');
 const { count, warnOfNil } = require('./report');
 const { printable, reason } = require('./setup');
-const { itemsOf } = require('./source');
 
 /** @import { RedisClient } from './index.js' */
 /** @import { Message } from './messages.js' */
@@ -41,9 +40,9 @@ function onceOnRedis(consumer, client, handler, { attribute, concurrency, retent
   const kept = keptMs(retention);
 
   return async (event, context) => {
-    if (itemsOf(event)) throw new TypeError('the inbox on Redis takes only events of SQS; other sources need exactlyOnce and Postgres');
+    const { messages, isWhole } = read(event, attribute);
+    if (isWhole) throw new TypeError('the inbox on Redis takes only events of SQS; other sources need exactlyOnce and Postgres');
     const ends = Date.now() + (context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS);
-    const messages = read(event, attribute);
     warnOfNil(consumer, messages);
     const claimOf = claimsOf(consumer, messages);
     const problem = await run({ client, handler, concurrency, kept, ends }, messages, claimOf);
@@ -55,7 +54,7 @@ function onceOnRedis(consumer, client, handler, { attribute, concurrency, retent
       printOutcome?.(message.record.messageId, message.outcome);
     }
     if (problem) console.error(`lambda-inbox: ${consumer} cannot use Redis: ${problem}`);
-    const outcomes = messages.flatMap(({ outcome, key }) => (key?.nil ? [outcome, 'weak_ids'] : outcome));
+    const outcomes = messages.flatMap(({ outcome, key }) => (key?.isWeak ? [outcome, 'weak_ids'] : outcome));
     count(consumer, problem ? [...outcomes, 'outages'] : outcomes);
     // Lambda would freeze a handler that still runs, and thaw it after its claim has expired. A new process also has a new connection.
     if (process.env.AWS_LAMBDA_FUNCTION_NAME && (problem || [...claimOf.values()].some(isIn('running', 'abandoned')))) {
@@ -71,14 +70,12 @@ function onceOnRedis(consumer, client, handler, { attribute, concurrency, retent
 function claimsOf(consumer, messages) {
   const [byName, claimOf] = [new Map(), new Map()];
   for (const message of messages) {
-    try {
-      if (!message.key) continue;
-      const names = namesOf(consumer, message.key);
-      if (!byName.has(names.name)) byName.set(names.name, { ...names, token: `claim:${randomUUID()}`, state: 'asked' });
-      claimOf.set(message, byName.get(names.name));
-    } catch (error) {
-      message.error = error;
+    if (!message.key) continue;
+    const name = nameOf(consumer, message.key);
+    if (!byName.has(name)) {
+      byName.set(name, { name, idempotencyKey: idempotencyKey(consumer, message.key), token: `claim:${randomUUID()}`, state: 'asked' });
     }
+    claimOf.set(message, byName.get(name));
   }
   return claimOf;
 }
@@ -91,7 +88,7 @@ function claimsOf(consumer, messages) {
  */
 async function run({ client, handler, concurrency, kept, ends }, messages, claimOf) {
   const claims = [...new Set(claimOf.values())];
-  const lanes = split(messages, String(messages[0]?.record.eventSourceARN).endsWith('.fifo'));
+  const lanes = split(messages);
   const left = () => ends - RESERVE_MS - Date.now();
   const all = (...states) => claims.filter(isIn(...states));
   /** The first message of each lane that is in none of the states `passed`. */

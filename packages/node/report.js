@@ -49,7 +49,7 @@ function explain(consumer, message, logsDuplicates) {
 
 /** @type {(consumer: string, messages: Message[]) => void} */
 function warnOfNil(consumer, messages) {
-  if (messages.some(({ key }) => key?.nil)) {
+  if (messages.some(({ key }) => key?.isWeak)) {
     console.warn(
       `lambda-inbox: ${consumer}: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the ` +
         "id that AWS gave them, so a producer's retry is booked again: let the producer set a new id for each event",

@@ -40,6 +40,14 @@ function hasState(error, sqlstate) {
 }
 
 /**
+ * Whether the database has refused a value, such as a character that its encoding lacks.
+ * @type {(error: any) => boolean}
+ */
+function isUnstorable(error) {
+  return hasState(error, /^(22...|0A000)$/);
+}
+
+/**
  * The first cause, because some libraries put the values of a query around it; and where it was thrown.
  * @type {(error: any, depth?: number) => string}
  */
@@ -65,4 +73,4 @@ function printable(id) {
   return String(id).replace(/[\p{Cc}\u2028\u2029]/gu, '\ufffd');
 }
 
-module.exports = { hasState, printable, reason, withFix };
+module.exports = { hasState, isUnstorable, printable, reason, withFix };

@@ -4,7 +4,7 @@
 
 const { createHash } = require('node:crypto');
 const { decode, utf8 } = require('./item');
-const { isNil } = require('./key');
+const { isBlank, isNil } = require('./key');
 
 /** @import { Item } from './item.js' */
 
@@ -103,7 +103,7 @@ function rabbitmq(message, queue, event) {
   const id = text(message?.basicProperties?.messageId);
   return {
     source: 'rabbitmq',
-    id: id?.trim() && !isNil(id) ? id : null,
+    id: id && !isBlank(id) && !isNil(id) ? id : null,
     queue: queue.split('::')[0],
     arn: text(event.eventSourceArn),
     group: null,
@@ -188,7 +188,8 @@ function protobuf(message) {
  */
 function sorted(value) {
   if (!isObject(value)) return JSON.stringify(value);
-  return `{${fields(value).map(([name, it]) => `${JSON.stringify(name)}:${sorted(it)}`)}}`;
+  const all = fields(value).sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  return `{${all.map(([name, it]) => `${JSON.stringify(name)}:${sorted(it)}`)}}`;
 }
 
 /**
@@ -201,12 +202,11 @@ function lists(event, name) {
 }
 
 /**
- * An object's fields, sorted by name. Any other value has none.
+ * An object's fields. Any other value has none.
  * @type {(value: any) => [string, any][]}
  */
 function fields(value) {
-  const all = isObject(value) ? Object.entries(value).filter(([name]) => !LONE_SURROGATE.test(name)) : [];
-  return all.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  return isObject(value) ? Object.entries(value).filter(([name]) => !LONE_SURROGATE.test(name)) : [];
 }
 
 /**
@@ -224,7 +224,7 @@ function text(value) {
  */
 function needed(record, name) {
   const value = text(record?.[name]);
-  return value?.trim() ? value : lacks(name);
+  return value && !isBlank(value) ? value : lacks(name);
 }
 
 /**

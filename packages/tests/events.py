@@ -2,7 +2,6 @@
 
 import base64
 import hashlib
-import json
 import time
 import unittest
 
@@ -11,7 +10,6 @@ from support import Consumer, Database
 PLAIN = [("node", "pg"), ("python", "psycopg")]
 WAKE_UP = {"lambdaInbox": "parked"}
 STREAM = "arn:aws:kinesis:eu-west-1:111122223333:stream/orders"
-TABLE = "arn:aws:dynamodb:eu-west-1:111122223333:table/orders/stream/2024-05-01T00:00:00.000"
 TIME = int(time.time()) * 1000 - 750
 
 JOURNAL = """
@@ -100,16 +98,7 @@ def packed(*parts):
 
     message = b"".join(field(1, key.encode()) for key, _ in parts)
     message += b"".join(field(3, b"\x08" + varint(index) + field(3, data.encode())) for index, (_, data) in enumerate(parts))
-    return sealed(message)
-
-
-def sealed(message):
     return b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest()
-
-
-def dynamodb(id, keys):
-    change = {"Keys": keys, "ApproximateCreationDateTime": float(TIME // 1000)}
-    return {"Records": [{"eventSource": "aws:dynamodb", "eventID": id, "eventName": "REMOVE", "eventSourceARN": TABLE, "dynamodb": change}]}
 
 
 def kafka(*records):
@@ -127,7 +116,3 @@ def rabbitmq(*messages):
 def activemq(id, **fields):
     message = {"messageID": id, "timestamp": TIME, "data": encode("{}"), "destination": {"physicalName": "orders"}}
     return {"eventSource": "aws:mq", "messages": [message | fields]}
-
-
-def compact(value):
-    return json.dumps(value, separators=(",", ":"), ensure_ascii=False)

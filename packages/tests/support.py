@@ -24,10 +24,10 @@ MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 class Database:
     """A database of its own, with the inbox and one account. The inbox is new, or migrated from a dump."""
 
-    def __init__(self, dump=None):
+    def __init__(self, dump=None, encoding=None):
         self.name = f"packages_{uuid.uuid4().hex}"
         with psycopg.connect(SERVER, autocommit=True) as server:
-            server.execute(f"CREATE DATABASE {self.name}")
+            server.execute(f"CREATE DATABASE {self.name}" + (f" ENCODING {encoding} LOCALE 'C' TEMPLATE template0" if encoding else ""))
         self.url = urlsplit(SERVER)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
         self.connection = psycopg.connect(self.url, autocommit=True)
         self.connection.execute(dump.read_text() + "RESET ALL" if dump else "CREATE SCHEMA lambda_inbox")
@@ -102,6 +102,24 @@ def record(body="", group=None, attributes=None, receives=1):
             name: {"dataType": "String", "stringValue": value} for name, value in (attributes or {}).items()
         },
     }
+
+
+def conformance(*topics):
+    return [case for topic in topics for case in json.loads((ROOT / f"tests/conformance/{topic}.json").read_bytes())]
+
+
+def sqs_cases(language):
+    """The cases of SQS whose keys a package finds, by their attribute: the name, the records, the keys, and the ids of poison."""
+    gaps = {gap.get("case") for gap in json.loads((ROOT / f"tests/conformance/gaps/{language}.json").read_bytes())}
+    found = {}
+    for case in conformance("sqs", "attribute", "stamp_and_outbox", "weak_ids"):
+        settings = case.get("settings", {})
+        if "records" in case and settings.keys() <= {"attribute"} and case["name"] not in gaps:
+            records, expected = case["event"]["Records"], case["records"]
+            keys = {tuple(it["key"]) for it in expected if "key" in it}
+            poison = [record["messageId"] for record, it in zip(records, expected) if "poison" in it]
+            found.setdefault(settings.get("attribute"), []).append((case["name"], [{"body": ""} | it for it in records], keys, poison))
+    return found
 
 
 class PgBouncer:

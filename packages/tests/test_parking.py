@@ -13,6 +13,12 @@ BATCH = kinesis(("a1", "a", "?"), ("a2", "a", "?"), ("b1", "b", "?"), ("a3", "a"
 
 
 class EveryClient(WithJournal):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        # It refuses one key with a data exception, as a database does if its encoding lacks a character.
+        cls.sql("ALTER TABLE lambda_inbox.inbox ADD CHECK (message_id <> 'unstorable' OR message_id::int > 0)")
+
     def check(self, consumer):
         self.setUp()
         self.refuse("a2")
@@ -35,9 +41,11 @@ class EveryClient(WithJournal):
         # Another delivery says nothing about a record. A key that the database refuses can never succeed.
         with psycopg.connect(self.database.url) as other:
             other.execute("SELECT lambda_inbox.claim('payments', 'held', 'rabbitmq')")
-            self.fails(consumer, rabbitmq(({"messageId": "held"}, ""), ({"messageId": 600 * "x"}, "")))
+            self.fails(consumer, rabbitmq(({"messageId": "held"}, ""), ({"messageId": "unstorable"}, "")))
             other.rollback()
-        self.assertEqual(self.rows(), [(512 * "x", "parked", 1)])
+        self.assertEqual(self.rows(), [("unstorable", "parked", 1)])
+        self.succeeds(consumer, rabbitmq(({"messageId": 600 * "x"}, "")))
+        self.assertEqual(self.rows()[1:], [(512 * "x", "parked", 1)])
 
     def test_a_record_that_goes_on_failing_holds_up_its_group_until_it_is_parked_and_can_run_again(self):
         for language, clients in ("node", NODE), ("python", PYTHON):

@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from redis_mailer import Mailer
 from redis_support import Proxy, Server, free_port, wait_until
-from support import HERE, MODULES, ROOT, record
+from support import MODULES, ROOT, record, sqs_cases
 
 NODE, PYTHON, ASYNCIO = ("node", "ioredis"), ("python", "redis"), ("python", "redis.asyncio")
 CLIENTS = [NODE, ("node", "redis"), PYTHON, ASYNCIO]
@@ -320,20 +320,15 @@ class OnRedis(unittest.TestCase):
         self.each(CLIENTS, check)
 
     def test_odd_ids_have_the_keys_that_postgres_would_store(self):
-        inputs = json.loads((HERE / "inputs.json").read_text(encoding="utf-8"))
-        # Only Postgres stores the MessageId beside the key.
-        inputs = [case for case in inputs if case["name"] != "all zeros and a MessageId with a NUL"]
-        inputs.append({"name": "bars", "by": "a|%b", "attributes": {"a|%b": "{c}|%\n"}, "key": ["a%7C%25b", "{c}|%\n"]})
-        mailers = {by: [self.start(package, attribute=by) for package in (NODE, PYTHON)] for by in (None, "ref", "a|%b")}
-        for case in inputs:
-            odd = record(attributes=case.get("attributes")) | {"messageId": "odd"} | case.get("fields", {})
-            for mailer in mailers[case.get("by")]:
-                with self.subTest(case["name"], language=mailer.language):
-                    self.redis.flushall()
-                    self.assertEqual(mailer.deliver([odd]), [] if case["key"] else ids(odd), mailer.logged())
-                    self.assertEqual(self.redis.keys(), ["|".join(["lambda-inbox|mail", *case["key"]])] if case["key"] else [])
-        for node, python in mailers.values():
-            self.assertEqual(node.idempotency_keys(), python.idempotency_keys())
+        for package in NODE, PYTHON:
+            for attribute, cases in sqs_cases(package[0]).items():
+                mailer = self.start(package, attribute=attribute)
+                for name, records, keys, poison in cases:
+                    with self.subTest(name, language=mailer.language):
+                        self.redis.flushall()
+                        self.assertEqual(mailer.deliver([it | {"body": ""} for it in records]), poison, mailer.logged())
+                        names = [f"lambda-inbox|mail|{source.replace('%', '%25').replace('|', '%7C')}|{id}" for source, id in keys]
+                        self.assertCountEqual(self.redis.keys(), names)
 
     def test_retention(self):
         def check(case):

@@ -9,14 +9,12 @@ from typing import Any
 
 from ._driver import _roll_back
 from ._handler import RESERVE, Handler, _attempt
-from ._item import Item, record_of
-from ._messages import Message, _is_suspect, _message, _place, _read
+from ._messages import Message, _is_suspect, _place, read_event, read_item
 from ._parking import Parking, is_hopeless
-from ._postgres import _insist, _settle
+from ._postgres import _insist, _settle, find_former_keys
 from ._report import _count, _explain, _warn_of_nil, log
 from ._setup import printable
 from ._shared_name import check_name
-from ._source import items_of
 
 # An equal part is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 TURNS_MAX = 100
@@ -50,25 +48,20 @@ class Invocation:
 
 
 async def _run(invocation: Invocation, event: object) -> dict[str, Any]:
-    if (items := items_of(event)) is not None:
-        await _run_whole(invocation, items)
+    messages, is_whole = read_event(event, invocation.attribute)
+    if is_whole:
+        await _run_whole(invocation, messages)
         # This means success to every mapping, with or without ReportBatchItemFailures.
         return {"batchItemFailures": []}
-    messages = _read(event, invocation.attribute)
     await _run_batch(invocation, messages)
     failed = dict.fromkeys(message.record["messageId"] for message in messages if message.is_open)
     return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}
 
 
-async def _run_whole(invocation: Invocation, items: list[Item]) -> None:
+async def _run_whole(invocation: Invocation, messages: list[Message]) -> None:
     """For a source that takes no single record back: raises unless each has committed or is parked."""
     consumer, query, attribute = invocation.consumer, invocation.query, invocation.attribute
     parking = Parking(consumer, query)
-
-    def read(item: Item, position: int) -> Message:
-        return _message(record_of(item, position), attribute, item)
-
-    messages = [read(item, position) for position, item in enumerate(items)]
     are_due = await parking.look_up(messages, lambda sql, fix: _insist(consumer, query, sql, fix))
     await _run_batch(invocation, messages, parking)
     if left := [message.record["messageId"] for message in messages if message.is_open]:
@@ -78,7 +71,7 @@ async def _run_whole(invocation: Invocation, items: list[Item]) -> None:
         )
     # They come last and change no response, so that they cannot hold up the source.
     while are_due and (seconds := invocation.ends - time.monotonic()) > RESERVE:
-        due = await parking.take_due(seconds, read)
+        due = await parking.take_due(seconds, lambda item, position: read_item(item, position, attribute))
         if due:
             await _run_batch(invocation, due, parking, were_due=True)
         are_due = bool(due) and not any(message.is_open for message in due)
@@ -98,6 +91,7 @@ async def _run_batch(invocation: Invocation, messages: list[Message], parking: P
     settles_each = is_ordered or parking is not None
     # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
     await _settle(consumer, messages, query)
+    await find_former_keys(consumer, messages, invocation.attribute, query)
     if messages:
         await check_name(consumer, messages[0].record.get("eventSourceARN"), query)
     was_any_stopped, least_part = False, total / TURNS_MAX
@@ -143,6 +137,6 @@ async def _run_batch(invocation: Invocation, messages: list[Message], parking: P
         # The command `invoke` has it.
         if hasattr(context, "print_outcome"):
             context.print_outcome(message.record["messageId"], "parked" if message.is_parked else message.outcome)
-    weak = ["weak_ids" for message in messages if message.key and message.key.nil]
+    weak = ["weak_ids" for message in messages if message.key and message.key.is_weak]
     parked = ["parked" for message in messages if message.is_parked and message.is_noted]
     _count(consumer, [message.outcome for message in messages] + weak + parked)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 import time
 from dataclasses import dataclass, field
 from typing import Any, NoReturn
@@ -11,6 +12,8 @@ Record = dict[str, Any]
 
 # A producer's time that is further ahead is no time, in seconds. Some producers write microseconds.
 AHEAD_MAX = 86_400
+
+STORED = ("source", "id", "queue", "arn", "group", "sentAt", "data", "headers")
 
 
 class Permanent(Exception):
@@ -34,6 +37,21 @@ class Item:
     data: str | None = None
     # The values are in base64.
     headers: dict[str, str] = field(default_factory=dict)
+    # The headers that an earlier release spelled otherwise, as text. They are not stored.
+    former_headers: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def has_a_true_time(self) -> bool:
+        """Whether the time is AWS's, and not the producer's."""
+        return self.source.startswith(("kinesis:", "dynamodb:"))
+
+    def to_json(self) -> str:
+        return json.dumps({name: getattr(self, name) for name in STORED}, separators=(",", ":"), ensure_ascii=False)
+
+    @classmethod
+    def from_json(cls, text: bytes) -> Item:
+        stored = json.loads(text)
+        return cls(**{name: stored.get(name) for name in STORED})
 
 
 def record_of(item: Item, position: int) -> Record:
@@ -42,7 +60,7 @@ def record_of(item: Item, position: int) -> Record:
     if item.group is not None:
         # Postgres cannot take a NUL.
         attributes["MessageGroupId"] = item.group.replace("\0", "\ufffd")
-    if item.sentAt and item.sentAt < 1000 * (time.time() + AHEAD_MAX):
+    if item.sentAt and (item.has_a_true_time or item.sentAt < 1000 * (time.time() + AHEAD_MAX)):
         attributes["SentTimestamp"] = str(item.sentAt)
     record = _Record(
         messageId=item.id.replace("\0", "\ufffd") if item.id else f"without-id-{position}",

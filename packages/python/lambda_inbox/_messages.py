@@ -5,8 +5,9 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass
 
-from ._item import Item, Record
-from ._key import Key, key_of, system_attribute
+from ._item import Item, Record, record_of
+from ._key import Key, _get, key_of, system_attribute
+from ._source import items_of
 
 
 @dataclass
@@ -38,20 +39,37 @@ class Message:
         return not self.done and not self.is_parked
 
 
+def read_event(event: object, attribute: str | None) -> tuple[list[Message], bool]:
+    """The messages of an event from any source, and whether that source takes no single record back."""
+    if (items := items_of(event)) is None:
+        return _read(event, attribute), False
+    return [read_item(item, position, attribute) for position, item in enumerate(items)], True
+
+
+def read_item(item: Item, position: int, attribute: str | None) -> Message:
+    message = _message(record_of(item, position), attribute, item)
+    message.group = message.record["attributes"].get("MessageGroupId")
+    return message
+
+
 def _read(event: object, attribute: str | None) -> list[Message]:
     records = event.get("Records") if isinstance(event, dict) else None
-    if not isinstance(records, list) or not all(record.get("messageId") for record in records):
+    if not isinstance(records, list) or not all(_get(record, "messageId") for record in records):
         raise TypeError(
             "this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or "
             "Amazon MQ"
         )
-    return [_message(record, attribute) for record in records]
+    messages = [_message(record, attribute) for record in records]
+    if any(str(record.get("eventSourceARN")).endswith(".fifo") for record in records):
+        # If one record does not name its group, all are one group, because it might belong to any.
+        are_known = all(_get(record.get("attributes"), "MessageGroupId") is not None for record in records)
+        for message in messages:
+            message.group = system_attribute(message.record, "MessageGroupId") if are_known else ""
+    return messages
 
 
 def _message(record: Record, attribute: str | None, item: Item | None = None) -> Message:
     message = Message(record, item=item)
-    if item.group is not None if item else str(record.get("eventSourceARN")).endswith(".fifo"):
-        message.group = system_attribute(record, "MessageGroupId")
     try:
         if item and "bytes" not in record:
             raise ValueError("its data is not base64")

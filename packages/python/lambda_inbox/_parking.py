@@ -3,7 +3,6 @@ failing. Its group then goes on. The rules are in migrations/0010_parked.sql, fo
 
 from __future__ import annotations
 
-import json
 import logging
 import math
 import os
@@ -11,14 +10,13 @@ import re
 import time
 import uuid
 from collections.abc import Awaitable, Callable
-from dataclasses import asdict, fields
 from typing import Any
 
 from ._driver import _execute, _first, _roll_back
 from ._item import Item, Permanent, record_of
-from ._key import stored_id, system_attribute
+from ._key import system_attribute
 from ._messages import Message
-from ._setup import could_not_connect, first_line, name_the_fix, sqlstate
+from ._setup import could_not_connect, first_line, is_unstorable, name_the_fix, sqlstate
 from ._sql import _literal, _schema
 
 # The namespace of the rows' ids. The Rust library has the same.
@@ -50,7 +48,7 @@ class Parking:
 
         `ask` returns the first value of a query, and tries twice."""
         for message in messages:
-            message.row = self._row_id(message)
+            message.row = row_id(self._consumer, message)
         sql = (
             "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) "
             f"FROM {_schema()}.failed_before({_literal(self._consumer)}, {_ids(messages)})"
@@ -78,8 +76,7 @@ class Parking:
         for position, line in enumerate(answer.split(",") if answer else []):
             row, _, record = line.partition(" ")
             try:
-                stored = json.loads(bytes.fromhex(record))
-                message = read(Item(**{it.name: stored.get(it.name) for it in fields(Item)}), position)
+                message = read(Item.from_json(bytes.fromhex(record)), position)
             except (ValueError, TypeError, AttributeError):
                 item, error = Item("", row), ValueError("its stored record cannot be read")
                 message = Message(record_of(item, position), item=item, outcome="poison", error=error)
@@ -116,15 +113,6 @@ class Parking:
         if not any(message.row for message in left):
             await self.note(left)
 
-    def _row_id(self, message: Message) -> str | None:
-        """Only RabbitMQ's ids are the producer's, who may use one twice or none; the inbox's key counts there. The data counts too,
-        unless AWS writes it and may add a field."""
-        item, key = message.item, message.key
-        assert item, "no record of SQS is parked"
-        id = (key and stored_id(key.id)) if item.source == "rabbitmq" else item.id
-        data = "" if item.source.startswith("dynamodb:") else item.data or ""
-        return str(uuid.uuid5(ROWS, f"{self._consumer}\n{item.source}\n{id}\n{data}")) if id else None
-
     def _note_call(self, message: Message, lacked_time: bool) -> str:
         """Empty unless the record itself has failed, or lack of time counts."""
         item, key, is_permanent = message.item, message.key, message.outcome == "poison"
@@ -132,9 +120,7 @@ class Parking:
             return ""
         without_error = "too little time was left for it" if lacked_time else "the handler returned, but no claim has committed"
         why = first_line(message.error) if message.error is not None else without_error
-        group = None if item.group is None else system_attribute(message.record, "MessageGroupId")
-        record = json.dumps(asdict(item), separators=(",", ":"), ensure_ascii=False)
-        texts = [item.source, item.id, stored_id(key.id) if key else None, group, why, record]
+        texts = [item.source, item.id, key.id if key else None, message.group, why, item.to_json()]
         values = ["NULL" if text is None else f"decode('{text.encode(errors='replace').hex()}', 'hex')" for text in texts]
         patience = self._patience_with(message, lacked_time)
         row = _literal(message.row or str(uuid.uuid4()))
@@ -163,9 +149,19 @@ class Parking:
         return ""
 
 
+def row_id(consumer: str, message: Message) -> str | None:
+    """The id of a record's row. Only RabbitMQ's ids are the producer's, who may use one twice or none; the inbox's key counts there.
+    The data counts too, unless AWS writes it and may add a field."""
+    if not (item := message.item):
+        return None
+    id = (message.key and message.key.id) if item.source == "rabbitmq" else item.id
+    data = "" if item.source.startswith("dynamodb:") else item.data or ""
+    return str(uuid.uuid5(ROWS, f"{consumer}\n{item.source}\n{id}\n{data}")) if id else None
+
+
 def is_hopeless(message: Message) -> bool:
     """Whether a record that has run can never succeed: its handler says so, or the database cannot store its key."""
-    return message.error is not None and (isinstance(message.error, Permanent) or sqlstate(message.claim_error).startswith(("22", "0A")))
+    return message.error is not None and (isinstance(message.error, Permanent) or is_unstorable(message.claim_error))
 
 
 def _is_given_up_soon(item: Item | None) -> bool:
@@ -197,5 +193,5 @@ def _can_wait(item: Item) -> bool:
     """Whether a record may go on failing for a while before it is parked."""
     if _is_given_up_soon(item):
         return False
-    # A shard that is six hours behind must catch up before its records expire. Only these two have a time that is AWS's.
-    return not (item.source.startswith(("kinesis:", "dynamodb:")) and item.sentAt and time.time() - item.sentAt / 1000 > 6 * 3600)
+    # A shard that is six hours behind must catch up before its records expire.
+    return not (item.has_a_true_time and item.sentAt and time.time() - item.sentAt / 1000 > 6 * 3600)

@@ -7,11 +7,12 @@ import os
 from typing import Any
 
 from ._driver import _execute, _first, _roll_back
+from ._former import former_keys
 from ._key import is_plain
 from ._messages import Message
 from ._report import _count, _text, log
-from ._setup import FIX, name_the_fix
-from ._sql import committed_sql
+from ._setup import FIX, is_unstorable, name_the_fix
+from ._sql import committed_sql, former_sql
 
 
 async def _settle(consumer: str, messages: list[Message], query: Any) -> None:
@@ -27,6 +28,24 @@ async def _settle(consumer: str, messages: list[Message], query: Any) -> None:
         raise TypeError("`query` must return the query's result")
     for message, committed in zip(asked, answer):
         message.done = committed == "1"
+
+
+async def find_former_keys(consumer: str, messages: list[Message], attribute: str | None, query: Any) -> None:
+    """A message that an earlier release has committed under another key is a duplicate."""
+
+    async def tolerant(sql: str) -> Any:
+        try:
+            return await _execute(query, sql)
+        except Exception as error:
+            # If the database's encoding lacks a character of the key, nobody has stored it.
+            if is_unstorable(error):
+                return "0"
+            raise
+
+    for message in messages:
+        for former in former_keys(message, attribute) if message.is_open else []:
+            if str(await _insist(consumer, tolerant, former_sql(consumer, former))) == "1":
+                message.done, message.outcome, message.error = True, "not_started", None
 
 
 async def _insist(consumer: str, query: Any, sql: str, fix: str = FIX) -> Any:

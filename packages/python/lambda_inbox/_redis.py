@@ -17,12 +17,11 @@ from typing import Any
 from ._batch import OUTSIDE_OF_LAMBDA, Function, _share
 from ._handler import RESERVE, Stopped, _stopped_after
 from ._item import Record
-from ._key import check_consumer
-from ._messages import Message, _place, _read
-from ._redis_store import ask, kept_ms, names_of
+from ._key import check_consumer, idempotency_key
+from ._messages import Message, _place, read_event
+from ._redis_store import ask, kept_ms, name_of
 from ._report import _count, _text, _warn_of_nil, log
 from ._setup import printable
-from ._source import items_of
 
 RedisHandler = Callable[[Record, str], Any]
 
@@ -73,10 +72,10 @@ def once_on_redis(
     def decorate(handler: RedisHandler) -> Function:
         @wraps(handler)
         def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
-            if items_of(event) is not None:
+            messages, is_whole = read_event(event, attribute)
+            if is_whole:
                 raise TypeError("the inbox on Redis takes only events of SQS; other sources need exactly_once and Postgres")
             total = context.get_remaining_time_in_millis() / 1000 if context else OUTSIDE_OF_LAMBDA
-            messages = _read(event, attribute)
             _warn_of_nil(consumer, messages)
             claims: dict[str, _Claim] = {}
             batch = [(message, _claim_of(consumer, message, claims)) for message in messages]
@@ -92,7 +91,7 @@ def once_on_redis(
                     context.print_outcome(message.record["messageId"], message.outcome)
             if problem:
                 log.error("%s cannot use Redis: %s", consumer, problem)
-            weak = ["weak_ids" for message in messages if message.key and message.key.nil]
+            weak = ["weak_ids" for message in messages if message.key and message.key.is_weak]
             _count(consumer, [message.outcome for message in messages] + weak + (["outages"] if problem else []))
             # Lambda would freeze such work, and thaw it after its claim has expired. A new process also has a new connection.
             if os.environ.get("AWS_LAMBDA_FUNCTION_NAME") and (problem or _may_go_on(messages)):
@@ -108,13 +107,10 @@ def once_on_redis(
 
 
 def _claim_of(consumer: str, message: Message, claims: dict[str, _Claim]) -> _Claim | None:
-    try:
-        if message.key:
-            name, idempotency_key = names_of(consumer, message.key)
-            return claims.setdefault(name, _Claim(name, idempotency_key, f"claim:{uuid.uuid4()}"))
-    except ValueError as error:
-        message.error = error
-    return None
+    if not message.key:
+        return None
+    name = name_of(consumer, message.key)
+    return claims.setdefault(name, _Claim(name, idempotency_key(consumer, message.key), f"claim:{uuid.uuid4()}"))
 
 
 def _run(

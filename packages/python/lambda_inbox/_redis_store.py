@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import re
 import time
-import uuid
 from typing import Any
 
 from ._handler import RESERVE
@@ -21,28 +19,16 @@ if ARGV[2] ~= '' then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
 return 'ok'
 """
 
-# The namespace of idempotency keys. The Rust library has the same.
-IDEMPOTENCY_KEYS = bytes.fromhex("6c616d6264615d698e626f7800000001")
-
 # In seconds: the longest wait for one answer (clients may wait for ever), how long we repeat a mark (a failover takes less), the pause.
 ANSWER, INSIST, PAUSE = 5.0, 30.0, 0.2
 
 UNIT_MS = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000}
 
-# Rust's white space.
-SPACES = r"[^\S\x1c-\x1f]*"
 
-
-def names_of(consumer: str, key: Key) -> tuple[str, str]:
-    """The name of a message's key in Redis, and its idempotency key. Raises a ValueError for the ids that Rust refuses."""
-    padded = re.fullmatch(f"(?i){SPACES}([0-9a-f]{{8}}(-[0-9a-f]{{4}}){{3}}-[0-9a-f]{{12}}){SPACES}", key.id)
-    id = padded[1].lower() if padded else key.id
-    if any(re.search(f"^{SPACES}$|[\0\ud800-\udfff]", part) or len(part.encode()) > 512 for part in (key.source, id)):
-        raise ValueError("its id and source must each be 1 to 512 bytes of UTF-8, without a NUL, and not only spaces")
-    parts = b"".join(len(part).to_bytes(8, "big") + part for part in (consumer.encode(), key.source.encode(), id.encode()))
-    digest = hashlib.sha1(IDEMPOTENCY_KEYS + parts, usedforsecurity=False).digest()
+def name_of(consumer: str, key: Key) -> str:
+    """The name of a message's key in Redis."""
     source = key.source.replace("%", "%25").replace("|", "%7C")
-    return f"lambda-inbox|{consumer}|{source}|{id}", str(uuid.UUID(bytes=digest[:16], version=5))
+    return f"lambda-inbox|{consumer}|{source}|{key.id}"
 
 
 def kept_ms(retention: str | None) -> int:

@@ -58,7 +58,7 @@ def _explain(consumer: str, message: Message) -> None:
 
 
 def _warn_of_nil(consumer: str, messages: list[Message]) -> None:
-    if any(message.key and message.key.nil for message in messages):
+    if any(message.key and message.key.is_weak for message in messages):
         log.warning(
             "%s: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the id that AWS "
             "gave them, so a producer's retry is booked again: let the producer set a new id for each event",

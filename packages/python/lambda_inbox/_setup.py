@@ -15,6 +15,11 @@ def sqlstate(error: BaseException | None) -> str:
     return str(next(filter(None, states), ""))
 
 
+def is_unstorable(error: BaseException | None) -> bool:
+    """Whether the database has refused a value, such as a character that its encoding lacks."""
+    return sqlstate(error).startswith(("22", "0A"))
+
+
 def could_not_connect(error: BaseException | None) -> bool:
     """psycopg and psycopg2 give no SQLSTATE if the server refuses a connection."""
     kinds = (kind for it in _chain(error) for kind in type(it).__mro__)

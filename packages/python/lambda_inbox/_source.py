@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from ._item import Item, _decode, _utf8
-from ._key import NIL
+from ._key import _get, is_blank, is_nil
 
 # How a record begins that the Kinesis Producer Library has packed.
 MAGIC = b"\xf3\x89\x9a\xc2"
@@ -97,25 +97,36 @@ def _rabbitmq(message: Any, queue: str, arn: str | None) -> Item:
     """The key has no queue in it, because a dead letter keeps its id and is still the same message."""
     properties = _get(message, "basicProperties")
     id = _text(properties, "messageId")
-    id = id if id and id.strip() and not NIL.fullmatch(id) else None
-    return Item("rabbitmq", id, queue.partition("::")[0], arn, data=_text(message, "data"), headers=_mq_headers(properties, "headers"))
+    id = id if id and not is_blank(id) and not is_nil(id) else None
+    return _with_headers(Item("rabbitmq", id, queue.partition("::")[0], arn, data=_text(message, "data")), properties, "headers")
 
 
 def _activemq(message: Any, arn: str | None) -> Item:
     id, queue = _needed(message, "messageID"), _text(message.get("destination"), "physicalName") or ""
-    headers = _mq_headers(message, "properties")
-    return Item("activemq", id, queue, arn, None, _time(message, "timestamp", 1), _text(message, "data"), headers)
+    item = Item("activemq", id, queue, arn, None, _time(message, "timestamp", 1), _text(message, "data"))
+    return _with_headers(item, message, "properties")
 
 
-def _mq_headers(properties: Any, own: str) -> dict[str, str]:
-    """The standard properties that handlers look at, and the producer's own headers."""
-    headers, given = {}, _get(properties, own)
+def _with_headers(item: Item, properties: Any, own: str) -> Item:
+    """Adds the standard properties that handlers look at, and the producer's own headers."""
+    given = _get(properties, own)
     for fields, names in (properties, ["contentType", "correlationId", "replyTo", "type"]), (given, _names(given)):
         for name in names:
             if (text := _text(fields, name)) is not None:
+                if isinstance(fields[name], float):
+                    item.former_headers[name], text = text, _number(fields[name])
                 value = _signed_bytes(_get(fields[name], "bytes"))
-                headers[name] = _encode(text.encode() if value is None else value)
-    return headers
+                item.headers[name] = _encode(text.encode() if value is None else value)
+    return item
+
+
+def _number(value: float) -> str:
+    """As JavaScript writes it, because Node never sees how the event spelled it: 17.0 is 17, and 1.0E21 is 1e+21."""
+    from decimal import Decimal
+
+    # Adding zero takes the sign off -0.0.
+    number = Decimal(repr(value + 0).removesuffix(".0"))
+    return format(number, "f" if value == 0 or 1e-6 <= abs(value) < 1e21 else "e")
 
 
 def _unpack(data: str) -> list[tuple[str, str]]:
@@ -155,12 +166,8 @@ def _varint(message: bytes, at: int) -> tuple[int, int]:
     raise IndexError
 
 
-def _get(fields: Any, name: str) -> Any:
-    return fields.get(name) if isinstance(fields, dict) else None
-
-
 def _names(fields: Any) -> list[str]:
-    return sorted(name for name in fields if not LONE_SURROGATE.search(name)) if isinstance(fields, dict) else []
+    return [name for name in fields if not LONE_SURROGATE.search(name)] if isinstance(fields, dict) else []
 
 
 def _list(value: Any, name: str) -> list[Any]:
@@ -190,7 +197,7 @@ def _present(fields: Any, name: str) -> str:
 
 def _needed(fields: Any, name: str) -> str:
     """For a field that AWS always sends, and never empty."""
-    if not (value := _present(fields, name)).strip():
+    if is_blank(value := _present(fields, name)):
         raise _Lacks(name)
     return value
 

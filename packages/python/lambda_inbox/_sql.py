@@ -1,16 +1,20 @@
-"""The two queries. Their values are in their text, because each driver has other placeholders."""
+"""The queries about keys. Their values are in their text, because each driver has other placeholders."""
+
+from __future__ import annotations
 
 import os
 import re
 
-from ._key import Key
+from ._former import FormerKey
+from ._key import Key, is_storable
 
 
 def claim_sql(consumer: str, key: Key, delivery: str, seconds_left: float) -> str:
     values = ", ".join(map(_literal, [consumer, key.id, key.source]))
     sent_at = f"to_timestamp({key.sent_at} / 1000.0)" if re.fullmatch(r"[0-9]{1,14}", key.sent_at) else "NULL"
+    by = _literal(delivery) if is_storable(delivery) else "NULL"
     left = f"'{round(1000 * seconds_left)} ms'"
-    return f"SELECT CAST({_schema()}.claim({values}, {sent_at}, {_literal(delivery)}, {left}) AS text)"
+    return f"SELECT CAST({_schema()}.claim({values}, {sent_at}, {by}, {left}) AS text)"
 
 
 def committed_sql(consumer: str, keys: list[Key]) -> str:
@@ -22,17 +26,20 @@ def committed_sql(consumer: str, keys: list[Key]) -> str:
     )
 
 
-def _has_committed(consumer: str, key: Key) -> str:
-    sql = f"{_schema()}.has_committed({_literal(consumer)}, {_literal(key.id)}, {_literal(key.source)})"
-    if not key.nil or not key.deliveries:
-        return sql
-    # An earlier release may have stored the message under its all-zero id.
+def former_sql(consumer: str, key: FormerKey) -> str:
+    """Answers 1 if the key has committed, and if it has `deliveries`, by one of them."""
+    if key.deliveries is None:
+        return f"SELECT CAST(CAST({_has_committed(consumer, key)} AS int) AS text)"
     # The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
     return (
-        f"{sql} OR EXISTS (SELECT FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "
-        f"AND source = {_literal(key.nil.source)} AND message_id = {_schema()}.stored_id({_literal(key.nil.id)}) "
-        f"AND transport_message_id IN ({', '.join(map(_literal, key.deliveries))}))"
+        f"SELECT CAST(count(*) AS text) FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "
+        f"AND source = {_literal(key.source)} AND message_id = {_schema()}.stored_id({_literal(key.id)}) "
+        f"AND coalesce(transport_message_id, message_id) IN ({', '.join(map(_literal, key.deliveries))})"
     )
+
+
+def _has_committed(consumer: str, key: Key | FormerKey) -> str:
+    return f"{_schema()}.has_committed({_literal(consumer)}, {_literal(key.id)}, {_literal(key.source)})"
 
 
 def _literal(text: str) -> str:

@@ -1,0 +1,85 @@
+'use strict';
+
+// Runs the cases of tests/conformance through the Node package. It needs no database, and nothing installed.
+
+const assert = require('node:assert/strict');
+const { readFileSync, readdirSync } = require('node:fs');
+const { join } = require('node:path');
+const { test } = require('node:test');
+const { isDeepStrictEqual } = require('node:util');
+const { idempotencyKey } = require('../../node/key');
+const { read } = require('../../node/messages');
+const { rowId } = require('../../node/parking');
+
+const FOLDER = join(__dirname, '../../../tests/conformance');
+const load = (name) => JSON.parse(readFileSync(join(FOLDER, name), 'utf8'));
+const CASES = readdirSync(FOLDER).filter((name) => name.endsWith('.json')).flatMap(load);
+const GAPS = load('gaps/node.json');
+
+/** All that a case can expect of a record. */
+function observe(message) {
+  const { record, item, key, group } = message;
+  const seen = { poison: !key, key: key ? [key.source, key.id] : null, group: group ?? null, row_id: rowId('payments', message) ?? null };
+  seen.parked = JSON.parse(JSON.stringify(item ?? null));
+  if (!key) return seen;
+  const body = record.bytes === null ? null : orElse(() => record.body ?? null, { base64: record.bytes?.toString('base64') });
+  const attributes = Object.entries(record.messageAttributes ?? {}).map(([name, it]) => [name, valueOf(it)]);
+  return {
+    ...seen,
+    id: record.messageId,
+    body,
+    json: orElse(() => JSON.parse(body), null),
+    attributes: Object.fromEntries(attributes),
+    sent_at: Number(record.attributes?.SentTimestamp) || null,
+    idempotency_key: idempotencyKey('payments', key),
+  };
+}
+
+const valueOf = (attribute) => attribute?.stringValue ?? (attribute?.binaryValue == null ? null : { base64: attribute.binaryValue });
+
+function orElse(get, otherwise) {
+  try {
+    return get();
+  } catch {
+    return otherwise;
+  }
+}
+
+/** Each field that is not as expected, with a text that says how. */
+function differences({ settings: { attribute, ...unknown } = {}, event, records = [], refused }) {
+  if (Object.keys(unknown).length) return records.flatMap(Object.keys).map((field) => [field, 'the package lacks a setting']);
+  let messages;
+  try {
+    ({ messages } = read(event, attribute));
+  } catch (error) {
+    return refused === true || (refused && error.message.includes(refused)) ? [] : [['refused', error.message]];
+  }
+  if (refused || messages.length !== records.length) return [['records', `there are ${messages.length}`]];
+  return messages.map(observe).flatMap((seen, position) =>
+    Object.entries(records[position])
+      .filter(([field, value]) => !isDeepStrictEqual(seen[field], value))
+      .map(([field, value]) => [field, `record ${position} has ${JSON.stringify(seen[field])}, expected ${JSON.stringify(value)}`]),
+  );
+}
+
+function covers(gap, { name, settings = {}, records = [] }) {
+  return (gap.case ?? name) === name && (!gap.setting || gap.setting in settings) && (!gap.field || records.some((it) => gap.field in it));
+}
+
+const excuses = (gap, [field]) => (gap.field ?? field) === field;
+
+test('each case passes, or fails as its gaps say', () => {
+  assert.ok(CASES.length);
+  const problems = CASES.flatMap((it) => {
+    const [found, gaps] = [differences(it), GAPS.filter((gap) => covers(gap, it))];
+    const open = found.filter((difference) => !gaps.some((gap) => excuses(gap, difference)));
+    const closed = gaps.filter((gap) => !found.some((difference) => excuses(gap, difference)));
+    const texts = [...open.map((difference) => difference.join(': ')), ...closed.map(({ reason }) => `it passes, so remove or narrow the gap "${reason}"`)];
+    return texts.map((text) => `${it.name}: ${text}`);
+  });
+  assert.deepEqual(problems, []);
+});
+
+test('each gap has a reason and a case', () => {
+  assert.deepEqual(GAPS.filter((gap) => !gap.reason || !CASES.some((it) => covers(gap, it))), []);
+});
