@@ -83,6 +83,8 @@ pub use handler::RetryAfter;
 pub use handler::message::Message;
 pub use handler::{BulkError, BulkHandler, Handler, HandlerError, Permanent};
 pub use host::run;
+#[doc(hidden)]
+pub use inbox::reading::Reading;
 pub use inbox::{BuildError, EnvError, Inbox, InboxBuilder};
 pub use lambda_inbox_connect::Connector;
 pub use lambda_inbox_store::{Consumer, StatementError};

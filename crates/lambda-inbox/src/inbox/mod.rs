@@ -2,6 +2,7 @@
 
 mod builder;
 pub(crate) mod environment;
+pub(crate) mod reading;
 
 pub use builder::{BuildError, InboxBuilder};
 pub use environment::EnvError;

@@ -23,6 +23,7 @@ mod verdicts;
 mod worker;
 
 pub(crate) use self::database::Database;
+pub(crate) use self::parking::row_id;
 pub(crate) use self::retry::Attempt;
 pub(crate) use self::rust_handler::RustHandler;
 

@@ -1,5 +1,6 @@
 //! Message bodies in the wild: whole events, as consumers have met them, and what is right.
 
+use crate::conformance::case;
 use crate::support::{MINUTE, World, store_id};
 use lambda_inbox::aws_lambda_events::sqs::SqsMessage;
 use lambda_inbox::sqlx::{self, PgConnection};
@@ -7,221 +8,11 @@ use lambda_inbox::{HandlerError, Message, Outcome, key::KeyStrategy};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::Value;
 
-use Outcome::{Duplicate, Failed, Poison, Processed};
+use Outcome::{Failed, Poison, Processed};
 
-pub(crate) fn case(name: &str) -> Value {
-    let path = format!("{}/tests/cases/{name}.json", env!("CARGO_MANIFEST_DIR"));
-    serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap()
-}
-
-/// The ids of the cases end in the record's number, in hexadecimal.
+/// The MessageIds of the cases with these numbers.
 pub(crate) fn ids(numbers: &[u32]) -> Vec<String> {
-    numbers
-        .iter()
-        .map(|n| format!("0d01a1c2-0000-4000-8000-{n:012x}"))
-        .collect()
-}
-
-struct Case {
-    name: &'static str,
-    outcomes: &'static [Outcome],
-    /// Numbers of the records that go back.
-    reported: &'static [u32],
-}
-
-async fn check(strategy: KeyStrategy, cases: &[Case]) {
-    for Case {
-        name,
-        outcomes,
-        reported,
-    } in cases
-    {
-        let world = World::new().await;
-        let inbox = world.inbox().key(strategy.clone()).build().unwrap();
-        let service = inbox.record_handler(store_id);
-        let answer = world.deliver(&service, MINUTE, case(name)).await;
-        let reports = world.reports();
-        assert_eq!(answer, Ok(ids(reported)), "{name}: {reports:?}");
-        let seen: Vec<_> = reports.iter().map(|report| report.outcome).collect();
-        assert_eq!(seen, *outcomes, "{name}: {reports:?}");
-        let processed = outcomes
-            .iter()
-            .filter(|outcome| **outcome == Processed)
-            .count();
-        assert_eq!(
-            world.effects().await,
-            i64::try_from(processed).unwrap(),
-            "{name}"
-        );
-    }
-}
-
-/// The default key looks at nothing but the MessageId.
-#[tokio::test]
-async fn the_message_id_is_enough_for_any_body() {
-    check(
-        KeyStrategy::default(),
-        &[
-            Case {
-                name: "one_record",
-                outcomes: &[Processed],
-                reported: &[],
-            },
-            Case {
-                name: "null_fields",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            // The binary attribute is not base64, so the record is not an SQS message.
-            Case {
-                name: "bad_base64",
-                outcomes: &[Poison, Processed],
-                reported: &[6],
-            },
-            // Acknowledged, and the handler does not run.
-            Case {
-                name: "s3_test_event",
-                outcomes: &[Outcome::Ignored],
-                reported: &[],
-            },
-            Case {
-                name: "sns_twice",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            Case {
-                name: "replayed_event",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            Case {
-                name: "s3_pointers",
-                outcomes: &[Processed; 3],
-                reported: &[],
-            },
-            Case {
-                name: "empty_bodies",
-                outcomes: &[Processed; 4],
-                reported: &[],
-            },
-            Case {
-                name: "nul_escapes",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            Case {
-                name: "half_surrogate",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            Case {
-                name: "same_id_twice",
-                outcomes: &[Processed, Duplicate, Processed],
-                reported: &[],
-            },
-            Case {
-                name: "no_records",
-                outcomes: &[],
-                reported: &[],
-            },
-            Case {
-                name: "attribute_case",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            Case {
-                name: "standard_queue",
-                outcomes: &[Processed],
-                reported: &[],
-            },
-            Case {
-                name: "non_ascii",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-            // Numbers where strings are usual are mended: both run.
-            Case {
-                name: "unquoted_numbers",
-                outcomes: &[Processed, Processed],
-                reported: &[],
-            },
-        ],
-    )
-    .await;
-}
-
-#[tokio::test]
-async fn an_attribute_key_is_found_or_its_record_is_poison() {
-    check(
-        KeyStrategy::attribute("outbox-id"),
-        &[
-            Case {
-                name: "one_record",
-                outcomes: &[Poison],
-                reported: &[1],
-            },
-            Case {
-                name: "null_fields",
-                outcomes: &[Processed, Poison],
-                reported: &[3],
-            },
-            Case {
-                name: "bad_base64",
-                outcomes: &[Poison, Poison],
-                reported: &[6, 7],
-            },
-            Case {
-                name: "binary_uuid",
-                outcomes: &[Processed],
-                reported: &[],
-            },
-            // SQS attribute names are case-sensitive.
-            Case {
-                name: "attribute_case",
-                outcomes: &[Poison, Processed],
-                reported: &[45],
-            },
-        ],
-    )
-    .await;
-}
-
-/// Text in either case, with or without outer blanks, and 16 raw bytes are one UUID.
-#[tokio::test]
-async fn a_uuid_is_one_key_however_it_is_written() {
-    let uuid = "6f1d2c3e-7a4b-4c5d-9e8f-000000000001";
-    let bytes = [
-        0x6f, 0x1d, 0x2c, 0x3e, 0x7a, 0x4b, 0x4c, 0x5d, 0x9e, 0x8f, 0, 0, 0, 0, 0, 1,
-    ];
-    let text = |value: &str| {
-        Record::new("x")
-            .attribute("outbox-id", "String", value)
-            .to_value()
-    };
-    let records = [
-        text(uuid),
-        text("  6F1D2C3E-7A4B-4C5D-9E8F-000000000001 "),
-        Record::new("x")
-            .binary_attribute("outbox-id", bytes)
-            .to_value(),
-    ];
-    let world = World::new().await;
-    let inbox = world
-        .inbox()
-        .key(KeyStrategy::attribute("outbox-id"))
-        .build()
-        .unwrap();
-    let service = inbox.record_handler(store_id);
-    assert_eq!(
-        world.deliver(&service, MINUTE, event(records)).await,
-        Ok(vec![])
-    );
-    let reports = world.reports();
-    assert!(
-        reports.iter().all(|r| r.key.as_ref().unwrap().id() == uuid),
-        "{reports:?}"
-    );
-    assert_eq!(world.effects().await, 1);
+    numbers.iter().map(|n| format!("m-{n}")).collect()
 }
 
 /// A refusal names the strategy, the field and the rule, and never quotes the value.
@@ -282,7 +73,13 @@ async fn a_text_body_reaches_the_handler_byte_for_byte() {
     let world = World::new().await;
     let service = world.inbox().build().unwrap().text_handler(store_body);
     assert_eq!(
-        world.deliver(&service, MINUTE, case("non_ascii")).await,
+        world
+            .deliver(
+                &service,
+                MINUTE,
+                case("text reaches the handler byte for byte")
+            )
+            .await,
         Ok(vec![])
     );
     let bodies: Vec<String> = sqlx::query_scalar("SELECT body FROM effect ORDER BY message_id")
@@ -299,10 +96,26 @@ async fn a_typed_body_that_does_not_decode_costs_its_record_alone() {
         Ok(())
     }
     for (name, outcomes, reported) in [
-        ("empty_bodies", vec![Poison; 4], ids(&[21, 22, 23, 24])),
-        ("nul_escapes", vec![Processed; 2], ids(&[])),
-        ("half_surrogate", vec![Poison, Processed], ids(&[28])),
-        ("numeric_ids", vec![Processed; 4], ids(&[])),
+        (
+            "empty and absent bodies",
+            vec![Poison; 4],
+            ids(&[21, 22, 23, 24]),
+        ),
+        (
+            "a body with the escape of a NUL",
+            vec![Processed; 2],
+            ids(&[]),
+        ),
+        (
+            "a body with the escape of half a surrogate pair",
+            vec![Poison, Processed],
+            ids(&[28]),
+        ),
+        (
+            "a number in the body keeps its digits",
+            vec![Processed; 4],
+            ids(&[]),
+        ),
     ] {
         let world = World::new().await;
         let service = world.inbox().build().unwrap().handler(accept);
@@ -322,14 +135,18 @@ async fn a_failure_leaves_nothing_that_a_replay_could_trip_over() {
     let broken = world.inbox().build().unwrap().record_handler(fail);
     for _ in 0..3 {
         assert_eq!(
-            world.deliver(&broken, MINUTE, case("one_record")).await,
+            world
+                .deliver(&broken, MINUTE, case("a record as AWS writes it"))
+                .await,
             Ok(ids(&[1]))
         );
     }
     assert_eq!(world.outcomes(), [Failed; 3]);
     let mended = world.inbox().build().unwrap().record_handler(store_id);
     assert_eq!(
-        world.deliver(&mended, MINUTE, case("one_record")).await,
+        world
+            .deliver(&mended, MINUTE, case("a record as AWS writes it"))
+            .await,
         Ok(vec![])
     );
     assert_eq!(world.outcomes(), [Processed]);

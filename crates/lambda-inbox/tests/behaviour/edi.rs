@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 
 /// One sample of the collected interchanges.
 fn sample(id: &str) -> Value {
-    let path = format!("{}/tests/cases/edi.json", env!("CARGO_MANIFEST_DIR"));
+    let path = format!(
+        "{}/../lambda-inbox-edi/tests/cases/edi.json",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let samples: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
     let found = samples
         .as_array()
@@ -51,7 +54,10 @@ async fn outcomes(strategy: Edi, bodies: impl IntoIterator<Item = String>) -> Ve
 /// Every sample yields the identity that the collection expects, as a key.
 #[tokio::test]
 async fn every_sample_has_its_identity_for_a_key() {
-    let path = format!("{}/tests/cases/edi.json", env!("CARGO_MANIFEST_DIR"));
+    let path = format!(
+        "{}/../lambda-inbox-edi/tests/cases/edi.json",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let samples: Vec<Value> =
         serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
     for sample in samples {

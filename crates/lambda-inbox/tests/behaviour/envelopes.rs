@@ -1,6 +1,7 @@
 //! Envelopes of SNS and EventBridge, bodies that stand in S3, and S3's test message.
 
-use crate::cases::{case, ids};
+use crate::cases::ids;
+use crate::conformance::case;
 use crate::keys::{keys, outcomes, reports};
 use crate::support::{MINUTE, World, store_id};
 use Outcome::{Duplicate, Ignored, Poison, Processed};
@@ -14,18 +15,8 @@ use lambda_inbox::{
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::{Value, json};
 
-pub(crate) const TOPIC: &str = "arn:aws:sns:eu-central-1:111122223333:orders";
-pub(crate) const SNS_ID: &str = "a0000000-0000-5000-8000-00000000000a";
-
-/// The records have two SQS ids, but one SNS id.
-#[tokio::test]
-async fn an_sns_message_is_one_by_its_envelope_and_two_by_message_id() {
-    let by_envelope = reports(|inbox| inbox.key(Sns::new()), [case("sns_twice")]).await;
-    assert_eq!(outcomes(&by_envelope), [Processed, Duplicate]);
-    assert_eq!(keys(&by_envelope)[0], format!("{TOPIC} {SNS_ID}"));
-    let by_message_id = reports(|inbox| inbox, [case("sns_twice")]).await;
-    assert_eq!(outcomes(&by_message_id), [Processed, Processed]);
-}
+const TOPIC: &str = "arn:aws:sns:eu-central-1:111122223333:orders";
+const SNS_ID: &str = "a0000000-0000-5000-8000-00000000000a";
 
 /// The body is EventBridge inside SNS. Without its envelopes, neither a key nor a typed handler finds anything.
 #[tokio::test]
@@ -57,7 +48,7 @@ async fn a_forgotten_unwrap_is_named_instead_of_blaming_the_producer() {
     ] {
         let service = inbox.build().unwrap().handler(look);
         world
-            .deliver(&service, MINUTE, case("event_in_sns"))
+            .deliver(&service, MINUTE, case("EventBridge inside SNS"))
             .await
             .unwrap();
         let reports = world.reports();
@@ -66,27 +57,6 @@ async fn a_forgotten_unwrap_is_named_instead_of_blaming_the_producer() {
         assert!(reason.starts_with("the body is in an envelope"), "{reason}");
         assert!(reason.contains(advice), "{reason}");
     }
-}
-
-/// The event is delivered twice, once as a replay.
-#[tokio::test]
-async fn an_eventbridge_replay_is_a_duplicate_unless_it_is_meant_to_run_again() {
-    let once = reports(
-        |inbox| inbox.key(EventBridge::new()),
-        [case("replayed_event")],
-    )
-    .await;
-    assert_eq!(outcomes(&once), [Processed, Duplicate]);
-    assert_eq!(
-        keys(&once)[0],
-        "shop.orders e0000000-0000-4000-8000-00000000000e"
-    );
-    let again = |inbox: InboxBuilder| inbox.key(EventBridge::new().replays_run_again());
-    let again = reports(again, [case("replayed_event"), case("replayed_event")]).await;
-    assert_eq!(
-        outcomes(&again),
-        [Processed, Processed, Duplicate, Duplicate]
-    );
 }
 
 /// EventBridge inside SNS inside SQS: the depth is explicit, and both ids are within reach.
@@ -124,7 +94,9 @@ async fn nested_envelopes_come_off_as_deep_as_declared() {
             .key(strategy.clone())
             .unwrap(envelopes.iter().copied());
         let service = inbox.build().unwrap().handler(look);
-        let answer = world.deliver(&service, MINUTE, case("event_in_sns")).await;
+        let answer = world
+            .deliver(&service, MINUTE, case("EventBridge inside SNS"))
+            .await;
         let reports = world.reports();
         assert_eq!(answer, Ok(vec![]), "{strategy:?}: {reports:?}");
         assert_eq!(keys(&reports), [key], "{strategy:?}");
@@ -132,7 +104,7 @@ async fn nested_envelopes_come_off_as_deep_as_declared() {
     // Nothing is guessed: the outermost envelope is SNS's.
     let guessed = reports(
         |inbox| inbox.key(EventBridge::new()),
-        [case("event_in_sns")],
+        [case("EventBridge inside SNS")],
     )
     .await;
     assert_eq!(outcomes(&guessed), [Poison]);
@@ -178,10 +150,14 @@ async fn what_is_no_envelope_is_refused() {
     }
 }
 
+fn s3_test_event() -> Value {
+    case("S3's test message needs no key")
+}
+
 /// It may come bare or inside SNS, and the strategy does not matter.
 #[tokio::test]
 async fn the_test_message_of_s3_is_acknowledged_without_running_the_handler() {
-    let bare = case("s3_test_event")["Records"][0]["body"]
+    let bare = s3_test_event()["Records"][0]["body"]
         .as_str()
         .unwrap()
         .to_owned();
@@ -205,7 +181,7 @@ async fn the_test_message_of_s3_is_acknowledged_without_running_the_handler() {
     }
     let handled = |inbox: InboxBuilder| inbox.s3_test_events(S3TestEvents::Handle);
     assert_eq!(
-        outcomes(&reports(handled, [case("s3_test_event")]).await),
+        outcomes(&reports(handled, [s3_test_event()]).await),
         [Processed]
     );
 }
@@ -215,7 +191,7 @@ async fn an_ignored_message_leaves_a_row_that_says_so() {
     let world = World::new().await;
     let service = world.inbox().build().unwrap().record_handler(store_id);
     assert_eq!(
-        world.deliver(&service, MINUTE, case("s3_test_event")).await,
+        world.deliver(&service, MINUTE, s3_test_event()).await,
         Ok(vec![])
     );
     let ignored = "SELECT count(*) FROM lambda_inbox.inbox WHERE status = 'ignored'";
@@ -234,7 +210,11 @@ async fn an_offloaded_body_is_named_wherever_the_body_would_be_read() {
         EventBridge::new().into(),
     ];
     for strategy in strategies {
-        let reports = reports(|inbox| inbox.key(strategy.clone()), [case("s3_pointers")]).await;
+        let reports = reports(
+            |inbox| inbox.key(strategy.clone()),
+            [case("pointers to S3 are bodies like any other")],
+        )
+        .await;
         assert_eq!(outcomes(&reports), [Poison; 3], "{strategy:?}");
         for report in &reports {
             let reason = report.reason.as_deref().unwrap();
@@ -259,7 +239,13 @@ async fn a_typed_handler_is_not_given_a_pointer_for_a_body() {
     }
     let world = World::new().await;
     let service = world.inbox().build().unwrap().handler(typed);
-    let answer = world.deliver(&service, MINUTE, case("s3_pointers")).await;
+    let answer = world
+        .deliver(
+            &service,
+            MINUTE,
+            case("pointers to S3 are bodies like any other"),
+        )
+        .await;
     assert_eq!(answer, Ok(ids(&[18, 19, 20])));
     for report in world.reports() {
         assert!(
@@ -291,7 +277,7 @@ async fn a_resolver_fetches_offloaded_bodies_from_allowed_buckets() {
     let by_order = || KeyStrategy::json_pointer("/order/id");
     let fetched = reports(
         |i| i.key(by_order()).payload_resolver(["big"], Shelf),
-        [case("s3_pointers")],
+        [case("pointers to S3 are bodies like any other")],
     )
     .await;
     // What could not be fetched may be there the next time; it is no poison.
@@ -307,7 +293,7 @@ async fn a_resolver_fetches_offloaded_bodies_from_allowed_buckets() {
 
     let elsewhere = reports(
         |i| i.key(by_order()).payload_resolver(["other"], Shelf),
-        [case("s3_pointers")],
+        [case("pointers to S3 are bodies like any other")],
     )
     .await;
     assert_eq!(outcomes(&elsewhere), [Poison; 3]);
@@ -318,37 +304,4 @@ async fn a_resolver_fetches_offloaded_bodies_from_allowed_buckets() {
             .unwrap()
             .contains("allowed buckets")
     );
-}
-
-#[tokio::test]
-async fn an_event_with_metadata_has_the_key_and_the_content_that_it_has_without() {
-    let order = json!({"order": 7});
-    let classic = json!({"id": "e-1", "source": "shop", "detail-type": "Paid", "detail": order});
-    let wrapped = |data: &Value, system: Value| json!({"Data": data, "SystemMetadata": system});
-    let events = [
-        wrapped(
-            &classic,
-            json!({"aws:EventId": "bus-1", "aws:Source": "shop"}),
-        ),
-        wrapped(&classic, json!({"aws:EventId": "bus-3"})),
-        classic,
-        wrapped(
-            &order,
-            json!({"aws:EventId": "bus-2", "aws:DeliveryType": "LIVE"}),
-        ),
-        wrapped(
-            &order,
-            json!({"aws:EventId": "bus-2", "aws:DeliveryType": "REPLAY"}),
-        ),
-        wrapped(&order, json!({"aws:DeliveryType": "LIVE"})),
-    ];
-    let events = events.map(|body| event([Record::new(body.to_string()).to_value()]));
-    let reports = reports(|inbox| inbox.key(EventBridge::new()), events).await;
-    assert_eq!(
-        outcomes(&reports),
-        [
-            Processed, Duplicate, Duplicate, Processed, Duplicate, Poison
-        ]
-    );
-    assert_eq!(keys(&reports[2..4]), ["shop e-1", "eventbridge bus-2"]);
 }

@@ -1,6 +1,7 @@
 //! Order where the queue promises order: within a message group, and nowhere else.
 
-use crate::cases::{case, ids};
+use crate::cases::ids;
+use crate::conformance::case;
 use crate::support::{MINUTE, World, store_id};
 use Outcome::{Busy, Failed, NotStarted, Poison, Processed};
 use lambda_inbox::sqlx::{self, PgConnection};
@@ -65,7 +66,9 @@ async fn a_failure_stops_its_group_and_no_other() {
     let handler = InOrder::failing(failing.iter().map(String::as_str));
     let inbox = world.inbox().connections(2).build().unwrap();
     let service = inbox.text_handler(handler);
-    let answer = world.deliver(&service, MINUTE, case("two_groups")).await;
+    let answer = world
+        .deliver(&service, MINUTE, case("a FIFO queue has groups"))
+        .await;
     assert_eq!(answer, Ok(ids(&[48, 50])));
     assert_eq!(world.outcomes(), [Failed, Processed, NotStarted]);
 
@@ -75,7 +78,9 @@ async fn a_failure_stops_its_group_and_no_other() {
         .unwrap()
         .text_handler(InOrder::default());
     assert_eq!(
-        world.deliver(&mended, MINUTE, case("two_groups")).await,
+        world
+            .deliver(&mended, MINUTE, case("a FIFO queue has groups"))
+            .await,
         Ok(vec![])
     );
     assert_eq!((world.keys().await, world.effects().await), (3, 3));

@@ -1,11 +1,11 @@
 //! Every key strategy, on events as they come.
 
-use crate::cases::{case, ids};
-use crate::envelopes::{SNS_ID, TOPIC};
+use crate::cases::ids;
+use crate::conformance::case;
 use crate::support::{MINUTE, World, store_id};
-use Outcome::{Duplicate, Mismatch, Poison, Processed};
-use lambda_inbox::key::{Attribute, DeduplicationId, JsonPointer, MessageId, Sns};
-use lambda_inbox::{InboxBuilder, Outcome, Report, envelope::Envelope, key::KeyStrategy};
+use Outcome::{Duplicate, Poison, Processed};
+use lambda_inbox::key::{Attribute, DeduplicationId, JsonPointer, MessageId};
+use lambda_inbox::{InboxBuilder, Outcome, Report, key::KeyStrategy};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::{Value, json};
 
@@ -81,17 +81,13 @@ async fn a_type_and_an_id_of_the_body_are_a_key_together() {
 }
 
 #[tokio::test]
-async fn a_value_of_the_body_is_taken_as_written_or_refused() {
+async fn a_body_without_a_key_is_refused_with_the_strategy_and_the_message() {
     let by_order = |inbox: InboxBuilder| inbox.key(KeyStrategy::json_pointer("/order/id"));
-    let cases: [(&str, &[Outcome]); 5] = [
-        ("empty_bodies", &[Poison; 4]),
+    let cases: [(&str, &[Outcome]); 3] = [
+        ("empty and absent bodies", &[Poison; 4]),
         // A NUL in the payload does no harm, one in the key cannot be stored.
-        ("nul_escapes", &[Processed, Poison]),
-        // Half of a surrogate pair elsewhere in the body does not touch the key.
-        ("half_surrogate", &[Processed, Processed]),
-        // No float rounding: four different numbers are four keys.
-        ("numeric_ids", &[Processed; 4]),
-        ("one_record", &[Poison]),
+        ("a body with the escape of a NUL", &[Processed, Poison]),
+        ("a record as AWS writes it", &[Poison]),
     ];
     for (name, expected) in cases {
         let reports = reports(by_order, [case(name)]).await;
@@ -103,14 +99,6 @@ async fn a_value_of_the_body_is_taken_as_written_or_refused() {
             }
         }
     }
-    let written = keys(&reports(by_order, [case("numeric_ids")]).await);
-    let numbers = [
-        "12345678901234567890123",
-        "12345678901234567890124",
-        "1e2",
-        "100",
-    ];
-    assert_eq!(written, numbers.map(|number| format!("/order/id {number}")));
 }
 
 #[tokio::test]
@@ -150,20 +138,6 @@ fn fifo(id: &str, body: &str, group: Option<&str>, deduplication_id: Option<&str
     event([record.to_value()])
 }
 
-/// The queue forgets a deduplication id after five minutes, the inbox does not.
-#[tokio::test]
-async fn a_deduplication_id_is_a_key_within_its_queue_and_group() {
-    let by_id = |inbox: InboxBuilder| inbox.key(DeduplicationId::new());
-    let deliveries = [
-        fifo("m-1", "a", Some("g1"), Some("dd-1")),
-        fifo("m-2", "a", Some("g1"), Some("dd-1")),
-        fifo("m-3", "a", Some("g2"), Some("dd-1")),
-    ];
-    let reports = reports(by_id, deliveries).await;
-    assert_eq!(outcomes(&reports), [Processed, Duplicate, Processed]);
-    assert_eq!(keys(&reports)[0], "orders.fifo/g1 dd-1");
-}
-
 /// Some ids do not tell messages apart, and some queues have none.
 #[tokio::test]
 async fn a_deduplication_id_that_is_a_hash_of_the_body_is_refused() {
@@ -183,7 +157,7 @@ async fn a_deduplication_id_that_is_a_hash_of_the_body_is_refused() {
     let asserted = |inbox: InboxBuilder| inbox.key(DeduplicationId::new().asserted_unique());
     assert_eq!(outcomes(&reports(asserted, [record()]).await), [Processed]);
 
-    let standard = reports(by_id, [case("standard_queue")]).await;
+    let standard = reports(by_id, [case("a standard queue has no deduplication id")]).await;
     assert_eq!(outcomes(&standard), [Poison]);
     assert!(
         standard[0]
@@ -243,39 +217,6 @@ async fn a_redrive_stamp_keeps_the_key() {
     }
 }
 
-/// Declared scopes: the space of a logical key is the user's to name.
-#[tokio::test]
-async fn a_scope_is_the_source_of_a_logical_key() {
-    let attribute = |i: InboxBuilder| i.key(Attribute::new("outbox-id").scope("orders"));
-    let by_attribute = reports(attribute, [case("binary_uuid")]).await;
-    assert_eq!(
-        keys(&by_attribute),
-        ["orders 6f1d2c3e-7a4b-4c5d-9e8f-000000000001"]
-    );
-    let pointer = |i: InboxBuilder| i.key(JsonPointer::new("/orderId").scope("orders"));
-    assert_eq!(
-        keys(&reports(pointer, [case("one_record")]).await),
-        ["orders ord-1"]
-    );
-}
-
-#[tokio::test]
-async fn an_attribute_of_an_sns_publisher_is_found_in_the_envelope() {
-    let body = json!({"Type": "Notification", "MessageId": SNS_ID, "TopicArn": TOPIC,
-        "Message": "x", "MessageAttributes": {"order-id": {"Type": "String", "Value": "ord-1"}}});
-    let record = || event([Record::new(body.to_string()).to_value()]);
-    let unwrapped = |i: InboxBuilder| {
-        i.key(KeyStrategy::attribute("order-id"))
-            .unwrap([Envelope::Sns])
-    };
-    assert_eq!(
-        keys(&reports(unwrapped, [record()]).await),
-        ["order-id ord-1"]
-    );
-    let as_it_came = |i: InboxBuilder| i.key(KeyStrategy::attribute("order-id"));
-    assert_eq!(outcomes(&reports(as_it_came, [record()]).await), [Poison]);
-}
-
 #[tokio::test]
 async fn a_function_of_ones_own_finds_the_key() {
     let custom = || {
@@ -315,23 +256,6 @@ async fn a_strategy_that_can_never_find_a_key_is_refused_at_start_up() {
     }
 }
 
-/// The envelope's own words change between deliveries; what is in it does not.
-#[tokio::test]
-async fn the_fingerprint_is_of_the_unwrapped_body() {
-    let notification = |message: &str, timestamp: &str| {
-        let body = json!({"Type": "Notification", "MessageId": SNS_ID, "TopicArn": TOPIC,
-            "Message": message, "Timestamp": timestamp});
-        event([Record::new(body.to_string()).to_value()])
-    };
-    let deliveries = [
-        notification(r#"{"a":1}"#, "2026-01-05T08:00:00Z"),
-        notification(r#"{ "a": 1 }"#, "2026-01-05T09:00:00Z"),
-        notification(r#"{"a":2}"#, "2026-01-05T08:00:00Z"),
-    ];
-    let reports = reports(|inbox| inbox.key(Sns::new()), deliveries).await;
-    assert_eq!(outcomes(&reports), [Processed, Duplicate, Mismatch]);
-}
-
 /// Which id goes back is SQS's own, whatever the key is.
 #[tokio::test]
 async fn the_response_names_message_ids_and_never_keys() {
@@ -343,7 +267,9 @@ async fn the_response_names_message_ids_and_never_keys() {
         .unwrap();
     let service = inbox.record_handler(store_id);
     assert_eq!(
-        world.deliver(&service, MINUTE, case("one_record")).await,
+        world
+            .deliver(&service, MINUTE, case("a record as AWS writes it"))
+            .await,
         Ok(ids(&[1]))
     );
 }

@@ -9,6 +9,7 @@ mod bulk;
 mod cases;
 mod claim_function;
 mod claim_text;
+mod conformance;
 mod connection;
 mod crowd;
 mod deadline;

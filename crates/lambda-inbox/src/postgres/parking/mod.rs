@@ -190,7 +190,7 @@ fn is_a_skipped_mismatch(verdict: &Verdict) -> bool {
 }
 
 /// It is made of what is the same in each delivery. If the source's id may be missing or repeated, the inbox's key stands in for it.
-fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
+pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     let item = &record.raw.origin.as_ref()?.item;
     let id = match item.system.has_true_ids() {
         true => item.id.as_deref()?,

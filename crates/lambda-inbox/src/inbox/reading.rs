@@ -1,0 +1,54 @@
+//! Reads an event as a consumer does, without a database. The cases in `tests/conformance` run through this.
+
+use super::Inbox;
+use crate::deadline::Deadline;
+use crate::error::EventError;
+use crate::handler::message::Message;
+use crate::postgres::row_id;
+use crate::record::{self, Delivery, Record, find_keys};
+use crate::source::event::InboxEvent;
+use lambda_inbox_store::Entry;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// What the inbox makes of one record. Made for tests, and not stable.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Reading {
+    /// Its row for the inbox; `None` if it is poison.
+    pub entry: Option<Arc<Entry>>,
+    /// What the handler gets; `None` if the record is poison or ignored.
+    pub message: Option<Message<()>>,
+    /// Records that share it run in order.
+    pub group: Option<Arc<str>>,
+    /// The id of its row among the parked records.
+    pub row_id: Option<Uuid>,
+    /// The JSON that this row would hold.
+    pub parked: Option<String>,
+}
+
+impl Inbox {
+    /// Reads each record of an event, and never connects. Made for tests, and not stable.
+    ///
+    /// # Errors
+    /// If the event is refused as a whole.
+    #[doc(hidden)]
+    pub async fn read(&self, event: InboxEvent) -> Result<Vec<Reading>, EventError> {
+        let settings = &self.settings;
+        let deadline = Deadline::new(0, settings.timing.clone());
+        let (Delivery::Sqs(mut records) | Delivery::Whole(mut records)) = record::read(event)?;
+        find_keys(&mut records, settings, &deadline).await;
+        let message = |record: &Record| {
+            record.entry.as_ref()?;
+            record.message(|_, _| Ok(()), settings, &deadline).ok()?
+        };
+        let reading = |record: &Record| Reading {
+            entry: record.entry.clone(),
+            message: message(record),
+            group: record.group.clone(),
+            row_id: row_id(record, settings),
+            parked: record.raw.origin.as_ref().map(|it| it.item.to_json()),
+        };
+        Ok(records.iter().map(reading).collect())
+    }
+}
