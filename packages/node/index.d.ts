@@ -17,14 +17,17 @@ export interface SqsRecord {
 export type OtherEvent = { Records: ({ kinesis: object } | { dynamodb?: object })[] } | { eventSource: string } | { lambdaInbox: 'parked' };
 
 /**
- * What the function of `exactlyOnce` takes: an event of any source. Never give `Use` yourself.
+ * What the function of `exactlyOnce` takes. Never give `Use` yourself.
  *
- * In a call, `Use` has its default, `'call'`. A wrapper that is declared as `typeof consume` knows only that it is a `string`. The wrapper
- * then sees an event of SQS, and can read `event.Records`. If it gets events of another source, write their type yourself.
+ * In a call, `Use` has its default, and the function takes any event. It refuses a wrong one when it runs. A wrapper that is declared as
+ * `typeof consume` knows only that `Use` is a `string`. The wrapper then sees an event of SQS, and can read `event.Records`. If it gets events of
+ * another source, write their type yourself.
  */
-export type AnyEvent<R, Use> =
-  | { Records: R[] }
-  | (OtherEvent & (Use extends unknown ? (string extends Use ? { Records: R[] } : unknown) : never));
+export type AnyEvent<R, Use> = Use extends unknown
+  ? string extends Use
+    ? { Records: R[] } | (OtherEvent & { Records: R[] })
+    : unknown
+  : never;;
 
 /** Throw it if a record can never succeed, so that it is parked at once. On SQS it is like any other error. */
 export class Permanent extends Error {}

@@ -119,7 +119,7 @@ pub enum FunctionError {
     Lookup(#[source] sqlx::Error),
     /// A question about the inbox was not answered.
     #[error(
-        "the inbox cannot be read; if its tables are missing, or the role may not use them, run the migrate function, or `inboxctl migrate`"
+        "the inbox cannot be read; if its tables are missing, or the role may not use them, run the migrate function, or `inboxctl migrate`; if that fails too, run `inboxctl doctor`"
     )]
     Inspect(#[source] sqlx::Error),
     /// The outbox could not be used.

@@ -63,9 +63,11 @@ WITH inbox AS (
         c.oid = by_time.oid OR c.oid IN (SELECT inhrelid FROM pg_inherits WHERE inhparent = by_time.oid)
         OR relnamespace = schema AND relkind = 'r' AND relname ~ '^inbox_by_time_[0-9]{8}$')
 )
-SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered,
+SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered, schema::regnamespace AS schema,
+    -- A role that has the owner's rights, as an administrator has, can still use the object afterwards.
+    pg_has_role(present, owner, 'USAGE') AS loses_nothing,
     format('ALTER %s %s OWNER TO %s;', kind, name, owner::regrole) AS statement
-FROM ours WHERE present <> owner ORDER BY name COLLATE "C";
+FROM ours, (SELECT schema FROM inbox) AS inbox WHERE present <> owner ORDER BY name COLLATE "C";
     fix text;
 BEGIN
 BEGIN
@@ -1243,16 +1245,24 @@ EXCEPTION WHEN insufficient_privilege THEN
         RAISE;
     END IF;
     RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. Let an '
-        'administrator migrate once, or run: %s', SQLERRM, rtrim(fix, ';'));
+        'administrator run: %s', SQLERRM, rtrim(fix, ';'));
 END;
 
 FOR object IN wrong_owners LOOP
+    IF NOT object.loses_nothing THEN
+        RAISE WARNING '% belongs to %, and the table inbox to %: see `inboxctl doctor`', object.name, object.present, object.owner;
+        CONTINUE;
+    END IF;
     BEGIN
+        -- The server does not check this for a superuser. Functions that run with the owner's rights would then fail.
+        IF NOT has_schema_privilege(object.owner::oid, object.schema::oid, 'USAGE') THEN
+            RAISE insufficient_privilege USING MESSAGE = 'that role may not use the schema';
+        END IF;
         PERFORM set_config('lock_timeout', '2000', true);
         EXECUTE object.statement;
     EXCEPTION WHEN insufficient_privilege THEN
-        fix := format('%1$s cannot be given to %2$s (%3$s). Migrate as a role that is a member of %2$s and of %4$s, and let '
-            '%2$s have CREATE on the schema', object.name, object.owner, SQLERRM, object.present);
+        fix := format('%1$s cannot be given to %2$s (%3$s). Run GRANT USAGE, CREATE ON SCHEMA %5$s TO %2$s, and migrate as %4$s or '
+            'as a superuser', object.name, object.owner, SQLERRM, object.present, object.schema);
         -- An administrator must keep nothing. What a third role has was wrong before this run, and claims need their
         -- partitions whoever owns them. The doctor reports both.
         IF pg_get_userbyid(object.present) = current_user AND NOT object.is_time_ordered THEN

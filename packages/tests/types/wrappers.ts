@@ -43,7 +43,11 @@ consume({ Records: [{ kinesis: {} }] }, context);
 consume({ Records: [] }, context);
 consume(JSON.parse('{}'), context);
 
-// @ts-expect-error No source has such an event.
-consume({ detail: 'paid' }, context);
-// @ts-expect-error Nor an empty one.
-consume({}, context);
+declare function chain<E, A>(inner: (event: E, context: Context) => A): { run(event: E, context: Context): A };
+declare const kafka: MSKEvent;
+declare const sqs: SQSEvent;
+chain(consume).run(sqs, context);
+chain(consume).run(kafka, context);
+
+// @ts-expect-error The context is still checked.
+consume(sqs, {});

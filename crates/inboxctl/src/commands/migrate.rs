@@ -20,6 +20,7 @@ What each version holds up:
   6  claims, if version 2 made the tables; it needs the same owner as version 3
   7  writers of the outbox and the failure log. With millions of rows, first run its CREATE INDEX statements with CONCURRENTLY
   9  writers of the outbox
+  A table that gets another owner holds up its users too, once
 
 Examples:
   DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate

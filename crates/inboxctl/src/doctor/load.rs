@@ -39,8 +39,9 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
     };
     if load.hidden >= 1.0 {
         report.not_checked.push(format!(
-            "whether the server is near its limit, because {0} cannot see other roles' sessions: GRANT pg_read_all_stats TO \"{0}\"",
-            database.role
+            "whether the server is near its limit, and other roles' long transactions, because {0} cannot see their sessions: \
+             GRANT pg_read_all_stats TO \"{0}\", and to the owner of {1}.session_waits() if there is such a function",
+            database.role, database.schema
         ));
     }
     // Other sessions wait for the locks of these, and that must not look like the cause.

@@ -95,7 +95,8 @@ fn wrong_owner(objects: &[String], statements: &[String], schema: &str) -> Findi
         seen: format!("The owner of the table inbox does not own everything: {}.", objects.join("; ")),
         why: "That owner may be unable to migrate, and some functions run with the rights of whoever owns them.".to_owned(),
         fix: format!(
-            "-- If the table inbox itself has the wrong owner, change that instead. Otherwise let an administrator migrate, or run:\n{}",
+            "-- If the table inbox itself has the wrong owner, change that instead. Otherwise let an administrator run this.\n\
+             -- A role that gives an object away loses its rights on it, unless it is a member of the new owner:\n{}",
             statements.join("\n")
         ),
     }

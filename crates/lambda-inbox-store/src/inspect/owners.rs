@@ -26,6 +26,7 @@ const SQL: &str = "WITH ours AS (SELECT * FROM pg_class WHERE relnamespace = to_
        ORDER BY pg_has_role(grantee, relowner, 'USAGE') DESC, pg_get_userbyid(grantee) = ?1 || '_prune' DESC, grantee \
        LIMIT 1), relowner) AS role FROM parent) \
      SELECT role::regrole::text AS prune, relowner::regrole::text AS owner, \
+       (SELECT i.relowner::regrole::text FROM ours AS i WHERE i.relname = 'inbox') AS tables_owner, \
        pg_has_role(role, relowner, 'USAGE') AS prune_owns, \
        has_schema_privilege(relowner, relnamespace, 'CREATE') AS owner_may_create, \
        quote_ident(shared) AS shared, to_regrole(quote_ident(shared)) IS NOT NULL AS shared_exists, \
@@ -39,6 +40,8 @@ const SQL: &str = "WITH ours AS (SELECT * FROM pg_class WHERE relnamespace = to_
 struct Owners {
     prune: String,
     owner: String,
+    /// The owner of the table `inbox`, who migrates.
+    tables_owner: Option<String>,
     prune_owns: bool,
     owner_may_create: bool,
     shared: String,
@@ -59,7 +62,14 @@ impl Owners {
             if !self.shared_exists {
                 statements.push(format!("CREATE ROLE {shared};"));
             }
-            let members = [owner, prune].into_iter().filter(|role| *role != shared);
+            let migrator = self
+                .tables_owner
+                .as_ref()
+                .filter(|it| ![owner, prune].contains(it));
+            let members = [owner, prune]
+                .into_iter()
+                .chain(migrator)
+                .filter(|role| *role != shared);
             statements.extend(members.map(|role| format!("GRANT {shared} TO {role};")));
         }
         let owner = if self.prune_owns { owner } else { shared };

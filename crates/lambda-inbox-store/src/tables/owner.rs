@@ -1,13 +1,17 @@
 //! Whatever the inbox creates belongs to the owner of the table `inbox`, whoever has created it. Otherwise that owner could
 //! not migrate after an administrator, and the functions with SECURITY DEFINER would have the administrator's rights.
 //!
+//! We take an object only from a role that loses no right by it. Any other may be a consumer's, which must go on working. The
+//! doctor reports those.
+//!
 //! `wrong_owners.sql` lists the objects. Add each new table, sequence and function there.
 
 use crate::schema::{Schema, dollar_quote};
 use crate::sql::milliseconds;
 use crate::tables::ddl::LOCK_WAIT;
 
-/// SQL for the objects that have the wrong owner: `name`, `present`, `owner`, `is_time_ordered` and `statement`.
+/// SQL for the objects that have the wrong owner: `name`, `present`, `owner`, `is_time_ordered`, `schema`,
+/// `loses_nothing` and `statement`.
 pub(crate) fn wrong_owners_sql(schema: &Schema) -> String {
     schema.in_script(include_str!("wrong_owners.sql"))
 }
@@ -39,16 +43,24 @@ EXCEPTION WHEN insufficient_privilege THEN
         RAISE;
     END IF;
     RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. Let an '
-        'administrator migrate once, or run: %s', SQLERRM, rtrim(fix, ';'));
+        'administrator run: %s', SQLERRM, rtrim(fix, ';'));
 END;
 
 FOR object IN wrong_owners LOOP
+    IF NOT object.loses_nothing THEN
+        RAISE WARNING '% belongs to %, and the table inbox to %: see `inboxctl doctor`', object.name, object.present, object.owner;
+        CONTINUE;
+    END IF;
     BEGIN
+        -- The server does not check this for a superuser. Functions that run with the owner's rights would then fail.
+        IF NOT has_schema_privilege(object.owner::oid, object.schema::oid, 'USAGE') THEN
+            RAISE insufficient_privilege USING MESSAGE = 'that role may not use the schema';
+        END IF;
         PERFORM set_config('lock_timeout', '{lock_wait}', true);
         EXECUTE object.statement;
     EXCEPTION WHEN insufficient_privilege THEN
-        fix := format('%1$s cannot be given to %2$s (%3$s). Migrate as a role that is a member of %2$s and of %4$s, and let '
-            '%2$s have CREATE on the schema', object.name, object.owner, SQLERRM, object.present);
+        fix := format('%1$s cannot be given to %2$s (%3$s). Run GRANT USAGE, CREATE ON SCHEMA %5$s TO %2$s, and migrate as %4$s or '
+            'as a superuser', object.name, object.owner, SQLERRM, object.present, object.schema);
         -- An administrator must keep nothing. What a third role has was wrong before this run, and claims need their
         -- partitions whoever owns them. The doctor reports both.
         IF pg_get_userbyid(object.present) = current_user AND NOT object.is_time_ordered THEN

@@ -44,6 +44,8 @@ WITH inbox AS (
         c.oid = by_time.oid OR c.oid IN (SELECT inhrelid FROM pg_inherits WHERE inhparent = by_time.oid)
         OR relnamespace = schema AND relkind = 'r' AND relname ~ '^inbox_by_time_[0-9]{8}$')
 )
-SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered,
+SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered, schema::regnamespace AS schema,
+    -- A role that has the owner's rights, as an administrator has, can still use the object afterwards.
+    pg_has_role(present, owner, 'USAGE') AS loses_nothing,
     format('ALTER %s %s OWNER TO %s;', kind, name, owner::regrole) AS statement
-FROM ours WHERE present <> owner ORDER BY name COLLATE "C"
+FROM ours, (SELECT schema FROM inbox) AS inbox WHERE present <> owner ORDER BY name COLLATE "C"

@@ -186,7 +186,7 @@ async fn an_owner_who_cannot_take_an_object_is_told_the_statements() {
     let mut world = World::damaged().await;
     let error = migrate_as(&mut world.owner.connection).await.unwrap_err();
     let fix = doctors_fix(&mut world.owner.connection).await.unwrap();
-    assert!(error.contains("administrator migrate once"), "{error}");
+    assert!(error.contains("Let an administrator run"), "{error}");
     assert!(error.contains(&fix.replace('\n', " ")[..fix.len() - 1]));
 
     run(&mut world.admin.connection, &fix).await;
@@ -204,7 +204,7 @@ async fn an_administrator_who_cannot_hand_over_changes_nothing_and_is_told_why()
     );
     run(&mut world.superuser, &sql).await;
     let error = migrate_as(&mut world.admin.connection).await.unwrap_err();
-    let fix = format!("let {owner} have CREATE on the schema");
+    let fix = format!("GRANT USAGE, CREATE ON SCHEMA lambda_inbox TO {owner}");
     assert!(error.contains(&fix), "{error}");
     assert_eq!(world.not_the_owners().await, NOTHING);
 }
@@ -219,4 +219,38 @@ async fn a_wrong_owner_that_is_not_in_the_way_does_not_stop_the_owner() {
     migrate_as(&mut world.owner.connection).await.unwrap();
     let fix = doctors_fix(&mut world.owner.connection).await.unwrap();
     assert!(fix.contains("session_waits() OWNER TO"), "{fix}");
+}
+
+/// After `pg_restore -t inbox --no-owner`, the one table belongs to whoever has restored it.
+#[tokio::test]
+async fn a_role_that_would_lose_its_rights_keeps_its_objects() {
+    let mut world = World::new(files().len()).await;
+    let restored = format!(
+        "ALTER TABLE lambda_inbox.inbox OWNER TO CURRENT_USER; GRANT ALL ON lambda_inbox.inbox TO {}",
+        world.owner.name
+    );
+    run(&mut world.superuser, &restored).await;
+    migrate_as(&mut world.superuser).await.unwrap();
+    run(
+        &mut world.owner.connection,
+        "DELETE FROM lambda_inbox.outbox",
+    )
+    .await;
+    assert!(doctors_fix(&mut world.superuser).await.is_some());
+}
+
+#[tokio::test]
+async fn no_function_goes_to_an_owner_who_cannot_run_it() {
+    let mut world = World::new(0).await;
+    migrate_as(&mut world.superuser).await.unwrap();
+    let stranger = User::new(&world.database).await.name;
+    let sql = format!("ALTER TABLE lambda_inbox.inbox OWNER TO {stranger}");
+    run(&mut world.superuser, &sql).await;
+    let error = migrate_as(&mut world.superuser).await.unwrap_err();
+    let fix = format!("GRANT USAGE, CREATE ON SCHEMA lambda_inbox TO {stranger}");
+    assert!(error.contains(&fix), "{error}");
+
+    run(&mut world.superuser, &fix).await;
+    migrate_as(&mut world.superuser).await.unwrap();
+    assert_eq!(doctors_fix(&mut world.superuser).await, None);
 }
