@@ -140,6 +140,11 @@ impl StoreError {
         self.sqlstate().as_deref() == Some("23514") && table == Some(TIME_ORDERED)
     }
 
+    /// Whether the statement had a character that the database's encoding lacks.
+    pub(crate) fn lacks_a_character(&self) -> bool {
+        self.answer().is_some_and(lacks_a_character)
+    }
+
     fn answer(&self) -> Option<&dyn DatabaseError> {
         sources(&*self.source).find_map(|it| it.downcast_ref::<sqlx::Error>()?.as_database_error())
     }

@@ -22,6 +22,28 @@ impl Connection {
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Self, Vec<Arc<Entry>>), Box<Failure>> {
+        let failure = match self.look_up_former_keys(entries, limits).await {
+            Ok(chosen) => return Ok(chosen),
+            Err(failure) => failure,
+        };
+        // If the database's encoding lacks a character of a former key, nobody has stored that key. We cannot tell whose it is
+        // in a set, but a set that fails is halved.
+        match *failure {
+            Failure {
+                error,
+                connection: Some(connection),
+            } if entries.len() == 1 && error.lacks_a_character() => {
+                Ok((connection, entries.to_vec()))
+            }
+            failure => Err(Box::new(failure)),
+        }
+    }
+
+    async fn look_up_former_keys(
+        self,
+        entries: &[Arc<Entry>],
+        limits: &Limits,
+    ) -> Result<(Self, Vec<Arc<Entry>>), Box<Failure>> {
         let former: Vec<_> = entries
             .iter()
             .filter_map(|entry| under_former_key(entry))

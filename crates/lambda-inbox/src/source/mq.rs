@@ -74,10 +74,17 @@ fn with_headers(mut item: Item, properties: &Object<'_>, own: &str) -> Item {
 }
 
 /// A float as JavaScript writes it, because Node never sees how the event spelled it: `17.0` is `17`, and `1.0E21` is `1e+21`.
+/// `None` also for a decimal with more digits than a float holds, because two of those would become one key.
 fn float(json: &str) -> Option<String> {
     let value = json.parse::<f64>().ok();
     // Adding zero takes the sign off -0.0.
     let value = value.filter(|_| json.contains(['.', 'e', 'E']))? + 0.0;
+    let written = significant_digits(json);
+    // No float needs more than 17 digits.
+    let precision = written.len().clamp(1, 17) - 1;
+    if written != significant_digits(&format!("{value:.precision$e}")) {
+        return None;
+    }
     let (shortest, is_plain) = match value.abs() {
         0.0 | 1e-6..1e21 => (value.to_string(), true),
         _ => (format!("{value:e}"), false),
@@ -92,4 +99,12 @@ fn float(json: &str) -> Option<String> {
     let text = even.filter(|it| it.parse() == Ok(value));
     let text = text.unwrap_or(shortest);
     Some(text.replace('e', "e+").replace("+-", "-"))
+}
+
+fn significant_digits(number: &str) -> String {
+    let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+    mantissa
+        .replace(['-', '.'], "")
+        .trim_matches('0')
+        .to_owned()
 }

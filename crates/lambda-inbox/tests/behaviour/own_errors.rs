@@ -2,6 +2,7 @@
 
 use crate::kinds::KINDS;
 use crate::support::{MINUTE, World, invoke};
+use lambda_inbox::key::Attribute;
 use lambda_inbox::sqlx::{self, AssertSqlSafe};
 use lambda_inbox::{Connector, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
@@ -81,6 +82,27 @@ async fn a_key_that_the_databases_encoding_lacks_costs_its_message() {
                 (2, 2),
                 "{case}"
             );
+        }
+    }
+}
+
+/// We look for the id as it came too, because the packages may have stored it so.
+#[tokio::test]
+async fn a_uuid_is_booked_if_the_encoding_lacks_only_the_space_around_it() {
+    let padded = "\u{2003}7c9e6679-7425-40de-944b-e07fc1f90ae7";
+    for (kind, serve) in KINDS {
+        for encoding in ["SQL_ASCII", "LATIN1"] {
+            let world = World::on(database_of(encoding).await).await;
+            let service = serve(world.inbox().key(Attribute::new("ref")));
+            let record = Record::new("1").attribute("ref", "String", padded);
+            let answer = world.deliver(&service, MINUTE, event([record])).await;
+            assert_eq!(
+                answer,
+                Ok(vec![]),
+                "{kind}, {encoding}: {:?}",
+                world.reports()
+            );
+            assert_eq!(world.effects().await, 1, "{kind}, {encoding}");
         }
     }
 }
