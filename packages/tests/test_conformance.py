@@ -17,11 +17,30 @@ FOLDER = ROOT / "tests/conformance"
 CASES = [case for path in sorted(FOLDER.glob("*.json")) for case in json.loads(path.read_bytes())]
 GAPS = json.loads((FOLDER / "gaps/python.json").read_bytes())
 
+PARTS = {"name", "about", "settings", "event", "records", "refused"}
+SETTINGS = {
+    "attribute", "scope", "json_pointer", "scope_at", "sns_id", "event_bridge_id", "replays_run_again", "deduplication_id", "asserted_unique",
+    "edi", "within", "base64", "with_date_time", "unwrap", "may_differ", "handles_s3_test_events", "ignoring_attributes",
+}
+FIELDS = {
+    "key", "poison", "ignored", "group", "id", "body", "attributes", "sent_at", "json", "idempotency_key", "fingerprint", "row_id", "parked",
+}
+
+
+def mistakes(case):
+    """What is wrong with how a case is written. No gap excuses it."""
+    records = case.get("records", [])
+    named = [("part", case, PARTS), ("setting", case.get("settings", {}), SETTINGS), *(("field", it, FIELDS) for it in records)]
+    unknown = [f'unknown {kind} "{name}"' for kind, names, known in named for name in names if name not in known]
+    unclear = [position for position, it in enumerate(records) if ("key" in it) == ("poison" in it)]
+    return unknown + [f"record {position} needs exactly one of key and poison" for position in unclear]
+
 
 def observe(message):
     """All that a case can expect of a record."""
     record, item, key = message.record, message.item, message.key
     seen = {"poison": key is None, "key": key and [key.source, key.id], "group": message.group, "row_id": row_id("payments", message)}
+    seen["ignored"] = False
     seen["parked"] = item and json.loads(item.to_json())
     if not key:
         return seen
@@ -48,14 +67,15 @@ def differences(case):
     """Each field that is not as expected, with a text that says how."""
     settings, expected = case.get("settings", {}), case.get("records", [])
     if settings.keys() - {"attribute"}:
-        return [(field, "the package lacks a setting") for record in expected for field in record]
+        return [(field, "the package lacks a setting") for record in [["records"], *expected] for field in record]
     try:
         messages, _ = read_event(case["event"], settings.get("attribute"))
     except TypeError as error:
         words = case.get("refused")
         return [] if words is True or (words and words in str(error)) else [("refused", str(error))]
     if "refused" in case or len(messages) != len(expected):
-        return [("records", f"there are {len(messages)}")]
+        wanted = "a refusal" if "refused" in case else len(expected)
+        return [("records", f"the event has {len(messages)}, the case expects {wanted}")]
     return [
         (field, f"record {position} has {seen.get(field)!a}, expected {value!a}")
         for position, (record, seen) in enumerate(zip(expected, map(observe, messages)))
@@ -81,13 +101,28 @@ class Conformance(unittest.TestCase):
         self.assertTrue(CASES)
         for case in CASES:
             with self.subTest(case["name"]):
+                self.assertEqual(mistakes(case), [])
                 found, gaps = differences(case), [gap for gap in GAPS if covers(gap, case)]
                 self.assertEqual([it for it in found if not any(excuses(gap, it[0]) for gap in gaps)], [])
                 closed = [gap for gap in gaps if not any(excuses(gap, field) for field, _ in found)]
                 self.assertEqual(closed, [], "the case passes: remove this gap, or narrow it")
 
     def test_each_gap_has_a_reason_and_a_case(self):
-        self.assertEqual([gap for gap in GAPS if not gap.get("reason") or not any(covers(gap, case) for case in CASES)], [])
+        self.assertEqual([gap for gap in GAPS if not gap.get("reason")], [], "give this gap a reason")
+        idle = [gap for gap in GAPS if not any(covers(gap, case) for case in CASES)]
+        self.assertEqual(idle, [], "this gap covers no case, so correct its names or remove it")
+
+    def test_a_mistake_in_a_case_is_named(self):
+        self.assertEqual(mistakes({"setings": {}}), ['unknown part "setings"'])
+        self.assertEqual(mistakes({"settings": {"edi": True, "atribute": "ref"}, "refused": True}), ['unknown setting "atribute"'])
+        self.assertEqual(mistakes({"records": [{"poison": True, "grup": None}]}), ['unknown field "grup"'])
+        neither_and_both = mistakes({"records": [{}, {"key": ["sqs", "m"], "poison": False}]})
+        self.assertEqual(neither_and_both, [f"record {position} needs exactly one of key and poison" for position in (0, 1)])
+
+    def test_a_case_may_expect_that_a_record_is_not_ignored_and_must_expect_each_record(self):
+        event = {"Records": [{"messageId": "m"}]}
+        self.assertEqual(differences({"event": event, "records": [{"key": ["sqs", "m"], "ignored": False}]}), [])
+        self.assertEqual(differences({"event": event, "records": []}), [("records", "the event has 1, the case expects 0")])
 
 
 if __name__ == "__main__":

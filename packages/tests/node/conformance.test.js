@@ -16,10 +16,32 @@ const load = (name) => JSON.parse(readFileSync(join(FOLDER, name), 'utf8'));
 const CASES = readdirSync(FOLDER).filter((name) => name.endsWith('.json')).flatMap(load);
 const GAPS = load('gaps/node.json');
 
+const PARTS = ['name', 'about', 'settings', 'event', 'records', 'refused'];
+const SETTINGS = [
+  'attribute', 'scope', 'json_pointer', 'scope_at', 'sns_id', 'event_bridge_id', 'replays_run_again', 'deduplication_id', 'asserted_unique',
+  'edi', 'within', 'base64', 'with_date_time', 'unwrap', 'may_differ', 'handles_s3_test_events', 'ignoring_attributes',
+];
+const FIELDS = [
+  'key', 'poison', 'ignored', 'group', 'id', 'body', 'attributes', 'sent_at', 'json', 'idempotency_key', 'fingerprint', 'row_id', 'parked',
+];
+
+/** What is wrong with how a case is written. No gap excuses it. */
+function mistakes(it) {
+  const { settings = {}, records = [] } = it;
+  const unknown = (kind, object, known) => Object.keys(object).filter((name) => !known.includes(name)).map((name) => `unknown ${kind} "${name}"`);
+  return [
+    ...unknown('part', it, PARTS),
+    ...unknown('setting', settings, SETTINGS),
+    ...records.flatMap((record) => unknown('field', record, FIELDS)),
+    ...records.flatMap((record, position) => ('key' in record === 'poison' in record ? `record ${position} needs exactly one of key and poison` : [])),
+  ];
+}
+
 /** All that a case can expect of a record. */
 function observe(message) {
   const { record, item, key, group } = message;
   const seen = { poison: !key, key: key ? [key.source, key.id] : null, group: group ?? null, row_id: rowId('payments', message) ?? null };
+  seen.ignored = false;
   seen.parked = JSON.parse(JSON.stringify(item ?? null));
   if (!key) return seen;
   const body = record.bytes === null ? null : orElse(() => record.body ?? null, { base64: record.bytes?.toString('base64') });
@@ -47,14 +69,14 @@ function orElse(get, otherwise) {
 
 /** Each field that is not as expected, with a text that says how. */
 function differences({ settings: { attribute, ...unknown } = {}, event, records = [], refused }) {
-  if (Object.keys(unknown).length) return records.flatMap(Object.keys).map((field) => [field, 'the package lacks a setting']);
+  if (Object.keys(unknown).length) return ['records', ...records.flatMap(Object.keys)].map((field) => [field, 'the package lacks a setting']);
   let messages;
   try {
     ({ messages } = read(event, attribute));
   } catch (error) {
     return refused === true || (refused && error.message.includes(refused)) ? [] : [['refused', error.message]];
   }
-  if (refused || messages.length !== records.length) return [['records', `there are ${messages.length}`]];
+  if (refused || messages.length !== records.length) return [['records', `the event has ${messages.length}, the case expects ${refused ? 'a refusal' : records.length}`]];
   return messages.map(observe).flatMap((seen, position) =>
     Object.entries(records[position])
       .filter(([field, value]) => !isDeepStrictEqual(seen[field], value))
@@ -71,6 +93,7 @@ const excuses = (gap, [field]) => (gap.field ?? field) === field;
 test('each case passes, or fails as its gaps say', () => {
   assert.ok(CASES.length);
   const problems = CASES.flatMap((it) => {
+    if (mistakes(it).length) return mistakes(it).map((text) => `${it.name}: ${text}`);
     const [found, gaps] = [differences(it), GAPS.filter((gap) => covers(gap, it))];
     const open = found.filter((difference) => !gaps.some((gap) => excuses(gap, difference)));
     const closed = gaps.filter((gap) => !found.some((difference) => excuses(gap, difference)));
@@ -81,5 +104,21 @@ test('each case passes, or fails as its gaps say', () => {
 });
 
 test('each gap has a reason and a case', () => {
-  assert.deepEqual(GAPS.filter((gap) => !gap.reason || !CASES.some((it) => covers(gap, it))), []);
+  assert.deepEqual(GAPS.filter((gap) => !gap.reason).map((gap) => `give this gap a reason: ${JSON.stringify(gap)}`), []);
+  const idle = GAPS.filter((gap) => !CASES.some((it) => covers(gap, it)));
+  assert.deepEqual(idle.map((gap) => `this gap covers no case, so correct its names or remove it: ${JSON.stringify(gap)}`), []);
+});
+
+test('a mistake in a case is named', () => {
+  assert.deepEqual(mistakes({ setings: {} }), ['unknown part "setings"']);
+  assert.deepEqual(mistakes({ settings: { edi: true, atribute: 'ref' }, refused: true }), ['unknown setting "atribute"']);
+  assert.deepEqual(mistakes({ records: [{ poison: true, grup: null }] }), ['unknown field "grup"']);
+  const neitherAndBoth = mistakes({ records: [{}, { key: ['sqs', 'm'], poison: false }] });
+  assert.deepEqual(neitherAndBoth, [0, 1].map((position) => `record ${position} needs exactly one of key and poison`));
+});
+
+test('a case may expect that a record is not ignored, and must expect each record', () => {
+  const event = { Records: [{ messageId: 'm' }] };
+  assert.deepEqual(differences({ event, records: [{ key: ['sqs', 'm'], ignored: false }] }), []);
+  assert.deepEqual(differences({ event, records: [] }), [['records', 'the event has 1, the case expects 0']]);
 });
