@@ -5,7 +5,7 @@
 const { attempt } = require('./handler');
 const { RESERVE_MS, isSuspect, read, readItem, share, split } = require('./messages');
 const { Parking, isHopeless, isOpen, mayStillCommit } = require('./parking');
-const { findFormerKeys, insist, settle } = require('./postgres');
+const { findDuplicates, insist, settle } = require('./postgres');
 const { count, explain, warnOfNil } = require('./report');
 const { printable } = require('./setup');
 const { checkName } = require('./shared-name');
@@ -88,8 +88,7 @@ async function runBatch({ consumer, query, handler, attribute, concurrency, time
   const arn = messages[0]?.record.eventSourceARN;
   const isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
   // What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
-  await settle(consumer, messages, query);
-  await findFormerKeys(consumer, messages, attribute, query);
+  await findDuplicates(consumer, messages, attribute, query);
   await checkName(consumer, arn, async (sql) => first(await query(sql)), schema(), literal);
   const lanes = split(messages.filter(isOpen));
   let waiting = lanes.flat().length;

@@ -3,8 +3,10 @@
 // Earlier releases took a few ids as keys that we now replace, trim or refuse. Such a message may be delivered again after an
 // upgrade, so we look for its former key before it runs.
 
-const { idsOf, isBlank, isNil, isStorable, storedId } = require('./key');
+const { idsOf, isBlank, isNil, isPlain, isStorable, storedId } = require('./key');
 
+/** @import { SqsRecord } from './index.js' */
+/** @import { Found } from './key.js' */
 /** @import { Message } from './messages.js' */
 
 /**
@@ -14,6 +16,11 @@ const { idsOf, isBlank, isNil, isStorable, storedId } = require('./key');
  * @property {string[]} [deliveries] If different messages shared the key: the MessageIds of this one.
  */
 
+// What the last release took for an all-zero id, an outbox's id and a stamp.
+const NIL = /^[\t-\r ]*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?[\t-\r ]*$/i;
+const OUTBOX_ID = /^\s*[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}\s*$/i;
+const STAMP = /^v1;[^;\0]+;\d{1,19}$/;
+
 /**
  * Empty for nearly all messages.
  * @type {(message: Message, attribute?: string) => FormerKey[]}
@@ -21,12 +28,29 @@ const { idsOf, isBlank, isNil, isStorable, storedId } = require('./key');
 function formerKeys({ record, item, key }, attribute) {
   const [found, ...given] = idsOf(record, attribute, item);
   const stamped = given.filter(({ source, problem }) => source === 'sqs' && !problem).map(({ id }) => storedId(id));
-  const deliveries = [...new Set([String(record.messageId), ...stamped])].filter(isStorable);
+  const wasReplaced = NIL.test(found.id);
+  const known = [...new Set([String(record.messageId), ...stamped])];
+  // No release has stored such an id for a source other than SQS, where a MessageId is ASCII.
+  const deliveries = known.filter(wasReplaced ? (id) => !item && isPlain(id) : isStorable);
   // Each locale trims the white space of ASCII.
   const isTheKey = ({ source, id }) => source === key?.source && (/^[\t-~]*$/.test(id) ? storedId(id) : id) === key?.id;
-  return (isNil(found.id) ? [found, ...given] : [found])
-    .filter((it) => it.id && isStorable(it.id) && deliveries.length && !isTheKey(it))
-    .map(({ source, id }) => ({ source, id, deliveries: isNil(id) || isBlank(id) ? deliveries : undefined }));
+  return (attribute && wasReplaced ? [found, ...replacements(record, given)] : [found])
+    .filter((it) => it.id && isStorable(it.id) && !isTheKey(it))
+    .map(({ source, id }) => ({ source, id, deliveries: isNil(id) || isBlank(id) ? deliveries : undefined }))
+    .filter((it) => !it.deliveries || it.deliveries.length);
+}
+
+/**
+ * What the last release took in place of an all-zero attribute: the earliest id, or the MessageId if it refused that. A redrive
+ * changes the MessageId of SQS, and the stamp has the one from before.
+ * @type {(record: SqsRecord, given: Found[]) => Found[]}
+ */
+function replacements({ messageAttributes }, given) {
+  const [name, rule] = messageAttributes?.['inbox-id'] === undefined ? ['inbox-redrive', STAMP] : ['inbox-id', OUTBOX_ID];
+  const wasTaken = rule.test(messageAttributes?.[name]?.stringValue ?? '') && !NIL.test(given[0].id);
+  if (wasTaken) return [given[0]];
+  const last = given[given.length - 1];
+  return last.source === 'sqs' ? given.filter(({ source }) => source === 'sqs') : [last];
 }
 
 module.exports = { formerKeys };

@@ -24,40 +24,61 @@ async function settle(consumer, messages, query) {
   }
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
   const asked = messages.filter((it) => it.key && !it.done && (it.claimed === 'yes' || (isOpen(it) && isPlain(it.key.id))));
-  if (!asked.length) return;
-  const rows = asked.map(({ key }, position) => `(${position}, ${hasCommitted(consumer, /** @type {Key} */ (key))})`);
-  const sql =
-    "SELECT string_agg(CAST(CAST(done AS int) AS text), '' ORDER BY position) " +
-    `FROM (VALUES ${rows.join(', ')}) AS message (position, done)`;
-  const digits = String(await insist(consumer, query, sql));
-  if (digits.length !== asked.length) throw new TypeError("the function `query` must return the query's result");
+  const answers = await haveCommitted(consumer, asked.map(({ key }) => /** @type {Key} */ (key)), query);
   asked.forEach((message, position) => {
-    message.done = digits[position] === '1';
+    message.done = answers[position];
     if (message.done) message.isParked = false;
   });
 }
 
 /**
- * A message that an earlier release has committed under another key is a duplicate.
+ * Finds the messages that have committed before this batch, under their key or under one that an earlier release gave them.
  * @type {(consumer: string, messages: Message[], attribute: string | undefined, query: Run) => Promise<void>}
  */
-async function findFormerKeys(consumer, messages, attribute, query) {
+async function findDuplicates(consumer, messages, attribute, query) {
   /** @type {Run} */
   const tolerant = async (sql) => {
     try {
       return await query(sql);
     } catch (error) {
+      if (!isUnstorable(error)) throw error;
       // If the database's encoding lacks a character of the key, nobody has stored it.
-      if (isUnstorable(error)) return '0';
-      throw error;
+      await rollBack(query);
+      return '0';
     }
   };
+  /** @type {(asked: { message: Message, key: FormerKey }[], run: Run) => Promise<void>} */
+  const ask = async (asked, run) => {
+    const answers = await haveCommitted(consumer, asked.map(({ key }) => key), run);
+    asked.forEach(({ message }, position) => {
+      if (answers[position]) Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
+    });
+  };
+  const [together, singly] = /** @type {{ message: Message, key: FormerKey }[][]} */ ([[], []]);
   for (const message of messages.filter(isOpen)) {
-    for (const former of formerKeys(message, attribute)) {
-      const answer = await insist(consumer, tolerant, `SELECT CAST(CAST(${hasCommitted(consumer, former)} AS int) AS text)`);
-      if (String(answer) === '1') Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
-    }
+    if (message.key && isPlain(message.key.id)) together.push({ message, key: message.key });
+    for (const key of formerKeys(message, attribute)) (isAscii(key) ? together : singly).push({ message, key });
   }
+  await ask(together, query);
+  for (const it of singly) if (isOpen(it.message)) await ask([it], tolerant);
+}
+
+/** @type {(key: FormerKey) => boolean} */
+const isAscii = ({ source, id, deliveries = [] }) => /^\p{ASCII}*$/u.test([source, id, ...deliveries].join(''));
+
+/**
+ * Asks for all keys in one query.
+ * @type {(consumer: string, keys: FormerKey[], query: Run) => Promise<boolean[]>}
+ */
+async function haveCommitted(consumer, keys, query) {
+  if (!keys.length) return [];
+  const rows = keys.map((key, position) => `(${position}, ${hasCommitted(consumer, key)})`);
+  const sql =
+    "SELECT string_agg(CAST(CAST(done AS int) AS text), '' ORDER BY position) " +
+    `FROM (VALUES ${rows.join(', ')}) AS message (position, done)`;
+  const digits = String(await insist(consumer, query, sql));
+  if (digits.length !== keys.length) throw new TypeError("the function `query` must return the query's result");
+  return [...digits].map((digit) => digit === '1');
 }
 
 /**
@@ -102,4 +123,4 @@ function giveUp(consumer, error) {
   process.exit(1);
 }
 
-module.exports = { findFormerKeys, insist, settle };
+module.exports = { findDuplicates, insist, settle };

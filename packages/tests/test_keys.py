@@ -2,12 +2,13 @@
 
 import unittest
 
-from events import PLAIN, WithJournal, activemq
+from events import PLAIN, WithJournal, activemq, rabbitmq
 from support import Consumer, Database, record, sqs_cases
 
 NIL = "00000000-0000-0000-0000-000000000000"
 UUID = "5D1C0A3E-2B4F-4C6D-8E7F-0A1B2C3D4E5F"
 VERSION_1 = "5d1c0a3e-2b4f-1c6d-8e7f-0a1b2c3d4e5f"
+VERSION_7 = "5d1c0a3e-2b4f-7c6d-8e7f-0a1b2c3d4e5f"
 
 
 def store(database: Database, source: str, id: str, delivery: str) -> None:
@@ -24,8 +25,8 @@ class Keys(unittest.TestCase):
         self.database = Database(encoding=encoding)
         self.addCleanup(self.database.drop)
 
-    def start(self, package: tuple[str, str], attribute: str | None) -> Consumer:
-        consumer = Consumer(*package, self.database.url, {"attribute": attribute})
+    def start(self, package: tuple[str, str], attribute: str | None, **variables: str) -> Consumer:
+        consumer = Consumer(*package, self.database.url, {"attribute": attribute}, variables=variables)
         self.addCleanup(consumer.stop)
         return consumer
 
@@ -61,6 +62,8 @@ class Keys(unittest.TestCase):
             ({"ref": "{{" + NIL + "}}"}, ("ref", "{{" + NIL + "}}"), "booked"),
             ({"ref": "\t"}, ("ref", "\t"), "poison"),
             ({"ref": NIL, "inbox-id": VERSION_1}, ("sqs", "first"), "booked"),
+            ({"ref": NIL, "inbox-id": "{" + VERSION_7 + "}"}, ("sqs", "first"), "booked"),
+            ({"ref": NIL, "inbox-id": "\xa0" + VERSION_7}, ("outbox", "\xa0" + VERSION_7), "duplicate"),
             ({"inbox-id": "\ufeff" + VERSION_1}, ("outbox", "\ufeff" + VERSION_1), "duplicate"),
             ({"inbox-redrive": "v1;\xa0" + UUID + ";1"}, ("sqs", "\xa0" + UUID), "duplicate"),
         ]
@@ -89,8 +92,54 @@ class Keys(unittest.TestCase):
                 batch = [record(attributes={"ref": id}) | {"messageId": str(n)} for n, id in enumerate(ids)]
                 self.assertEqual((consumer.deliver(batch), self.booked()), (["2", "3"], 1), consumer.logged())
 
+    def test_a_former_key_that_the_encoding_cannot_hold_stops_nothing_without_autocommit(self) -> None:
+        self.open("LATIN1")
+        for package in ("node", "without autocommit"), ("python", "careless"):
+            with self.subTest(package):
+                self.empty()
+                consumer = self.start(package, "ref")
+                self.assertEqual(consumer.deliver([record(attributes={"ref": "warm"})]), [], consumer.logged())
+                blank, good = record(attributes={"ref": "\u2003"}), record(attributes={"ref": "good"})
+                self.assertEqual((consumer.deliver([blank, good]), self.booked()), ([blank["messageId"]], 2), consumer.logged())
+                fails = record("fails", attributes={"ref": "fails"})
+                self.assertEqual((consumer.deliver([blank, fails]), self.booked()), ([blank["messageId"], fails["messageId"]], 2))
+
+    def test_only_a_former_key_that_is_not_ascii_costs_a_query(self) -> None:
+        self.open()
+        # The attributes of each message, with ## for its number, and the queries for 20: one before the handlers, one after.
+        cases = [
+            ({"ref": NIL}, 2),
+            ({"ref": "{{" + NIL + "}}"}, 2),
+            ({"ref": NIL, "inbox-id": VERSION_1[:-2] + "##"}, 2),
+            ({"ref": "\xa0" + NIL}, 2 + 20),
+        ]
+        for package in PLAIN:
+            consumer = self.start(package, "ref", LOG_QUERIES="1")
+            consumer.deliver([record(attributes={"ref": NIL})])
+            for attributes, queries in cases:
+                with self.subTest(ascii(attributes), package=package):
+                    self.empty()
+                    before = consumer.logged().count("a query")
+                    batch = [record(attributes={name: it.replace("##", str(n)) for name, it in attributes.items()}) for n in range(10, 30)]
+                    self.assertEqual((consumer.deliver(batch), self.booked()), ([], 20))
+                    self.assertEqual(consumer.logged().count("a query") - before, queries)
+
 
 class Headers(WithJournal):
+    def test_an_id_that_was_never_the_key_makes_no_duplicate(self) -> None:
+        others = [
+            {"ref": NIL, "inbox-id": VERSION_7},
+            {"ref": NIL, "inbox-redrive": "v1;first;1"},
+            {"ref": "{{" + NIL + "}}", "inbox-id": VERSION_1},
+        ]
+        for package in PLAIN:
+            with self.subTest(package):
+                self.setUp()
+                consumer = self.start(*package, {"attribute": "ref"})
+                for booked, headers in enumerate([{"ref": NIL}, *others], 1):
+                    self.succeeds(consumer, rabbitmq(({"messageId": "same", "headers": headers}, "{}")))
+                    self.assertEqual(len(self.booked()), booked, headers)
+
     def test_a_float_is_found_as_each_package_has_spelled_it(self) -> None:
         for package, stored in zip(PLAIN, ["17", "17.0"]):
             with self.subTest(package):

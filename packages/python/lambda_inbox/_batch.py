@@ -11,7 +11,7 @@ from ._driver import _roll_back
 from ._handler import RESERVE, Handler, _attempt
 from ._messages import Message, _is_suspect, _place, read_event, read_item
 from ._parking import Parking, is_hopeless
-from ._postgres import _insist, _settle, find_former_keys
+from ._postgres import _insist, _settle, find_duplicates
 from ._report import _count, _explain, _warn_of_nil, log
 from ._setup import printable
 from ._shared_name import check_name
@@ -90,8 +90,7 @@ async def _run_batch(invocation: Invocation, messages: list[Message], parking: P
     # The other sources need each outcome at once: a group waits for it, or a failure must be noted.
     settles_each = is_ordered or parking is not None
     # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
-    await _settle(consumer, messages, query)
-    await find_former_keys(consumer, messages, invocation.attribute, query)
+    await find_duplicates(consumer, messages, invocation.attribute, query)
     if messages:
         await check_name(consumer, messages[0].record.get("eventSourceARN"), query)
     was_any_stopped, least_part = False, total / TURNS_MAX

@@ -3,10 +3,17 @@ after an upgrade, so we look for its former key before it runs."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
-from ._key import Found, ids_of, is_blank, is_nil, is_storable, stored_id
+from ._item import Record
+from ._key import Found, _text, ids_of, is_blank, is_nil, is_plain, is_storable, stored_id
 from ._messages import Message
+
+# What the last release took for an all-zero id, an outbox's id and a stamp.
+NIL = re.compile(r"(?ai)\s*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?\s*")
+OUTBOX_ID = re.compile(r"(?i)\s*[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}\s*")
+STAMP = re.compile("v1;[^;\0]+;[0-9]{1,19}")
 
 
 @dataclass(frozen=True)
@@ -24,7 +31,11 @@ def former_keys(message: Message, attribute: str | None) -> list[FormerKey]:
     found, *given = ids_of(record, attribute, item)
     stamped = [stored_id(it.id) for it in given if it.source == "sqs" and not it.problem]
     deliveries = list(filter(is_storable, dict.fromkeys([str(record["messageId"]), *stamped])))
-    ids = [found, *given] if is_nil(found.id) else [found]
+    ids = [found]
+    if NIL.fullmatch(found.id):
+        # No release has stored such an id for a source other than SQS, where a MessageId is ASCII.
+        deliveries = [] if item else list(filter(is_plain, deliveries))
+        ids += _replacements(record, given) if attribute else []
     if item and attribute in item.former_headers:
         ids.append(Found(found.source, item.former_headers[found.source]))
 
@@ -32,8 +43,18 @@ def former_keys(message: Message, attribute: str | None) -> list[FormerKey]:
         # Each locale trims the white space of ASCII.
         return key is not None and (it.source, stored_id(it.id) if it.id.isascii() else it.id) == (key.source, key.id)
 
-    return [
+    keys = [
         FormerKey(it.source, it.id, deliveries if is_nil(it.id) or is_blank(it.id) else None)
         for it in ids
-        if it.id and is_storable(it.id) and deliveries and not is_the_key(it)
+        if it.id and is_storable(it.id) and not is_the_key(it)
     ]
+    return [it for it in keys if it.deliveries != []]
+
+
+def _replacements(record: Record, given: list[Found]) -> list[Found]:
+    """What the last release took in place of an all-zero attribute: the earliest id, or the MessageId if it refused that. A redrive
+    changes the MessageId of SQS, and the stamp has the one from before."""
+    name, rule = ("inbox-id", OUTBOX_ID) if "inbox-id" in record["messageAttributes"] else ("inbox-redrive", STAMP)
+    if rule.fullmatch(_text(record, name) or "") and not NIL.fullmatch(given[0].id):
+        return given[:1]
+    return [it for it in given if it.source == "sqs"] if given[-1].source == "sqs" else given[-1:]

@@ -17,7 +17,7 @@ def claim_sql(consumer: str, key: Key, delivery: str, seconds_left: float) -> st
     return f"SELECT CAST({_schema()}.claim({values}, {sent_at}, {by}, {left}) AS text)"
 
 
-def committed_sql(consumer: str, keys: list[Key]) -> str:
+def committed_sql(consumer: str, keys: list[Key | FormerKey]) -> str:
     """Answers with a digit for each key: 1 if it has committed."""
     rows = ", ".join(f"({position}, {_has_committed(consumer, key)})" for position, key in enumerate(keys))
     return (
@@ -26,20 +26,16 @@ def committed_sql(consumer: str, keys: list[Key]) -> str:
     )
 
 
-def former_sql(consumer: str, key: FormerKey) -> str:
-    """Answers 1 if the key has committed, and if it has `deliveries`, by one of them."""
-    if key.deliveries is None:
-        return f"SELECT CAST(CAST({_has_committed(consumer, key)} AS int) AS text)"
+def _has_committed(consumer: str, key: Key | FormerKey) -> str:
+    """SQL for whether a key has committed, and if it has `deliveries`, by one of them."""
+    if isinstance(key, Key) or key.deliveries is None:
+        return f"{_schema()}.has_committed({_literal(consumer)}, {_literal(key.id)}, {_literal(key.source)})"
     # The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
     return (
-        f"SELECT CAST(count(*) AS text) FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "
+        f"EXISTS (SELECT FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "
         f"AND source = {_literal(key.source)} AND message_id = {_schema()}.stored_id({_literal(key.id)}) "
-        f"AND coalesce(transport_message_id, message_id) IN ({', '.join(map(_literal, key.deliveries))})"
+        f"AND coalesce(transport_message_id, message_id) IN ({', '.join(map(_literal, key.deliveries))}))"
     )
-
-
-def _has_committed(consumer: str, key: Key | FormerKey) -> str:
-    return f"{_schema()}.has_committed({_literal(consumer)}, {_literal(key.id)}, {_literal(key.source)})"
 
 
 def _literal(text: str) -> str:

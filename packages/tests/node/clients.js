@@ -37,6 +37,14 @@ module.exports = {
   /** The same by somebody who forgets the ROLLBACK. */
   careless: (url) => nodePostgres(url, () => {}),
 
+  /** One connection, on which each query begins a transaction unless one is open. */
+  async 'without autocommit'(url) {
+    const client = await pool(url).connect();
+    const query = (sql) => client.query('BEGIN').catch(() => {}).then(() => client.query(sql));
+    const commit = () => client.query('COMMIT');
+    return { query, transaction: (work) => work(query).then(commit, (error) => client.query('ROLLBACK').then(() => Promise.reject(error))) };
+  },
+
   postgres(url) {
     const { default: postgres } = require('postgres');
     const sql = postgres(url, { onnotice: () => {} });

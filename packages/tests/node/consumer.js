@@ -36,7 +36,12 @@ async function main() {
       processPartialResponse({ Records: [record] }, (one) => book(one, claim), processor);
   }
 
-  const consume = exactlyOnce('payments', query, handler, JSON.parse(options ?? '{}'));
+  const logged = (sql) => {
+    console.error('a query');
+    return query(sql);
+  };
+
+  const consume = exactlyOnce('payments', process.env.LOG_QUERIES ? logged : query, handler, JSON.parse(options ?? '{}'));
   for await (const line of createInterface({ input: process.stdin })) {
     const { event, seconds } = JSON.parse(line);
     const ends = Date.now() + 1000 * seconds;

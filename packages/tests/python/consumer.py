@@ -86,6 +86,11 @@ def within_powertools(record, claim):
     return process_partial_response({"Records": [record]}, lambda record: book(record.raw_event, claim), processor)
 
 
+def logged(sql):
+    print("a query", file=sys.stderr, flush=True)
+    return client.query(sql)
+
+
 class Context:
     def __init__(self, seconds):
         self.ends = time.monotonic() + seconds
@@ -95,7 +100,7 @@ class Context:
 
 
 handler = {"asyncpg": book_async, "powertools": within_powertools}.get(name, book)
-consume = exactly_once("payments", client.query, **options)(handler)
+consume = exactly_once("payments", logged if "LOG_QUERIES" in os.environ else client.query, **options)(handler)
 for line in sys.stdin:
     delivery = json.loads(line)
     print(json.dumps(consume(delivery["event"], Context(delivery["seconds"]))), flush=True)
