@@ -113,9 +113,9 @@ class Conformance(unittest.TestCase):
         self.assertEqual(idle, [], "this gap covers no case, so correct its names or remove it")
 
     def test_a_mistake_in_a_case_is_named(self):
-        self.assertEqual(mistakes({"setings": {}}), ['unknown part "setings"'])
-        self.assertEqual(mistakes({"settings": {"edi": True, "atribute": "ref"}, "refused": True}), ['unknown setting "atribute"'])
-        self.assertEqual(mistakes({"records": [{"poison": True, "grup": None}]}), ['unknown field "grup"'])
+        self.assertEqual(mistakes({"options": {}}), ['unknown part "options"'])
+        self.assertEqual(mistakes({"settings": {"edi": True, "header": "ref"}, "refused": True}), ['unknown setting "header"'])
+        self.assertEqual(mistakes({"records": [{"poison": True, "lane": None}]}), ['unknown field "lane"'])
         neither_and_both = mistakes({"records": [{}, {"key": ["sqs", "m"], "poison": False}]})
         self.assertEqual(neither_and_both, [f"record {position} needs exactly one of key and poison" for position in (0, 1)])
 

@@ -1255,7 +1255,7 @@ FOR object IN wrong_owners LOOP
     END IF;
     BEGIN
         -- The server does not check this for a superuser. Functions that run with the owner's rights would then fail.
-        IF NOT has_schema_privilege(object.owner::oid, object.schema::oid, 'USAGE') THEN
+        IF NOT object.is_time_ordered AND NOT has_schema_privilege(object.owner::oid, object.schema::oid, 'USAGE') THEN
             RAISE insufficient_privilege USING MESSAGE = 'that role may not use the schema';
         END IF;
         PERFORM set_config('lock_timeout', '2000', true);

@@ -110,9 +110,9 @@ test('each gap has a reason and a case', () => {
 });
 
 test('a mistake in a case is named', () => {
-  assert.deepEqual(mistakes({ setings: {} }), ['unknown part "setings"']);
-  assert.deepEqual(mistakes({ settings: { edi: true, atribute: 'ref' }, refused: true }), ['unknown setting "atribute"']);
-  assert.deepEqual(mistakes({ records: [{ poison: true, grup: null }] }), ['unknown field "grup"']);
+  assert.deepEqual(mistakes({ options: {} }), ['unknown part "options"']);
+  assert.deepEqual(mistakes({ settings: { edi: true, header: 'ref' }, refused: true }), ['unknown setting "header"']);
+  assert.deepEqual(mistakes({ records: [{ poison: true, lane: null }] }), ['unknown field "lane"']);
   const neitherAndBoth = mistakes({ records: [{}, { key: ['sqs', 'm'], poison: false }] });
   assert.deepEqual(neitherAndBoth, [0, 1].map((position) => `record ${position} needs exactly one of key and poison`));
 });
