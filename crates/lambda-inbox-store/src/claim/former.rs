@@ -22,21 +22,22 @@ impl Connection {
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Self, Vec<Arc<Entry>>), Box<Failure>> {
-        let failure = match self.look_up_former_keys(entries, limits).await {
+        let mut connection = match self.look_up_former_keys(entries, limits).await {
             Ok(chosen) => return Ok(chosen),
-            Err(failure) => failure,
+            Err(failure) => if_a_character_is_lacking(failure)?,
         };
-        // If the database's encoding lacks a character of a former key, nobody has stored that key. We cannot tell whose it is
-        // in a set, but a set that fails is halved.
-        match *failure {
-            Failure {
-                error,
-                connection: Some(connection),
-            } if entries.len() == 1 && error.lacks_a_character() => {
-                Ok((connection, entries.to_vec()))
-            }
-            failure => Err(Box::new(failure)),
+        // The error does not say whose former key it was, so we ask for each by itself.
+        let mut chosen = entries.to_vec();
+        for entry in chosen.chunks_mut(1).filter(|it| it[0].former.is_some()) {
+            connection = match connection.look_up_former_keys(entry, limits).await {
+                Ok((connection, found)) => {
+                    entry.clone_from_slice(&found);
+                    connection
+                }
+                Err(failure) => if_a_character_is_lacking(failure)?,
+            };
         }
+        Ok((connection, chosen))
     }
 
     async fn look_up_former_keys(
@@ -90,6 +91,12 @@ impl Connection {
         }
         Ok(committed)
     }
+}
+
+/// If the database's encoding lacks a character of a former key, nobody has stored that key, and we go on.
+fn if_a_character_is_lacking(mut failure: Box<Failure>) -> Result<Connection, Box<Failure>> {
+    let is_lacking = failure.error.lacks_a_character();
+    failure.connection.take_if(|_| is_lacking).ok_or(failure)
 }
 
 fn under_former_key(entry: &Entry) -> Option<Arc<Entry>> {

@@ -42,8 +42,8 @@ EXCEPTION WHEN insufficient_privilege THEN
     IF fix IS NULL THEN
         RAISE;
     END IF;
-    RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. Let an '
-        'administrator run: %s', SQLERRM, rtrim(fix, ';'));
+    RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. If that is '
+        'only the table inbox, give it back to the owner of the others. Otherwise let an administrator run: %s', SQLERRM, rtrim(fix, ';'));
 END;
 
 FOR object IN wrong_owners LOOP

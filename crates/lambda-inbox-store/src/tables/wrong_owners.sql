@@ -46,6 +46,10 @@ WITH inbox AS (
 )
 SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered, schema::regnamespace AS schema,
     -- A role that has the owner's rights, as an administrator has, can still use the object afterwards.
-    pg_has_role(present, owner, 'USAGE') AS loses_nothing,
+    pg_has_role(present, owner, 'USAGE') AND (kind <> 'FUNCTION' OR NOT EXISTS (
+        -- Some functions run with their owner's rights. They would fail on a table that stays with a third role.
+        SELECT FROM ours AS other WHERE other.kind <> 'FUNCTION' AND NOT other.is_time_ordered
+            AND NOT pg_has_role(other.present, other.owner, 'USAGE') AND NOT pg_has_role(other.owner, other.present, 'USAGE')
+    )) AS loses_nothing,
     format('ALTER %s %s OWNER TO %s;', kind, name, owner::regrole) AS statement
 FROM ours, (SELECT schema FROM inbox) AS inbox WHERE present <> owner ORDER BY name COLLATE "C"

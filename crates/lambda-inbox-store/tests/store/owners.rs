@@ -186,7 +186,7 @@ async fn an_owner_who_cannot_take_an_object_is_told_the_statements() {
     let mut world = World::damaged().await;
     let error = migrate_as(&mut world.owner.connection).await.unwrap_err();
     let fix = doctors_fix(&mut world.owner.connection).await.unwrap();
-    assert!(error.contains("Let an administrator run"), "{error}");
+    assert!(error.contains("let an administrator run"), "{error}");
     assert!(error.contains(&fix.replace('\n', " ")[..fix.len() - 1]));
 
     run(&mut world.admin.connection, &fix).await;
@@ -253,4 +253,19 @@ async fn no_function_goes_to_an_owner_who_cannot_run_it() {
     run(&mut world.superuser, &fix).await;
     migrate_as(&mut world.superuser).await.unwrap();
     assert_eq!(doctors_fix(&mut world.superuser).await, None);
+}
+
+#[tokio::test]
+async fn no_function_goes_to_a_role_that_has_restored_only_the_inbox() {
+    let mut world = World::damaged().await;
+    let restorer = User::new(&world.database).await.name;
+    let restored = format!(
+        "ALTER FUNCTION lambda_inbox.place_published() OWNER TO CURRENT_USER; \
+         GRANT ALL ON SCHEMA lambda_inbox TO {restorer}; ALTER TABLE lambda_inbox.inbox OWNER TO {restorer}"
+    );
+    run(&mut world.superuser, &restored).await;
+    migrate_as(&mut world.superuser).await.unwrap();
+    let publish = "INSERT INTO lambda_inbox.outbox (id, destination, position, body, attributes, delay_seconds) \
+                   VALUES (gen_random_uuid(), 'orders.fifo', -1, '', '{}', 0)";
+    run(&mut world.owner.connection, publish).await;
 }

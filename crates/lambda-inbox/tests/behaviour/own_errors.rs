@@ -94,15 +94,16 @@ async fn a_uuid_is_booked_if_the_encoding_lacks_only_the_space_around_it() {
         for encoding in ["SQL_ASCII", "LATIN1"] {
             let world = World::on(database_of(encoding).await).await;
             let service = serve(world.inbox().key(Attribute::new("ref")));
-            let record = Record::new("1").attribute("ref", "String", padded);
-            let answer = world.deliver(&service, MINUTE, event([record])).await;
+            let records = ["before", padded, "after"]
+                .map(|id| Record::new("1").attribute("ref", "String", id));
+            let answer = world.deliver(&service, MINUTE, event(records)).await;
             assert_eq!(
                 answer,
                 Ok(vec![]),
                 "{kind}, {encoding}: {:?}",
                 world.reports()
             );
-            assert_eq!(world.effects().await, 1, "{kind}, {encoding}");
+            assert_eq!(world.effects().await, 3, "{kind}, {encoding}");
         }
     }
 }

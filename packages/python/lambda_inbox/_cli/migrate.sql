@@ -65,7 +65,11 @@ WITH inbox AS (
 )
 SELECT name, present::regrole AS present, owner::regrole AS owner, is_time_ordered, schema::regnamespace AS schema,
     -- A role that has the owner's rights, as an administrator has, can still use the object afterwards.
-    pg_has_role(present, owner, 'USAGE') AS loses_nothing,
+    pg_has_role(present, owner, 'USAGE') AND (kind <> 'FUNCTION' OR NOT EXISTS (
+        -- Some functions run with their owner's rights. They would fail on a table that stays with a third role.
+        SELECT FROM ours AS other WHERE other.kind <> 'FUNCTION' AND NOT other.is_time_ordered
+            AND NOT pg_has_role(other.present, other.owner, 'USAGE') AND NOT pg_has_role(other.owner, other.present, 'USAGE')
+    )) AS loses_nothing,
     format('ALTER %s %s OWNER TO %s;', kind, name, owner::regrole) AS statement
 FROM ours, (SELECT schema FROM inbox) AS inbox WHERE present <> owner ORDER BY name COLLATE "C";
     fix text;
@@ -1244,8 +1248,8 @@ EXCEPTION WHEN insufficient_privilege THEN
     IF fix IS NULL THEN
         RAISE;
     END IF;
-    RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. Let an '
-        'administrator run: %s', SQLERRM, rtrim(fix, ';'));
+    RAISE insufficient_privilege USING MESSAGE = format('%s. Some of the inbox''s objects have the wrong owner. If that is '
+        'only the table inbox, give it back to the owner of the others. Otherwise let an administrator run: %s', SQLERRM, rtrim(fix, ';'));
 END;
 
 FOR object IN wrong_owners LOOP
