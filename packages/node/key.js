@@ -2,7 +2,7 @@
 
 // What is the same for each delivery of a message. The cases in tests/conformance hold all languages to these rules.
 
-const { createHash } = require('node:crypto');
+const { createHash } = require('./builtin').crypto;
 const { decode } = require('./item');
 
 /** @import { SqsRecord } from './index.js' */

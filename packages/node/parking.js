@@ -3,7 +3,7 @@
 // Sources other than SQS take no single record back. So we count a record's failures in a table, and park it there if it goes on
 // failing. Its group then goes on. The rules are in migrations/0010_parked.sql, for all languages.
 
-const { randomUUID } = require('node:crypto');
+const { randomUUID } = require('./builtin').crypto;
 const { Permanent, hasATrueTime, recordOf } = require('./item');
 const { uuid5 } = require('./key');
 const { hasState, isUnstorable, reason, withFix } = require('./setup');

@@ -2,7 +2,7 @@
 
 // The inbox on Redis. We claim a message's key, run its handler, and then mark the key as done or release it.
 
-const { randomUUID } = require('node:crypto');
+const { randomUUID } = require('./builtin').crypto;
 const { checkConsumer, idempotencyKey } = require('./key');
 const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, split } = require('./messages');
 const { ask, keptMs, nameOf, within } = require('./redis-store');
