@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 11.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 13.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. The files in migrations/ explain each
 -- column and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -119,6 +119,13 @@ CREATE INDEX outbox_unordered ON lambda_inbox.outbox (destination, due_at) WHERE
 CREATE INDEX outbox_unplaced ON lambda_inbox.outbox ("position") WHERE ("position" < 0);
 CREATE INDEX outbox_unsent ON lambda_inbox.outbox (status, ((error IS NOT NULL)), published_at) WHERE (done_at IS NULL);
 
+CREATE TABLE lambda_inbox.outbox_salt (
+    is_the_row boolean NOT NULL DEFAULT true,
+    salt text NOT NULL,
+    CHECK (is_the_row),
+    PRIMARY KEY (is_the_row)
+);
+
 CREATE OR REPLACE FUNCTION lambda_inbox.claim(consumer text, message_id text, source text DEFAULT 'sqs'::text, sent_at timestamp with time zone DEFAULT NULL::timestamp with time zone, delivery text DEFAULT NULL::text, time_left interval DEFAULT '00:15:00'::interval)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -173,6 +180,61 @@ BEGIN
             least(nullif(current_setting(name)::interval, '0'), claim.time_left), '1 ms')))::int::text, true)
     FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
     RETURN is_new;
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.claim_message(consumer text, message_id text, source text, fingerprint bytea, sent_at timestamp with time zone, delivery text, time_left interval, wait interval, status text, caller_commits boolean)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+#variable_conflict use_column
+DECLARE
+    id text := "lambda_inbox".stored_id($2);
+    lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
+    hashes bytea := CASE WHEN octet_length($4) > 1 THEN $4 END;
+    -- A row without a hash has the version 0. The trigger goes by the length: with one byte the caller commits, with four it does not.
+    stored bytea := CASE WHEN caller_commits THEN coalesce(hashes || decode('0000', 'hex'), decode('00', 'hex'))
+        ELSE coalesce(hashes, decode('00000000', 'hex')) END;
+BEGIN
+    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    IF current_setting('inbox.claimed', true) <> '' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
+            MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
+                'error, and if several run at once, give each a connection of its own';
+    ELSIF $1 !~ '^[A-Za-z0-9_.:/-]{1,128}$' OR least(length(btrim(id)), length(btrim($3))) = 0
+        OR greatest(octet_length(id), octet_length($3)) > 512 OR octet_length($4) % 32 <> 1 OR $9 NOT IN ('processed', 'ignored')
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'give consumer, message_id and source as claim() takes them, a fingerprint of one byte and hashes of 32 '
+                'bytes, and the status processed or ignored';
+    -- The same test as in claim().
+    ELSIF $3 <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
+                'each event, and claim this message by its MessageId';
+    END IF;
+
+    -- An empty inbox.has_rows makes the trigger look at our row, whatever the transaction has written before. publish() makes
+    -- its ids from inbox.cause.
+    PERFORM set_config('inbox.claimed', concat_ws(' ', $1, $3, id), true), set_config('inbox.has_rows', '', true),
+        set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
+        set_config('inbox.cause', json_build_array($1, $3, id, encode(hashes, 'hex'))::text, true),
+        set_config('lock_timeout', greatest(1, 1000 * extract(epoch FROM wait))::int::text, true);
+    INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, sent_at, status, fingerprint, transport_message_id)
+    VALUES ($1, $3, id, $5, $9, stored, nullif(delivery, id))
+    ON CONFLICT (message_id, source, consumer) DO NOTHING;
+    IF NOT FOUND THEN
+        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, status, fingerprint)
+        VALUES ($1, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
+        PERFORM set_config('inbox.claimed', '', true);
+        id := NULL;
+    END IF;
+
+    PERFORM set_config('lock_timeout', lock_timeout, true);
+    PERFORM set_config(name, (1000 * extract(epoch FROM greatest(
+            least(nullif(current_setting(name)::interval, '0'), time_left), '1 ms')))::int::text, true)
+    FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    RETURN CASE WHEN id IS NOT NULL THEN pg_current_xact_id()::text END;
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.failed_before(consumer text, ids uuid[])
@@ -291,6 +353,39 @@ BEGIN
     END IF;
 END $function$;
 
+CREATE OR REPLACE FUNCTION lambda_inbox.log_failure(consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer)
+ RETURNS void
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+    INSERT INTO "lambda_inbox".inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count)
+    VALUES ($1, "lambda_inbox".readable($2), "lambda_inbox".readable($3), "lambda_inbox".readable($4), $5, $6, "lambda_inbox".readable($7), $8);
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.look_up(consumer text, message_id text, source text, fingerprint bytea)
+ RETURNS text
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+#variable_conflict use_column
+DECLARE
+    stored bytea;
+BEGIN
+    IF NOT "lambda_inbox".has_committed($1, $2, $3) THEN
+        RETURN 'new';
+    END IF;
+    -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
+    SELECT i.fingerprint INTO stored FROM "lambda_inbox".inbox AS i
+    WHERE i.message_id = "lambda_inbox".stored_id($2) AND i.source = $3 AND i.consumer = (SELECT $1);
+    IF octet_length($4) > 32 AND substring(stored FOR 1) = substring($4 FOR 1) AND NOT EXISTS (
+        SELECT FROM generate_series(2, octet_length($4) - 31, 32) AS ours, generate_series(2, octet_length(stored) - 31, 32) AS theirs
+        WHERE substring($4 FROM ours FOR 32) = substring(stored FROM theirs FOR 32)
+    ) THEN
+        RETURN 'mismatch';
+    END IF;
+    RETURN 'duplicate';
+END $function$;
+
 CREATE OR REPLACE FUNCTION lambda_inbox.note_failure(consumer text, id uuid, source bytea, message_id bytea, key bytea, group_id bytea, reason bytea, record bytea, is_permanent boolean, patience_seconds bigint)
  RETURNS boolean
  LANGUAGE sql
@@ -343,6 +438,30 @@ BEGIN
         FROM "lambda_inbox".shared_names($1));
 END $function$;
 
+CREATE OR REPLACE FUNCTION lambda_inbox.outbox_id(consumer text, source text, message_id text, fingerprint bytea, destination text, number integer)
+ RETURNS uuid
+ LANGUAGE plpgsql
+ STABLE STRICT SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+AS $function$
+DECLARE
+    salt text := (SELECT s.salt FROM "lambda_inbox".outbox_salt AS s);
+    last_hash bytea := substring(fingerprint FROM (octet_length(fingerprint) - 1) / 32 * 32 - 30 FOR 32);
+    nul bytea := decode('00', 'hex');
+    hash text;
+BEGIN
+    IF salt IS NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+            MESSAGE = 'the table outbox_salt is empty, so the message cannot get its id: restore the row, or migrate again';
+    END IF;
+    -- No text can hold a NUL, so other values never give the same bytes.
+    hash := encode(sha256(
+        convert_to(salt, 'UTF8') || nul || convert_to(consumer, 'UTF8') || nul || convert_to(source, 'UTF8') || nul
+        || convert_to(message_id, 'UTF8') || nul || convert_to(destination, 'UTF8') || nul || int4send(number) || last_hash
+    ), 'hex');
+    RETURN 'ffff' || substr(hash, 1, 8) || '7' || substr(hash, 9, 3) || '8' || substr(hash, 12, 15);
+END $function$;
+
 CREATE OR REPLACE FUNCTION lambda_inbox.place_published()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -371,6 +490,97 @@ BEGIN
     RETURN NULL;
 END $function$;
 REVOKE ALL ON FUNCTION lambda_inbox.place_published() FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.prove(transaction_id text, looks_for_writes boolean)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF pg_current_xact_id_if_assigned()::text IS DISTINCT FROM coalesce(transaction_id, '') THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'the transaction of the claim has ended before the handler returned: remove the handler''s own COMMIT or '
+                'ROLLBACK';
+    END IF;
+    PERFORM set_config('inbox.proven', transaction_id, true);
+    IF NOT looks_for_writes THEN
+        RETURN 'proven';
+    ELSIF EXISTS (
+        SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+        WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+            AND relkind IN ('r', 'p', 'f', 'm') AND relation <> '"lambda_inbox".inbox'::regclass
+            AND relation IS DISTINCT FROM to_regclass('"lambda_inbox".outbox')
+    ) THEN
+        RETURN 'wrote';
+    END IF;
+    RETURN CASE WHEN pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id() THEN 'elsewhere' ELSE 'proven' END;
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.publish(destination text, body text, attributes jsonb DEFAULT '{}'::jsonb, group_id text DEFAULT NULL::text, delay_seconds integer DEFAULT 0, trace text DEFAULT NULL::text, fresh_id boolean DEFAULT false, maximum_size integer DEFAULT NULL::integer, OUT id uuid, OUT row_id uuid)
+ RETURNS record
+ LANGUAGE plpgsql
+AS $function$
+#variable_conflict use_variable
+DECLARE
+    cause json := nullif(current_setting('inbox.cause', true), '');
+    counts jsonb := coalesce(nullif(current_setting('inbox.published', true), ''), '{}');
+    number integer := coalesce((counts ->> destination)::integer, 0) + 1;
+    -- Version 4 has the same variant, and random bits in all the places that we keep.
+    fresh uuid := lpad(to_hex(floor(1000 * extract(epoch FROM clock_timestamp()))::bigint), 12, '0') || '7'
+        || right(replace(gen_random_uuid()::text, '-', ''), 19);
+    refusal text;
+    place bigint;
+BEGIN
+    attributes := coalesce(attributes, '{}');
+    group_id := nullif(group_id, '');
+    delay_seconds := coalesce(delay_seconds, 0);
+    refusal := "lambda_inbox".why_unsendable(destination, body, attributes, group_id, delay_seconds, maximum_size);
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = refusal;
+    END IF;
+
+    -- Without a fingerprint, a key that is used again would get an old id, and the receiver would skip a new message.
+    IF fresh_id IS NOT TRUE AND cause ->> 3 IS NOT NULL THEN
+        id := "lambda_inbox".outbox_id(cause ->> 0, cause ->> 1, cause ->> 2, decode(cause ->> 3, 'hex'), destination, number);
+        PERFORM set_config('inbox.published', (counts || jsonb_build_object(destination, number))::text, true);
+    END IF;
+    id := coalesce(id, fresh);
+    row_id := id;
+
+    -- The trigger of file 7 replaces a negative place during the COMMIT. A serializable transaction takes its place at once,
+    -- because what the trigger reads would put it in conflict with all other publishers.
+    IF right(destination, 5) = '.fifo' THEN
+        IF current_setting('transaction_isolation') <> 'serializable' AND EXISTS (
+            SELECT FROM pg_trigger WHERE tgrelid = '"lambda_inbox".outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A'
+        ) THEN
+            place := -nextval('"lambda_inbox".outbox_position');
+        ELSE
+            PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda' || '_inbox/outbox', destination, group_id), 0));
+            place := nextval('"lambda_inbox".outbox_position');
+        END IF;
+    END IF;
+
+    INSERT INTO "lambda_inbox".outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
+    VALUES (id, destination, group_id, body, attributes, delay_seconds, nullif(trace, ''), place) ON CONFLICT DO NOTHING;
+    IF FOUND THEN
+        RETURN;
+    END IF;
+
+    -- The handled message's key was forgotten or pruned, and the row of its first run is still there.
+    IF EXISTS (
+        SELECT FROM "lambda_inbox".outbox AS o
+        WHERE o.id = id AND (o.group_id, o.body, o.attributes) IS NOT DISTINCT FROM (group_id, body, attributes)
+    ) THEN
+        -- A row that a person has skipped stays so. A row that waits is not locked, because a sender may hold it.
+        UPDATE "lambda_inbox".outbox AS o SET status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL
+        WHERE o.id = id AND o.status = 'sent';
+    ELSE
+        -- The receiver gets both under one id, so it reports a mismatch and books nothing twice.
+        row_id := fresh;
+        INSERT INTO "lambda_inbox".outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
+        VALUES (row_id, destination, group_id, body, attributes || jsonb_build_object('inbox-id', id), delay_seconds,
+            nullif(trace, ''), place);
+    END IF;
+END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.readable(utf8 bytea)
  RETURNS text
@@ -404,15 +614,17 @@ BEGIN
     IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
-    IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0 THEN
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0
+        OR current_setting('inbox.proven', true) = pg_current_xact_id()::text AND NEW.status <> 'duplicate'
+    THEN
         RETURN NULL;
-    ELSIF octet_length(NEW.fingerprint) <> 1 THEN
+    ELSIF octet_length(NEW.fingerprint) <> 1 AND octet_length(NEW.fingerprint) % 32 <> 3 THEN
         RAISE EXCEPTION USING
             ERRCODE = 'invalid_transaction_termination',
             CONSTRAINT = 'only_the_inbox_commits',
             MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
                 'CONSTRAINTS name your constraints instead of ALL';
-    -- The others are rows of the function claim(), which stores one byte instead of a hash.
+    -- The others are rows that the caller commits: those of claim(), and those of claim_message() with caller_commits.
     ELSIF NEW.status = 'duplicate' THEN
         RAISE EXCEPTION USING
             ERRCODE = 'invalid_transaction_termination',
@@ -528,6 +740,51 @@ AS $function$
     )
     SELECT taken.id, taken.record FROM taken ORDER BY taken.position;
 $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.why_unsendable(destination text, body text, attributes jsonb, group_id text, delay_seconds integer, maximum_size integer)
+ RETURNS text
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+DECLARE
+    is_queue boolean := split_part(destination, ':', 3) = 'sqs';
+    is_ordered boolean := right(destination, 5) = '.fifo';
+    size_max integer := least(coalesce(maximum_size, CASE WHEN is_queue THEN 1048576 ELSE 262144 END), 1048576);
+    how_many integer;
+    are_good boolean;
+    size bigint;
+BEGIN
+    IF destination IS NULL OR destination !~ '^arn:[^:]+:(sqs|sns):[^:]+:[^:]+:[^:]+$' THEN
+        RETURN format('%L is no destination: write the ARN of an SQS queue or of an SNS topic', left(destination, 200));
+    ELSIF is_ordered AND group_id IS NULL THEN
+        RETURN format('%s keeps an order, so give the message a group, such as the id of the order', destination);
+    ELSIF group_id COLLATE "C" !~ '^[!-~]{1,128}$' THEN
+        RETURN 'the name of a group has up to 128 letters, digits and punctuation marks of ASCII, and no blanks';
+    ELSIF delay_seconds NOT BETWEEN 0 AND 900 OR delay_seconds > 0 AND (is_ordered OR NOT is_queue) THEN
+        RETURN format('a delay of %s seconds is not possible: SQS takes 15 minutes at most, and none for topics and FIFO queues',
+            delay_seconds);
+    ELSIF jsonb_typeof(attributes) <> 'object' THEN
+        RETURN 'the attributes must be a JSON object of names and values';
+    END IF;
+
+    SELECT count(*), bool_and(
+        jsonb_typeof(value) IN ('string', 'number') AND value <> '""' AND key <> 'inbox-id' AND length(key) <= 256
+        AND key COLLATE "C" ~ '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$' AND key COLLATE "C" !~* '^(aws|amazon)[.]')
+    INTO how_many, are_good FROM jsonb_each(attributes);
+    IF how_many > 9 OR NOT are_good THEN
+        RETURN 'attributes are texts that are not empty, or numbers; there may be nine besides inbox-id, which the outbox adds; a '
+            'name has up to 256 letters and digits of ASCII, _, - and points, no point first, last or twice in a row, and no AWS. '
+            'or Amazon. in front';
+    END IF;
+
+    -- Postgres writes a blank after each colon and comma. The 104 bytes are for the types of ten attributes, and for inbox-id.
+    size := octet_length(convert_to(concat(body, attributes), 'UTF8')) - greatest(2 * how_many - 1, 0) + 104;
+    IF coalesce(body, '') = '' OR size > size_max THEN
+        RETURN format('the body and the attributes have %s bytes; there must be a body, and at most %s bytes in all: put large '
+            'content into S3 and send its address, or if the destination takes more, give its maximum message size', size, size_max);
+    END IF;
+    RETURN NULL;
+END $function$;
 
 CREATE CONSTRAINT TRIGGER inbox_by_time_commit AFTER INSERT ON lambda_inbox.inbox_by_time
     DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (lambda_inbox.is_first_row_of_a_claim())

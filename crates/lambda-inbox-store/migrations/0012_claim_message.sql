@@ -10,7 +10,7 @@
 -- Returns the transaction's id, or null if the key has committed before. Then the transaction cannot commit.
 --
 -- The transaction can commit only after prove(). With caller_commits, any later query can commit it, as after claim(). Two
--- zero bytes behind the hashes tell the trigger so. Each release skips them when it compares fingerprints.
+-- zero bytes behind the hashes tell the trigger so. They are too short for a hash, so a comparison skips them.
 --
 -- If another delivery holds the key for longer than `wait`, the error is lock_not_available.
 CREATE OR REPLACE FUNCTION lambda_inbox.claim_message(
@@ -22,7 +22,10 @@ LANGUAGE plpgsql AS $$
 DECLARE
     id text := lambda_inbox.stored_id($2);
     lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
-    stored bytea := CASE WHEN caller_commits THEN coalesce($4 || decode('0000', 'hex'), decode('00', 'hex')) ELSE $4 END;
+    hashes bytea := CASE WHEN octet_length($4) > 1 THEN $4 END;
+    -- A row without a hash has the version 0. The trigger goes by the length: with one byte the caller commits, with four it does not.
+    stored bytea := CASE WHEN caller_commits THEN coalesce(hashes || decode('0000', 'hex'), decode('00', 'hex'))
+        ELSE coalesce(hashes, decode('00000000', 'hex')) END;
 BEGIN
     -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
     IF current_setting('inbox.claimed', true) <> '' THEN
@@ -35,13 +38,18 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'give consumer, message_id and source as claim() takes them, a fingerprint of one byte and hashes of 32 '
                 'bytes, and the status processed or ignored';
+    -- The same test as in claim().
+    ELSIF $3 <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
+                'each event, and claim this message by its MessageId';
     END IF;
 
     -- An empty inbox.has_rows makes the trigger look at our row, whatever the transaction has written before. publish() makes
     -- its ids from inbox.cause.
     PERFORM set_config('inbox.claimed', concat_ws(' ', $1, $3, id), true), set_config('inbox.has_rows', '', true),
         set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
-        set_config('inbox.cause', json_build_array($1, $3, id, encode($4, 'hex'))::text, true),
+        set_config('inbox.cause', json_build_array($1, $3, id, encode(hashes, 'hex'))::text, true),
         set_config('lock_timeout', greatest(1, 1000 * extract(epoch FROM wait))::int::text, true);
     INSERT INTO lambda_inbox.inbox (consumer, source, message_id, sent_at, status, fingerprint, transport_message_id)
     VALUES ($1, $3, id, $5, $9, stored, nullif(delivery, id))
@@ -102,7 +110,7 @@ BEGIN
     -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
     SELECT i.fingerprint INTO stored FROM lambda_inbox.inbox AS i
     WHERE i.message_id = lambda_inbox.stored_id($2) AND i.source = $3 AND i.consumer = (SELECT $1);
-    IF substring(stored FOR 1) = substring($4 FOR 1) AND NOT EXISTS (
+    IF octet_length($4) > 32 AND substring(stored FOR 1) = substring($4 FOR 1) AND NOT EXISTS (
         SELECT FROM generate_series(2, octet_length($4) - 31, 32) AS ours, generate_series(2, octet_length(stored) - 31, 32) AS theirs
         WHERE substring($4 FROM ours FOR 32) = substring(stored FROM theirs FOR 32)
     ) THEN
@@ -142,7 +150,7 @@ BEGIN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
     IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0
-        OR current_setting('inbox.proven', true) = pg_current_xact_id()::text
+        OR current_setting('inbox.proven', true) = pg_current_xact_id()::text AND NEW.status <> 'duplicate'
     THEN
         RETURN NULL;
     ELSIF octet_length(NEW.fingerprint) <> 1 AND octet_length(NEW.fingerprint) % 32 <> 3 THEN

@@ -35,6 +35,13 @@ BEGIN
     -- For functions in other languages.
     GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
         TO "lambda_inbox_consumer";
+    IF to_regprocedure('lambda_inbox.prove(text, boolean)') IS NOT NULL THEN
+        GRANT EXECUTE ON FUNCTION
+            lambda_inbox.claim_message(text, text, text, bytea, timestamptz, text, interval, interval, text, boolean),
+            lambda_inbox.prove(text, boolean), lambda_inbox.look_up(text, text, text, bytea),
+            lambda_inbox.log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)
+        TO "lambda_inbox_consumer";
+    END IF;
     GRANT INSERT ON lambda_inbox.inbox_failure TO "lambda_inbox_consumer";
     -- It adds messages, sends them, and notes that.
     GRANT SELECT, INSERT, UPDATE (status, due_at, refusals, error, done_at) ON lambda_inbox.outbox

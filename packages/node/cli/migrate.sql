@@ -1,4 +1,4 @@
--- Creates or upgrades the tables of lambda-inbox, to version 11. You can run it again at any time.
+-- Creates or upgrades the tables of lambda-inbox, to version 13. You can run it again at any time.
 -- Generated from the migrations: do not edit.
 
 BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
@@ -32,29 +32,36 @@ WITH inbox AS (
         relowner, owner, false
     FROM pg_class, inbox
     WHERE relnamespace = schema AND relkind IN ('r', 'p', 'S') AND relname IN (
-        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'migration', 'outbox', 'outbox_position')
+        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'migration', 'outbox', 'outbox_position', 'outbox_salt')
     UNION ALL
     SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
     FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
     WHERE pronamespace = schema AND signature IN (
         'claim(text, text, text, timestamp with time zone, text, interval)',
+        'claim_message(text, text, text, bytea, timestamp with time zone, text, interval, interval, text, boolean)',
         'failed_before(text, uuid[])',
         'flush()',
         'flush_published()',
         'has_committed(text, text, text)',
         'is_first_row_of_a_claim()',
         'let_only_the_inbox_commit(regclass)',
+        'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
+        'look_up(text, text, text, bytea)',
         'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
         'note_reader(text, text, text)',
         'open_transactions()',
+        'outbox_id(text, text, text, bytea, text, integer)',
         'place_published()',
+        'prove(text, boolean)',
+        'publish(text, text, jsonb, text, integer, text, boolean, integer)',
         'readable(bytea)',
         'refuse_other_commits()',
         'release_records(uuid[], uuid[])',
         'session_waits()',
         'shared_names(text)',
         'stored_id(text)',
-        'take_due(text, bigint)')
+        'take_due(text, bigint)',
+        'why_unsendable(text, text, jsonb, text, integer, integer)')
     UNION ALL
     -- The table, its partitions, and those that the prune has detached and not yet dropped.
     SELECT 'TABLE', format('%s.%I', relnamespace::regnamespace, relname), relowner, owner, true
@@ -88,7 +95,7 @@ END IF;
 found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox') AND attname = 'transport_message_id') THEN NULL WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".inbox_failure') AND attname = 'transport_message_id') THEN 1 WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN 2 WHEN to_regproc('"lambda_inbox".has_committed') IS NULL THEN 4 ELSE 5 END)::int8 AS version));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
-IF found_version > 11 THEN
+IF found_version > 13 THEN
     RETURN;
 END IF;
 -- The sequence outlives its table.
@@ -1238,6 +1245,420 @@ END $_______________________________________________________________$;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (11, 'claim without a write') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
+
+-- 12: claim message
+IF true THEN EXECUTE $file___________________________________________________________$
+-- What the packages for Node and Python need to compare bodies, to run a message's transaction, and to write the failure log.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again. It
+-- locks no table. claim() stays as it is and calls none of these, because a role may lack the right to run them.
+--
+-- No text has a backslash, because the caller's standard_conforming_strings decides what that means.
+
+-- Like claim() in file 5, and stores the fingerprint of the body: a version byte and hashes of 32 bytes, or null for none.
+-- Returns the transaction's id, or null if the key has committed before. Then the transaction cannot commit.
+--
+-- The transaction can commit only after prove(). With caller_commits, any later query can commit it, as after claim(). Two
+-- zero bytes behind the hashes tell the trigger so. They are too short for a hash, so a comparison skips them.
+--
+-- If another delivery holds the key for longer than `wait`, the error is lock_not_available.
+CREATE OR REPLACE FUNCTION "lambda_inbox".claim_message(
+    consumer text, message_id text, source text, fingerprint bytea, sent_at timestamptz, delivery text,
+    time_left interval, wait interval, status text, caller_commits boolean
+) RETURNS text
+LANGUAGE plpgsql AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    id text := "lambda_inbox".stored_id($2);
+    lock_timeout text := coalesce(nullif(current_setting('lock_timeout'), '0'), '5s');
+    hashes bytea := CASE WHEN octet_length($4) > 1 THEN $4 END;
+    -- A row without a hash has the version 0. The trigger goes by the length: with one byte the caller commits, with four it does not.
+    stored bytea := CASE WHEN caller_commits THEN coalesce(hashes || decode('0000', 'hex'), decode('00', 'hex'))
+        ELSE coalesce(hashes, decode('00000000', 'hex')) END;
+BEGIN
+    -- Perhaps it is this very message, in a transaction that an earlier delivery has left open: with its work.
+    IF current_setting('inbox.claimed', true) <> '' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
+            MESSAGE = 'this transaction has claimed a message before: give each delivery a transaction, end it also after an '
+                'error, and if several run at once, give each a connection of its own';
+    ELSIF $1 !~ '^[A-Za-z0-9_.:/-]{1,128}$' OR least(length(btrim(id)), length(btrim($3))) = 0
+        OR greatest(octet_length(id), octet_length($3)) > 512 OR octet_length($4) % 32 <> 1 OR $9 NOT IN ('processed', 'ignored')
+    THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'give consumer, message_id and source as claim() takes them, a fingerprint of one byte and hashes of 32 '
+                'bytes, and the status processed or ignored';
+    -- The same test as in claim().
+    ELSIF $3 <> 'sqs' AND id ~* '^[[:space:]]*(urn:uuid:|[{])?(0{8}(-0{4}){3}-0{12}|0{32})[}]?[[:space:]]*$' THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+            MESSAGE = 'message_id is an all-zero UUID, which does not tell messages apart: let the producer set a new id for '
+                'each event, and claim this message by its MessageId';
+    END IF;
+
+    -- An empty inbox.has_rows makes the trigger look at our row, whatever the transaction has written before. publish() makes
+    -- its ids from inbox.cause.
+    PERFORM set_config('inbox.claimed', concat_ws(' ', $1, $3, id), true), set_config('inbox.has_rows', '', true),
+        set_config('inbox.claimed_at', extract(epoch FROM statement_timestamp())::text, true),
+        set_config('inbox.cause', json_build_array($1, $3, id, encode(hashes, 'hex'))::text, true),
+        set_config('lock_timeout', greatest(1, 1000 * extract(epoch FROM wait))::int::text, true);
+    INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, sent_at, status, fingerprint, transport_message_id)
+    VALUES ($1, $3, id, $5, $9, stored, nullif(delivery, id))
+    ON CONFLICT (message_id, source, consumer) DO NOTHING;
+    IF NOT FOUND THEN
+        -- The trigger refuses to commit this row, and so whatever else the transaction does.
+        INSERT INTO "lambda_inbox".inbox (consumer, source, message_id, status, fingerprint)
+        VALUES ($1, 'duplicate', pg_current_xact_id()::text, 'duplicate', decode('00', 'hex'));
+        PERFORM set_config('inbox.claimed', '', true);
+        id := NULL;
+    END IF;
+
+    PERFORM set_config('lock_timeout', lock_timeout, true);
+    PERFORM set_config(name, (1000 * extract(epoch FROM greatest(
+            least(nullif(current_setting(name)::interval, '0'), time_left), '1 ms')))::int::text, true)
+    FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    RETURN CASE WHEN id IS NOT NULL THEN pg_current_xact_id()::text END;
+END $_______________________________________________________________$;
+
+-- Fails unless the open transaction is still the one of claim_message(), and lets it commit. If the COMMIT is in the same query
+-- and the query succeeds, the claim has committed. Otherwise only look_up() can tell.
+--
+-- With looks_for_writes it answers 'wrote' if the transaction has written to a table that is not the inbox's. If it has not, and
+-- a younger transaction has ended meanwhile, it answers 'elsewhere': the handler may have written on another connection.
+CREATE OR REPLACE FUNCTION "lambda_inbox".prove(transaction_id text, looks_for_writes boolean) RETURNS text
+LANGUAGE plpgsql AS $_______________________________________________________________$
+BEGIN
+    IF pg_current_xact_id_if_assigned()::text IS DISTINCT FROM coalesce(transaction_id, '') THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'the transaction of the claim has ended before the handler returned: remove the handler''s own COMMIT or '
+                'ROLLBACK';
+    END IF;
+    PERFORM set_config('inbox.proven', transaction_id, true);
+    IF NOT looks_for_writes THEN
+        RETURN 'proven';
+    ELSIF EXISTS (
+        SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+        WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+            AND relkind IN ('r', 'p', 'f', 'm') AND relation <> '"lambda_inbox".inbox'::regclass
+            AND relation IS DISTINCT FROM to_regclass('"lambda_inbox".outbox')
+    ) THEN
+        RETURN 'wrote';
+    END IF;
+    RETURN CASE WHEN pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id() THEN 'elsewhere' ELSE 'proven' END;
+END $_______________________________________________________________$;
+
+-- Like has_committed(), and compares the bodies: 'new', 'duplicate' or 'mismatch'. Two fingerprints agree if they share a
+-- hash. We cannot compare a row without a hash, or one of another version, so it is a duplicate. Rust's Fingerprint has the same rule.
+CREATE OR REPLACE FUNCTION "lambda_inbox".look_up(consumer text, message_id text, source text, fingerprint bytea) RETURNS text
+LANGUAGE plpgsql STABLE AS $_______________________________________________________________$
+#variable_conflict use_column
+DECLARE
+    stored bytea;
+BEGIN
+    IF NOT "lambda_inbox".has_committed($1, $2, $3) THEN
+        RETURN 'new';
+    END IF;
+    -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
+    SELECT i.fingerprint INTO stored FROM "lambda_inbox".inbox AS i
+    WHERE i.message_id = "lambda_inbox".stored_id($2) AND i.source = $3 AND i.consumer = (SELECT $1);
+    IF octet_length($4) > 32 AND substring(stored FOR 1) = substring($4 FOR 1) AND NOT EXISTS (
+        SELECT FROM generate_series(2, octet_length($4) - 31, 32) AS ours, generate_series(2, octet_length(stored) - 31, 32) AS theirs
+        WHERE substring($4 FROM ours FOR 32) = substring(stored FROM theirs FOR 32)
+    ) THEN
+        RETURN 'mismatch';
+    END IF;
+    RETURN 'duplicate';
+END $_______________________________________________________________$;
+
+-- Adds a row to the failure log. Texts from a message come as UTF-8, because the database's encoding may lack their characters.
+CREATE OR REPLACE FUNCTION "lambda_inbox".log_failure(
+    consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer
+) RETURNS void
+LANGUAGE plpgsql AS $_______________________________________________________________$
+BEGIN
+    INSERT INTO "lambda_inbox".inbox_failure (consumer, source, message_id, transport_message_id, outcome, sqlstate, error, receive_count)
+    VALUES ($1, "lambda_inbox".readable($2), "lambda_inbox".readable($3), "lambda_inbox".readable($4), $5, $6, "lambda_inbox".readable($7), $8);
+END $_______________________________________________________________$;
+
+-- Runs when a transaction with a claim commits: see files 3, 6 and 9.
+CREATE OR REPLACE FUNCTION "lambda_inbox".refuse_other_commits() RETURNS trigger
+LANGUAGE plpgsql AS $_______________________________________________________________$
+DECLARE
+    unused text;
+BEGIN
+    -- Only the beginning of the query counts, because the next message's key is further on in it.
+    IF starts_with(current_query(), '/*flush later ' || pg_current_xact_id()::text || '*/')
+        AND octet_length(NEW.fingerprint) % 32 = 2 AND current_setting('inbox.has_published', true) IS DISTINCT FROM 'yes'
+        -- Whoever has chosen this wants each effect to be readable on the standbys at once.
+        AND current_setting('synchronous_commit') <> 'remote_apply'
+    THEN
+        -- An assignment takes less time than PERFORM.
+        unused := set_config('synchronous_commit', 'off', true);
+        RETURN NULL;
+    END IF;
+    -- The role or the handler may have changed it. Then a crash of the server could lose what SQS has deleted.
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+    IF strpos(current_query(), 'settle ' || pg_current_xact_id()::text) > 0
+        OR current_setting('inbox.proven', true) = pg_current_xact_id()::text AND NEW.status <> 'duplicate'
+    THEN
+        RETURN NULL;
+    ELSIF octet_length(NEW.fingerprint) <> 1 AND octet_length(NEW.fingerprint) % 32 <> 3 THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            CONSTRAINT = 'only_the_inbox_commits',
+            MESSAGE = 'the inbox commits after the handler returns: remove the handler''s own COMMIT; in SET '
+                'CONSTRAINTS name your constraints instead of ALL';
+    -- The others are rows that the caller commits: those of claim(), and those of claim_message() with caller_commits.
+    ELSIF NEW.status = 'duplicate' THEN
+        RAISE EXCEPTION USING
+            ERRCODE = 'invalid_transaction_termination',
+            MESSAGE = 'this message was processed before, as claim() has answered: roll back instead of COMMIT';
+    END IF;
+
+    -- Without BEGIN, the query that claims also commits: while it runs, or after it, when there is no current query. So if
+    -- a later query commits, the caller has had a transaction.
+    IF current_query() IS NOT NULL AND extract(epoch FROM statement_timestamp()) <> coalesce(
+        nullif(current_setting('inbox.claimed_at', true), '')::numeric,
+        -- A claim that began before this migration.
+        extract(epoch FROM transaction_timestamp())
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    -- One query has claimed and commits. That is right if it has also done the work: then it holds a writer's lock on another
+    -- table. It must also be a procedure, a block, or have its own BEGIN or COMMIT. A SELECT tells its caller whether to begin the
+    -- work, so what it has written, such as a line of a log, is not the work.
+    --
+    -- Only the first and the last word count. Between them may be values from the message.
+    IF current_query() ~* '^([[:space:]]|--[^[:cntrl:]]*[[:cntrl:]]|/[*]([^*]|[*]+[^*/])*[*]+/)*(call|do|begin|start)[[:>:]]'
+        OR current_query() ~* ';[[:space:]]*(commit|end)[[:space:];]*$'
+    THEN
+        IF EXISTS (
+            SELECT FROM pg_locks JOIN pg_class ON pg_class.oid = relation
+            WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+                AND relkind IN ('r', 'p', 'f', 'm') AND relpersistence <> 't' AND relation <> TG_RELID
+        ) THEN
+            RETURN NULL;
+        END IF;
+        -- A procedure with nothing to do looks the same as one that leaves the work to its caller. If the second could commit,
+        -- a crash before the work would lose the message. A NOTIFY cannot be seen from here.
+        RAISE EXCEPTION USING
+            ERRCODE = 'no_active_sql_transaction',
+            MESSAGE = 'claim() was called outside of a transaction that an earlier query began, and no table was written, so '
+                'the key might be stored without the effect: call it after BEGIN, and send BEGIN and COMMIT as queries of '
+                'their own; or do not claim a message if there is nothing to do';
+    END IF;
+    RAISE EXCEPTION USING
+        ERRCODE = 'no_active_sql_transaction',
+        MESSAGE = 'claim() was called outside of a transaction, so the key would be stored without the effect: call it '
+            'after BEGIN, on the same connection';
+END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (12, 'claim message') ON CONFLICT DO NOTHING;
+$file___________________________________________________________$; END IF;
+
+-- 13: publish
+IF true THEN EXECUTE $file___________________________________________________________$
+-- Publishing for every language, and the rule for the ids of published messages. See docs/guide/outbox.md.
+--
+-- This file is complete SQL for the default schema. For another schema the migrator replaces the
+-- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again. It
+-- locks no table that consumers write.
+--
+-- No text has a backslash, because the caller's standard_conforming_strings decides what that means.
+
+DO $_______________________________________________________________$
+BEGIN
+    -- Not with IF NOT EXISTS, which prints a notice in each run.
+    IF to_regclass('"lambda_inbox".outbox_salt') IS NULL THEN
+        -- One row. It gives each database ids of its own. A restore must keep it, and the owner of a clone must replace it.
+        CREATE TABLE "lambda_inbox".outbox_salt (
+            is_the_row boolean PRIMARY KEY DEFAULT true CHECK (is_the_row),
+            salt text NOT NULL
+        );
+    END IF;
+END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (13, 'publish') ON CONFLICT DO NOTHING;
+
+-- The salt is not random, because a backup from before this migration must get the same salt when it is migrated again.
+INSERT INTO "lambda_inbox".outbox_salt (salt)
+SELECT to_char(min(installed_on) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US') FROM "lambda_inbox".migration
+HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+
+-- The id of the publication with this number that a handler makes to this destination. The first four arguments are those of
+-- the handled message. The result must never change, because a message may run again under a later release.
+--
+-- The last hash of the fingerprint counts, which is the one without the fields that may differ. So a key that is used again for
+-- another body gets other ids. The published body does not count, so a rerun that publishes something else is a mismatch.
+--
+-- Receivers accept only a UUID of version 7. Ours begins with ffff, which is a time after the year 10000. Each release stores no
+-- such time, so a time-ordered receiver refuses the message, and `inboxctl reopen` cannot make a partition for it.
+--
+-- It has the owner's rights, so that roles from before this migration need no new grant. The salt is no secret.
+CREATE OR REPLACE FUNCTION "lambda_inbox".outbox_id(
+    consumer text, source text, message_id text, fingerprint bytea, destination text, number integer
+) RETURNS uuid
+LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
+DECLARE
+    salt text := (SELECT s.salt FROM "lambda_inbox".outbox_salt AS s);
+    last_hash bytea := substring(fingerprint FROM (octet_length(fingerprint) - 1) / 32 * 32 - 30 FOR 32);
+    nul bytea := decode('00', 'hex');
+    hash text;
+BEGIN
+    IF salt IS NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+            MESSAGE = 'the table outbox_salt is empty, so the message cannot get its id: restore the row, or migrate again';
+    END IF;
+    -- No text can hold a NUL, so other values never give the same bytes.
+    hash := encode(sha256(
+        convert_to(salt, 'UTF8') || nul || convert_to(consumer, 'UTF8') || nul || convert_to(source, 'UTF8') || nul
+        || convert_to(message_id, 'UTF8') || nul || convert_to(destination, 'UTF8') || nul || int4send(number) || last_hash
+    ), 'hex');
+    RETURN 'ffff' || substr(hash, 1, 8) || '7' || substr(hash, 9, 3) || '8' || substr(hash, 12, 15);
+END $_______________________________________________________________$;
+
+-- Says why SQS or SNS would never take a message, or returns null. Rust's Outgoing has the same rules, and the numbers are those
+-- of facts.rs. No answer quotes the body or an attribute.
+CREATE OR REPLACE FUNCTION "lambda_inbox".why_unsendable(
+    destination text, body text, attributes jsonb, group_id text, delay_seconds integer, maximum_size integer
+) RETURNS text
+LANGUAGE plpgsql STABLE AS $_______________________________________________________________$
+DECLARE
+    is_queue boolean := split_part(destination, ':', 3) = 'sqs';
+    is_ordered boolean := right(destination, 5) = '.fifo';
+    size_max integer := least(coalesce(maximum_size, CASE WHEN is_queue THEN 1048576 ELSE 262144 END), 1048576);
+    how_many integer;
+    are_good boolean;
+    size bigint;
+BEGIN
+    IF destination IS NULL OR destination !~ '^arn:[^:]+:(sqs|sns):[^:]+:[^:]+:[^:]+$' THEN
+        RETURN format('%L is no destination: write the ARN of an SQS queue or of an SNS topic', left(destination, 200));
+    ELSIF is_ordered AND group_id IS NULL THEN
+        RETURN format('%s keeps an order, so give the message a group, such as the id of the order', destination);
+    ELSIF group_id COLLATE "C" !~ '^[!-~]{1,128}$' THEN
+        RETURN 'the name of a group has up to 128 letters, digits and punctuation marks of ASCII, and no blanks';
+    ELSIF delay_seconds NOT BETWEEN 0 AND 900 OR delay_seconds > 0 AND (is_ordered OR NOT is_queue) THEN
+        RETURN format('a delay of %s seconds is not possible: SQS takes 15 minutes at most, and none for topics and FIFO queues',
+            delay_seconds);
+    ELSIF jsonb_typeof(attributes) <> 'object' THEN
+        RETURN 'the attributes must be a JSON object of names and values';
+    END IF;
+
+    SELECT count(*), bool_and(
+        jsonb_typeof(value) IN ('string', 'number') AND value <> '""' AND key <> 'inbox-id' AND length(key) <= 256
+        AND key COLLATE "C" ~ '^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$' AND key COLLATE "C" !~* '^(aws|amazon)[.]')
+    INTO how_many, are_good FROM jsonb_each(attributes);
+    IF how_many > 9 OR NOT are_good THEN
+        RETURN 'attributes are texts that are not empty, or numbers; there may be nine besides inbox-id, which the outbox adds; a '
+            'name has up to 256 letters and digits of ASCII, _, - and points, no point first, last or twice in a row, and no AWS. '
+            'or Amazon. in front';
+    END IF;
+
+    -- Postgres writes a blank after each colon and comma. The 104 bytes are for the types of ten attributes, and for inbox-id.
+    size := octet_length(convert_to(concat(body, attributes), 'UTF8')) - greatest(2 * how_many - 1, 0) + 104;
+    IF coalesce(body, '') = '' OR size > size_max THEN
+        RETURN format('the body and the attributes have %s bytes; there must be a body, and at most %s bytes in all: put large '
+            'content into S3 and send its address, or if the destination takes more, give its maximum message size', size, size_max);
+    END IF;
+    RETURN NULL;
+END $_______________________________________________________________$;
+
+-- Stores a message in the caller's transaction. It is sent if and only if that commits. The receiver sees `id` as the attribute
+-- inbox-id. A sender finds the row by `row_id`.
+--
+-- After claim_message() with a fingerprint, the id is that of outbox_id(). Otherwise, and with fresh_id, it is a new UUID of
+-- version 7 with today's time.
+CREATE OR REPLACE FUNCTION "lambda_inbox".publish(
+    -- The ARN of a queue or a topic.
+    destination text,
+    body text,
+    -- Texts and numbers.
+    attributes jsonb DEFAULT '{}',
+    -- FIFO queues and topics need it.
+    group_id text DEFAULT NULL,
+    delay_seconds integer DEFAULT 0,
+    -- X-Ray's trace header.
+    trace text DEFAULT NULL,
+    -- For a receiver with the time-ordered layout.
+    fresh_id boolean DEFAULT false,
+    -- The destination's MaximumMessageSize in bytes, if it is not AWS's default.
+    maximum_size integer DEFAULT NULL,
+    OUT id uuid,
+    OUT row_id uuid
+)
+LANGUAGE plpgsql AS $_______________________________________________________________$
+#variable_conflict use_variable
+DECLARE
+    cause json := nullif(current_setting('inbox.cause', true), '');
+    counts jsonb := coalesce(nullif(current_setting('inbox.published', true), ''), '{}');
+    number integer := coalesce((counts ->> destination)::integer, 0) + 1;
+    -- Version 4 has the same variant, and random bits in all the places that we keep.
+    fresh uuid := lpad(to_hex(floor(1000 * extract(epoch FROM clock_timestamp()))::bigint), 12, '0') || '7'
+        || right(replace(gen_random_uuid()::text, '-', ''), 19);
+    refusal text;
+    place bigint;
+BEGIN
+    attributes := coalesce(attributes, '{}');
+    group_id := nullif(group_id, '');
+    delay_seconds := coalesce(delay_seconds, 0);
+    refusal := "lambda_inbox".why_unsendable(destination, body, attributes, group_id, delay_seconds, maximum_size);
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = refusal;
+    END IF;
+
+    -- Without a fingerprint, a key that is used again would get an old id, and the receiver would skip a new message.
+    IF fresh_id IS NOT TRUE AND cause ->> 3 IS NOT NULL THEN
+        id := "lambda_inbox".outbox_id(cause ->> 0, cause ->> 1, cause ->> 2, decode(cause ->> 3, 'hex'), destination, number);
+        PERFORM set_config('inbox.published', (counts || jsonb_build_object(destination, number))::text, true);
+    END IF;
+    id := coalesce(id, fresh);
+    row_id := id;
+
+    -- The trigger of file 7 replaces a negative place during the COMMIT. A serializable transaction takes its place at once,
+    -- because what the trigger reads would put it in conflict with all other publishers.
+    IF right(destination, 5) = '.fifo' THEN
+        IF current_setting('transaction_isolation') <> 'serializable' AND EXISTS (
+            SELECT FROM pg_trigger WHERE tgrelid = '"lambda_inbox".outbox'::regclass AND tgname = 'outbox_place' AND tgenabled = 'A'
+        ) THEN
+            place := -nextval('"lambda_inbox".outbox_position');
+        ELSE
+            PERFORM pg_advisory_xact_lock(hashtextextended(concat_ws(' ', 'lambda' || '_inbox/outbox', destination, group_id), 0));
+            place := nextval('"lambda_inbox".outbox_position');
+        END IF;
+    END IF;
+
+    INSERT INTO "lambda_inbox".outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
+    VALUES (id, destination, group_id, body, attributes, delay_seconds, nullif(trace, ''), place) ON CONFLICT DO NOTHING;
+    IF FOUND THEN
+        RETURN;
+    END IF;
+
+    -- The handled message's key was forgotten or pruned, and the row of its first run is still there.
+    IF EXISTS (
+        SELECT FROM "lambda_inbox".outbox AS o
+        WHERE o.id = id AND (o.group_id, o.body, o.attributes) IS NOT DISTINCT FROM (group_id, body, attributes)
+    ) THEN
+        -- A row that a person has skipped stays so. A row that waits is not locked, because a sender may hold it.
+        UPDATE "lambda_inbox".outbox AS o SET status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL
+        WHERE o.id = id AND o.status = 'sent';
+    ELSE
+        -- The receiver gets both under one id, so it reports a mismatch and books nothing twice.
+        row_id := fresh;
+        INSERT INTO "lambda_inbox".outbox (id, destination, group_id, body, attributes, delay_seconds, trace, position)
+        VALUES (row_id, destination, group_id, body, attributes || jsonb_build_object('inbox-id', id), delay_seconds,
+            nullif(trace, ''), place);
+    END IF;
+END $_______________________________________________________________$;
+
+-- The grants on the table outbox decide who may publish.
+GRANT EXECUTE ON FUNCTION
+    "lambda_inbox".outbox_id(text, text, text, bytea, text, integer),
+    "lambda_inbox".why_unsendable(text, text, jsonb, text, integer, integer),
+    "lambda_inbox".publish(text, text, jsonb, text, integer, text, boolean, integer)
+TO PUBLIC;
+$file___________________________________________________________$; END IF;
 END;
 EXCEPTION WHEN insufficient_privilege THEN
     FOR object IN wrong_owners LOOP
@@ -1277,5 +1698,5 @@ FOR object IN wrong_owners LOOP
 END LOOP;
 END $all____________________________________________________________$;
 
-SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 11) AS version_after;
+SELECT current_setting('inbox.found_version')::int8 AS version_before, greatest(current_setting('inbox.found_version')::int8, 13) AS version_after;
 COMMIT;

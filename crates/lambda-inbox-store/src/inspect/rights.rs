@@ -30,6 +30,16 @@ const CONSUMER: &[(&str, &str)] = &[
     ),
     ("EXECUTE", "has_committed(text,text,text)"),
     ("EXECUTE", "stored_id(text)"),
+    (
+        "EXECUTE",
+        "claim_message(text,text,text,bytea,timestamp with time zone,text,interval,interval,text,boolean)",
+    ),
+    ("EXECUTE", "prove(text,boolean)"),
+    ("EXECUTE", "look_up(text,text,text,bytea)"),
+    (
+        "EXECUTE",
+        "log_failure(text,bytea,bytea,bytea,text,text,bytea,integer)",
+    ),
     ("INSERT", "inbox_failure"),
     ("SELECT", "outbox"),
     ("INSERT", "outbox"),

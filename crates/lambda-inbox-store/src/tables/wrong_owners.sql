@@ -13,29 +13,36 @@ WITH inbox AS (
         relowner, owner, false
     FROM pg_class, inbox
     WHERE relnamespace = schema AND relkind IN ('r', 'p', 'S') AND relname IN (
-        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'migration', 'outbox', 'outbox_position')
+        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'migration', 'outbox', 'outbox_position', 'outbox_salt')
     UNION ALL
     SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
     FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
     WHERE pronamespace = schema AND signature IN (
         'claim(text, text, text, timestamp with time zone, text, interval)',
+        'claim_message(text, text, text, bytea, timestamp with time zone, text, interval, interval, text, boolean)',
         'failed_before(text, uuid[])',
         'flush()',
         'flush_published()',
         'has_committed(text, text, text)',
         'is_first_row_of_a_claim()',
         'let_only_the_inbox_commit(regclass)',
+        'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
+        'look_up(text, text, text, bytea)',
         'note_failure(text, uuid, bytea, bytea, bytea, bytea, bytea, bytea, boolean, bigint)',
         'note_reader(text, text, text)',
         'open_transactions()',
+        'outbox_id(text, text, text, bytea, text, integer)',
         'place_published()',
+        'prove(text, boolean)',
+        'publish(text, text, jsonb, text, integer, text, boolean, integer)',
         'readable(bytea)',
         'refuse_other_commits()',
         'release_records(uuid[], uuid[])',
         'session_waits()',
         'shared_names(text)',
         'stored_id(text)',
-        'take_due(text, bigint)')
+        'take_due(text, bigint)',
+        'why_unsendable(text, text, jsonb, text, integer, integer)')
     UNION ALL
     -- The table, its partitions, and those that the prune has detached and not yet dropped.
     SELECT 'TABLE', format('%s.%I', relnamespace::regnamespace, relname), relowner, owner, true
