@@ -199,12 +199,15 @@ mod tests {
     fn the_packages_bring_this_script() {
         let script = migration_script(&Schema::default());
         let packages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packages");
-        for file in [
-            "node/cli/migrate.sql",
-            "python/lambda_inbox/_cli/migrate.sql",
+        // Bundlers take along JSON, but no SQL file. For printable text, Rust's quoting is that of JSON.
+        let json = format!("{script:?}\n");
+        for (file, script) in [
+            ("node/cli/migrate.json", json.as_str()),
+            ("node/cli/migrate.sql", script.as_str()),
+            ("python/lambda_inbox/_cli/migrate.sql", script.as_str()),
         ] {
             if env::var_os("REWRITE_SCRIPT").is_some() {
-                fs::write(packages.join(file), &script).unwrap();
+                fs::write(packages.join(file), script).unwrap();
             }
             assert!(
                 fs::read_to_string(packages.join(file)).unwrap() == script,
