@@ -6,4 +6,13 @@
 /** @type {typeof import('node:crypto')} */
 const crypto = process.getBuiltinModule?.('node:crypto') ?? require('node:crypto');
 
-module.exports = { crypto };
+/**
+ * A `require` that looks for packages from the working directory, and that no bundler changes.
+ * @returns {NodeJS.Require}
+ */
+function requireFromHere() {
+  const { createRequire } = process.getBuiltinModule?.('node:module') ?? require('node:module');
+  return createRequire(`${process.cwd()}/`);
+}
+
+module.exports = { crypto, requireFromHere };

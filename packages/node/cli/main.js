@@ -6,6 +6,7 @@
 const { spawnSync } = require('node:child_process');
 const { existsSync, readFileSync } = require('node:fs');
 const { parseArgs } = require('node:util');
+const { migrationStatement } = require('../migrate');
 const { invoke } = require('./invoke');
 const { migrate, script } = require('./migrate');
 
@@ -13,6 +14,7 @@ const HELP = `Usage: npx lambda-inbox COMMAND
 
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql
+    --print-statement   change nothing, and print one statement without BEGIN and COMMIT, for a migration tool
   invoke FILE           run your function with the event in FILE, and print each outcome
     --handler NAME      the function, as Lambda names it (default: index.handler)
   sandbox               write a sample function here, start a throwaway Postgres, and print its URL
@@ -22,15 +24,26 @@ LAMBDA_INBOX_SCHEMA names another schema than lambda_inbox.
 The sandbox fetches PostgreSQL if it finds none. POSTGRES_BIN names the folder of yours.
 Exit codes: 0 done, 1 the source would deliver a message again, 2 wrong arguments, 3 it failed`;
 
+/** The commands that only inboxctl has. */
+const OF_INBOXCTL = ['doctor', 'explain', 'failures', 'forget', 'key', 'outbox', 'parked', 'prune', 'redrive', 'relay', 'reopen', 'status', 'ui'];
+
 /** @type {(command: string, args: string[]) => Promise<number>} */
 async function run(command, args) {
+  if (OF_INBOXCTL.includes(command)) {
+    console.error(
+      `error: "${command}" is a command of inboxctl, which works for all languages: run \`inboxctl ${command}\`; ` +
+        "docs/guide/installing.md in the project's repository says how to install it",
+    );
+    return 2;
+  }
   if (command === 'help' || [command, ...args].some((word) => word === '--help' || word === '-h')) {
     console.log(HELP);
     return 0;
   }
   if (command === 'migrate') {
-    const { values } = parseArgs({ args, options: { print: { type: 'boolean' } } });
-    process.stdout.write(values.print ? script() : `${await migrate()}\n`);
+    const { values } = parseArgs({ args, options: { print: { type: 'boolean' }, 'print-statement': { type: 'boolean' } } });
+    if (values['print-statement']) process.stdout.write(migrationStatement());
+    else process.stdout.write(values.print ? script() : `${await migrate()}\n`);
     return 0;
   }
   if (command === 'invoke') {

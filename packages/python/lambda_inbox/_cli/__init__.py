@@ -7,20 +7,34 @@ import sys
 from pathlib import Path
 
 from .. import Incomplete
+from .._script import schema_name
+from ..migrate import migrate, migration_script, migration_statement
 from .invoke import invoke
-from .migrate import migrate, script
 
 PROGRAM = "python -m lambda_inbox"
 
+# The commands that only inboxctl has.
+OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "parked", "prune", "redrive", "relay", "reopen", "status", "ui"]
+
 
 def main() -> int:
+    if len(sys.argv) > 1 and sys.argv[1] in OF_INBOXCTL:
+        print(
+            f'error: "{sys.argv[1]}" is a command of inboxctl, which works for all languages: run `inboxctl {sys.argv[1]}`; '
+            "docs/guide/installing.md in the project's repository says how to install it",
+            file=sys.stderr,
+        )
+        return 2
     arguments = _parser().parse_args()
     try:
         if arguments.command == "invoke":
             return invoke(arguments.file, arguments.handler)
         if arguments.command == "sandbox":
             return _sandbox(arguments.stop)
-        sys.stdout.write(script() if arguments.print else migrate() + "\n")
+        if arguments.print_statement:
+            sys.stdout.write(migration_statement())
+        else:
+            sys.stdout.write(migration_script() if arguments.print else _migrate())
         return 0
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
         kind = "" if type(error) in (RuntimeError, Incomplete) else f"{type(error).__name__}: "
@@ -42,6 +56,9 @@ def _parser() -> argparse.ArgumentParser:
 
     one = command("migrate", "create or upgrade the tables in DATABASE_URL, with your psycopg, psycopg2 or asyncpg")
     one.add_argument("--print", action="store_true", help="change nothing, and print a script for psql")
+    one.add_argument(
+        "--print-statement", action="store_true", help="change nothing, and print one statement without BEGIN and COMMIT, for a migration tool"
+    )
     one = command("invoke", "run your function with the event in FILE, and print each outcome")
     one.add_argument("file", metavar="FILE", type=Path)
     one.add_argument(
@@ -50,6 +67,12 @@ def _parser() -> argparse.ArgumentParser:
     one = command("sandbox", "write a sample function here, start a throwaway Postgres, and print its URL")
     one.add_argument("--stop", action="store_true", help="stop this folder's Postgres, and delete its data")
     return parser
+
+
+def _migrate() -> str:
+    before, after = migrate()
+    result = f"were up to date: version {after}" if before == after else f"went from version {before} to {after}"
+    return f"The tables in {schema_name()} {result}.\n"
 
 
 def _sandbox(stop: bool) -> int:
