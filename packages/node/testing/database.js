@@ -1,0 +1,60 @@
+'use strict';
+
+// A database of its own for a test, so that no key of an earlier run makes a message a duplicate.
+
+const { crypto } = require('../builtin');
+const { migrate } = require('../migrate');
+const { withConnection } = require('../migrate/connect');
+const { schemaName } = require('../migrate/script');
+
+/**
+ * See index.d.ts.
+ * @type {typeof import('./index.js').createDatabase}
+ */
+async function createDatabase(server = process.env.DATABASE_URL) {
+  if (!server) throw new Error('tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(npx lambda-inbox sandbox)`');
+  const name = `lambda_inbox_test_${crypto.randomBytes(8).toString('hex')}`;
+  const url = server.trim().replace(/^(\w+:\/\/[^/?]*)[^?]*/, `$1/${name}`);
+  const outbox = `"${schemaName()}".outbox`;
+  await withConnection(server, (run) => run(`CREATE DATABASE ${name}`));
+  const restoreVariables = setVariables({ DATABASE_URL: url, LAMBDA_INBOX_SEND_OUTBOX: 'off' });
+
+  /** @param {string} sql */
+  const query = async (sql) => (await withConnection(url, (run) => run(sql))) ?? [];
+  const takePublished = async () => {
+    const rows = await query(`WITH taken AS (DELETE FROM ${outbox} RETURNING *, ctid) SELECT * FROM taken ORDER BY published_at, ctid`);
+    return rows.map((row) => ({ destination: row.destination, body: decoded(row.body), attributes: row.attributes, group: row.group_id ?? undefined }));
+  };
+  const drop = async () => {
+    restoreVariables();
+    await withConnection(server, (run) => run(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`));
+  };
+  await migrate(url).catch((error) => drop().then(() => Promise.reject(error)));
+  return { url, query, takePublished, drop };
+}
+
+/**
+ * Returns a function that undoes it.
+ * @type {(variables: Record<string, string>) => () => void}
+ */
+function setVariables(variables) {
+  const before = { ...process.env };
+  Object.assign(process.env, variables);
+  return () => {
+    for (const name in variables) {
+      if (name in before) process.env[name] = before[name];
+      else delete process.env[name];
+    }
+  };
+}
+
+/** @type {(text: string) => unknown} */
+function decoded(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
+module.exports = { createDatabase };

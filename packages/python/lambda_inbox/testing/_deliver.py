@@ -1,0 +1,91 @@
+"""Calls the user's function as Lambda does, and collects each message's outcome."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from .. import Incomplete
+from ._events import Event, LambdaContext
+
+Function = Callable[[Any, Any], Any]
+
+# exactly_once names these outcomes after their metrics.
+OUTCOMES = {"duplicates": "duplicate", "boundary_violations": "failed"}
+
+PLANNED_FAILURE = "the test has rolled the transaction back"
+
+
+@dataclass(frozen=True)
+class Result:
+    """What has become of a message.
+
+    `outcome` is processed, ignored, duplicate, mismatch, busy, not_started, failed, poison, unknown or parked. `reason` says why the
+    message is not done. `is_retried` says whether your function's response makes the source deliver the message again.
+    """
+
+    id: str
+    outcome: str
+    reason: str | None
+    is_retried: bool
+
+
+def deliver(function: Function, event: Event, *, timeout: float = 30) -> list[Result]:
+    """Calls your function with the event, and returns a result for each message. `timeout` is the function's, in seconds."""
+    return _invoke(function, _copy(event, 0), _Recorder(timeout))
+
+
+def deliver_twice(function: Function, event: Event, *, timeout: float = 30) -> list[Result]:
+    """Delivers the event twice, as SQS may. Returns the results of the first delivery, followed by those of the second."""
+    return deliver(function, event, timeout=timeout) + _invoke(function, _copy(event, 1), _Recorder(timeout))
+
+
+def deliver_with_failure(function: Function, event: Event, *, timeout: float = 30) -> list[Result]:
+    """Like `deliver_twice`, but the first delivery fails after your handler has run, and its transaction is rolled back.
+
+    So the handler runs twice, and whatever it does outside of its transaction happens twice.
+    """
+    first = _invoke(function, _copy(event, 0), _Recorder(timeout, fails_before_commit=True))
+    if any(result.outcome == "processed" for result in first):
+        raise RuntimeError("a message has committed although it was to fail: migrate the database, and pass the context on to the inbox")
+    # With exactly_once, the database refuses the handler's COMMIT.
+    refusal = "the inbox commits after the handler returns"
+    first = [replace(result, reason=PLANNED_FAILURE) if refusal in (result.reason or "") else result for result in first]
+    return first + _invoke(function, _copy(event, 1), _Recorder(timeout))
+
+
+class _Recorder(LambdaContext):
+    def __init__(self, timeout: float, fails_before_commit: bool = False) -> None:
+        super().__init__(timeout)
+        self.fails_before_commit = fails_before_commit
+        self.outcomes: list[tuple[str, str, str | None]] = []
+
+    def print_outcome(self, id: str, outcome: str, reason: str | None = None) -> None:
+        self.outcomes.append((id, OUTCOMES.get(outcome, outcome), reason or None))
+
+
+def _copy(event: Event, earlier_deliveries: int) -> Event:
+    """Each delivery gets a copy, because a middleware may change the event."""
+    if not isinstance(event, dict):
+        raise TypeError("pass the function and then an event, such as sqs_event(body)")
+    copy: Event = json.loads(json.dumps(event))
+    for record in copy.get("Records", []):
+        if attributes := record.get("attributes"):
+            attributes["ApproximateReceiveCount"] = str(int(attributes.get("ApproximateReceiveCount", 1)) + earlier_deliveries)
+    return copy
+
+
+def _invoke(function: Function, event: Event, context: _Recorder) -> list[Result]:
+    try:
+        response = function(event, context)
+    except Incomplete:
+        # Other sources than SQS take no single record back.
+        return [Result(id, outcome, reason, True) for id, outcome, reason in context.outcomes]
+    if not isinstance(response, dict) or "batchItemFailures" not in response:
+        raise RuntimeError("the function returned no batchItemFailures, so SQS would delete failed messages: return what the inbox answers")
+    if not context.outcomes:
+        raise RuntimeError("the inbox has reported no message: pass the event and the context on to it")
+    retried = {failure["itemIdentifier"] for failure in response["batchItemFailures"]}
+    return [Result(id, outcome, reason, id in retried) for id, outcome, reason in context.outcomes]
