@@ -1,0 +1,91 @@
+'use strict';
+
+// Sends rows of the outbox. A sender locks the rows, sends them, notes the result and commits. If it dies in between, its locks go
+// with its connection, and the rows are sent again with the same ids.
+
+const { deadline, within } = require('./aws');
+const { withoutStatement } = require('./publish');
+const { send } = require('./send');
+const { schema } = require('./sql');
+
+/** @import { First, Log, Published, Transaction } from './outbox.js' */
+/** @import { Answer, Clients, Row } from './send.js' */
+
+/** @typedef {{ clients: Clients, log: Log, transaction: Transaction }} Sender */
+
+/** How many rows one transaction asks for. */
+const ROWS_MAX = 100;
+
+/** The time that we keep for noting what was sent. */
+const NOTE_MS = 300;
+
+/**
+ * Sends these rows, and what must go before them. Returns those whose transaction is still open, because a later call can send them.
+ * @type {(sender: Sender, published: Published[], ends?: number) => Promise<Published[]>}
+ */
+async function relay(sender, published, ends) {
+  const until = deadline(ends, NOTE_MS);
+  // A request that is cut off counts as failed, and its group pauses. So none begins in the last tenth of the time.
+  const beginUntil = until - (until - Date.now()) / 10;
+  const uncommitted = [];
+  for (let start = 0; start < published.length; ) {
+    if (Date.now() >= beginUntil) throw new Error('the time was up');
+    const some = published.slice(start, start + ROWS_MAX);
+    let page = { hasMore: false, open: /** @type {string[]} */ ([]) };
+    /** @param {First} run */
+    const work = async (run) => {
+      const { groups, ...rest } = await lock(run, some, until + NOTE_MS);
+      await note(run, await sendInOrder(sender.clients, groups, beginUntil, until), sender.log);
+      page = rest;
+    };
+    await within(until + NOTE_MS, 'the database did not answer in time', async () => sender.transaction(work)).catch((error) => {
+      throw withoutStatement('the outbox cannot be used', error);
+    });
+    if (page.hasMore) continue;
+    uncommitted.push(...some.filter(({ transactionId }) => page.open.includes(transactionId)));
+    start += ROWS_MAX;
+  }
+  return uncommitted;
+}
+
+/** @type {(run: First, published: Published[], until: number) => Promise<{ groups: Row[][], hasMore: boolean, open: string[] }>} */
+async function lock(run, published, until) {
+  const ids = published.map(({ rowId }) => rowId);
+  const transactions = new Set(published.map(({ transactionId }) => transactionId));
+  const left = Math.max(0, Math.round(until - Date.now()));
+  const sql = `SELECT ${schema()}.lock_unsent('{${ids}}', '{${[...transactions]}}', '${left} ms')`;
+  const { groups, has_more: hasMore, open } = JSON.parse(String(await run(sql)));
+  return { groups, hasMore, open };
+}
+
+/**
+ * Sends the first row of each group, then the second, and so on. SQS may take some entries of a request and refuse others, so two
+ * of a group are never in one request. After a failure the rest of the group waits.
+ * @type {(clients: Clients, groups: Row[][], beginUntil: number, until: number) => Promise<Answer[]>}
+ */
+async function sendInOrder(clients, groups, beginUntil, until) {
+  const all = [];
+  while (groups.length && Date.now() < beginUntil) {
+    const answers = await send(clients, groups.map(([row]) => row), until);
+    const sent = new Set(answers.filter(({ result }) => result === 'sent').map(({ row }) => row));
+    groups = groups.filter((rows) => rows.length > 1 && sent.has(rows[0])).map((rows) => rows.slice(1));
+    all.push(...answers);
+  }
+  return all;
+}
+
+/** @type {(run: First, answers: Answer[], log: Log) => Promise<void>} */
+async function note(run, answers, log) {
+  if (!answers.length) return;
+  const ids = answers.map(({ row }) => row.id);
+  const results = answers.map(({ result }) => result);
+  const errors = answers.map(({ error }) => (error === undefined ? 'NULL' : `decode('${Buffer.from(error).toString('hex')}', 'hex')`));
+  const parked = String(await run(`SELECT ${schema()}.note_sent('{${ids}}', '{${results}}', CAST(ARRAY[${errors}] AS bytea[]))`));
+  for (const { row, result, error } of answers) {
+    const fields = { id: row.id, destination: row.destination, error };
+    if (parked.includes(row.id)) log('error', 'outbox message parked', fields);
+    else if (result !== 'sent') log('warn', 'outbox message not sent', fields);
+  }
+}
+
+module.exports = { relay };

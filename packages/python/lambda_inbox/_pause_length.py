@@ -1,0 +1,87 @@
+"""How long each failed message should wait. All times are in seconds."""
+
+from __future__ import annotations
+
+import math
+import random
+import time
+from typing import Any, Literal, NamedTuple, Union
+
+# How many times longer each pause is than the one before. The first is the queue's visibility timeout.
+FACTOR = 4
+
+# A pause is shorter by up to this part, so that messages that failed together do not all come back at once.
+SPREAD = 0.25
+
+# SQS counts its limit of 12 hours from when the message was received, so we keep an hour for that.
+PAUSE_MAX = 11 * 3600
+
+# Seconds that the handler asked for, or longer each time, or None for the queue's timeout.
+Wish = Union[float, Literal["later"], None]
+
+
+class Rules(NamedTuple):
+    timeout: int
+    retention: int
+    # It is None if the queue has no dead-letter queue.
+    receives_max: int | None
+
+
+class Failed(NamedTuple):
+    receipt: str
+    group: str | None
+    wish: Wish
+    # How often it was received before.
+    earlier: int
+    age: float
+
+    @property
+    def needs_pause(self) -> bool:
+        """Most often it does not: the first pause is the queue's own timeout."""
+        return self.earlier > 0 if self.wish == "later" else self.wish is not None
+
+
+def failed_of(record: dict[str, Any], group: str | None, wish: Wish) -> Failed:
+    attributes = record.get("attributes") or {}
+    receives, sent = str(attributes.get("ApproximateReceiveCount")), str(attributes.get("SentTimestamp"))
+    earlier = int(receives) - 1 if receives.isdecimal() else 0
+    age = time.time() - int(sent) / 1000 if sent.isdecimal() else 0
+    return Failed(record["receiptHandle"], group, wish, max(earlier, 0), max(age, 0))
+
+
+def pauses(failed: list[Failed], queue: Rules, limit: float) -> list[tuple[str, int]]:
+    """Receipts, and how long to hide each message. Leaves out those for which the queue's own timeout is right.
+
+    SQS delivers no later message of a FIFO group while an earlier one is hidden. So all messages of a group wait as long as the
+    first one that failed.
+    """
+    of_groups: dict[str, float | None] = {}
+    found = []
+    for message in failed:
+        pause = _pause_of(message, queue, limit)
+        if message.group is not None:
+            pause = of_groups.setdefault(message.group, pause)
+        if pause is not None:
+            found.append((message.receipt, math.ceil(pause)))
+    return found
+
+
+def _pause_of(message: Failed, queue: Rules, limit: float) -> float | None:
+    if not message.needs_pause:
+        return None
+    grown = min(queue.timeout * FACTOR ** min(message.earlier, 16), limit) * (1 - SPREAD * random.random())
+    # A shorter pause than the queue's own would turn messages into dead letters sooner.
+    wanted = message.wish if isinstance(message.wish, (int, float)) else max(grown, queue.timeout)
+    return min(wanted, _longest(message, queue), PAUSE_MAX)
+
+
+def _longest(message: Failed, queue: Rules) -> float:
+    """SQS deletes a message at the end of the queue's retention, without a word. So a pause must leave time for the receives that
+    make it a dead letter. We keep the last quarter of the retention for people, because a dead letter of a standard queue keeps its age.
+    """
+    if not queue.receives_max:
+        return PAUSE_MAX
+    needed = queue.timeout * max(queue.receives_max - message.earlier, 0)
+    # A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
+    share = (queue.retention - message.age) / 4 / queue.receives_max
+    return max(queue.retention * 3 / 4 - message.age - needed, share, queue.timeout)
