@@ -73,4 +73,4 @@ function printable(id) {
   return String(id).replace(/[\p{Cc}\u2028\u2029]/gu, '\ufffd');
 }
 
-module.exports = { hasState, isUnstorable, printable, reason, withFix };
+module.exports = { chain, hasState, isUnstorable, printable, reason, withFix };
