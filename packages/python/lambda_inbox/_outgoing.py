@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from collections.abc import Mapping, Set
+from collections.abc import Mapping
 from datetime import date, time
 from decimal import Decimal
 from enum import Enum
@@ -50,7 +50,7 @@ def _plain(value: Any) -> object:
         return value.value
     if isinstance(value, Mapping):
         return dict(value)
-    if isinstance(value, Set):
+    if isinstance(value, (set, frozenset)):
         # A set's order differs between processes, and a handler that runs again must publish the same body.
         return sorted(value, key=str)
     raise TypeError(f"it has a value of the type {type(value).__name__}; turn that into a text, a number, a list or a dict")
