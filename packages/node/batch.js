@@ -19,7 +19,7 @@ const { first, literal, rollBack, schema } = require('./sql');
  * @property {string} consumer
  * @property {Run} query
  * @property {(record: any, claim: Claim) => unknown} handler
- * @property {string} [attribute]
+ * @property {import('./reading.js').Reading} reading
  * @property {number} concurrency
  * @property {number} time How long it may take.
  * @property {number} ends
@@ -37,7 +37,7 @@ const TURNS_FAIR_IF_DUE = 3;
 
 /** @type {(invocation: Invocation, event: unknown) => Promise<{ batchItemFailures: { itemIdentifier: string }[] }>} */
 async function run(invocation, event) {
-  const { messages, isWhole } = read(event, invocation.attribute);
+  const { messages, isWhole } = read(event, invocation.reading);
   if (isWhole) {
     await runWhole(invocation, messages);
     // This means success to every mapping, with or without ReportBatchItemFailures.
@@ -53,7 +53,7 @@ async function run(invocation, event) {
  * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
  */
 async function runWhole(invocation, messages) {
-  const { consumer, query, attribute, ends } = invocation;
+  const { consumer, query, reading, ends } = invocation;
   const parking = new Parking(consumer, query);
   let areDue = await parking.lookUp(messages, (sql, fix) => insist(consumer, query, sql, fix));
   await runBatch(invocation, messages, parking);
@@ -73,7 +73,7 @@ async function runWhole(invocation, messages) {
   }
   // They come last and change no response, so that they cannot hold up the source.
   while (areDue && Date.now() < ends - RESERVE_MS) {
-    const due = await parking.takeDue(ends, (item, position) => readItem(item, position, attribute));
+    const due = await parking.takeDue(ends, (item, position) => readItem(item, position, reading));
     if (due.length) await runBatch(invocation, due, parking, true);
     areDue = due.length > 0 && !due.some(isOpen);
   }
@@ -83,12 +83,12 @@ async function runWhole(invocation, messages) {
  * Runs each message that is not done, and reports the outcomes. `wereDue` if they are from the table of parked records.
  * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof Parking>, wereDue?: boolean) => Promise<void>}
  */
-async function runBatch({ consumer, query, handler, attribute, concurrency, time, ends, printOutcome }, messages, parking, wereDue = false) {
+async function runBatch({ consumer, query, handler, reading, concurrency, time, ends, printOutcome }, messages, parking, wereDue = false) {
   warnOfNil(consumer, messages);
   const arn = messages[0]?.record.eventSourceARN;
   const isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
   // What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
-  await findDuplicates(consumer, messages, attribute, query);
+  await findDuplicates(consumer, messages, reading, query);
   await checkName(consumer, arn, async (sql) => first(await query(sql)), schema(), literal);
   const lanes = split(messages.filter(isOpen));
   let waiting = lanes.flat().length;

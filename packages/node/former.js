@@ -3,11 +3,12 @@
 // Earlier releases took a few ids as keys that we now replace, trim or refuse. Such a message may be delivered again after an
 // upgrade, so we look for its former key before it runs.
 
-const { idsOf, isBlank, isNil, isPlain, isStorable, storedId } = require('./key');
+const { givenIds, isBlank, isNil, isPlain, isStorable, storedId } = require('./key');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Found } from './key.js' */
 /** @import { Message } from './messages.js' */
+/** @import { Reading } from './reading.js' */
 
 /**
  * @typedef {object} FormerKey
@@ -23,10 +24,11 @@ const STAMP = /^v1;[^;\0]+;\d{1,19}$/;
 
 /**
  * Empty for nearly all messages.
- * @type {(message: Message, attribute?: string) => FormerKey[]}
+ * @type {(message: Message, reading: Reading) => FormerKey[]}
  */
-function formerKeys({ record, item, key }, attribute) {
-  const [found, ...given] = idsOf(record, attribute, item);
+function formerKeys({ raw: record, item, key, found }, { attribute }) {
+  if (!found) return [];
+  const given = givenIds({ raw: record, record, item });
   const stamped = given.filter(({ source, problem }) => source === 'sqs' && !problem).map(({ id }) => storedId(id));
   const wasReplaced = NIL.test(found.id);
   const known = [...new Set([String(record.messageId), ...stamped])];
@@ -35,8 +37,8 @@ function formerKeys({ record, item, key }, attribute) {
   // Each locale trims the white space of ASCII.
   const isTheKey = ({ source, id }) => source === key?.source && (/^[\t-~]*$/.test(id) ? storedId(id) : id) === key?.id;
   return (attribute && wasReplaced ? [found, ...replacements(record, given)] : [found])
-    .filter((it) => it.id && isStorable(it.id) && !isTheKey(it))
-    .map(({ source, id }) => ({ source, id, deliveries: isNil(id) || isBlank(id) ? deliveries : undefined }))
+    .filter((it) => it.id && isStorable(it.source) && isStorable(it.id) && !isTheKey(it))
+    .map(({ source, id, isWeak }) => ({ source, id, deliveries: isWeak || isNil(id) || isBlank(id) ? deliveries : undefined }))
     .filter((it) => !it.deliveries || it.deliveries.length);
 }
 

@@ -57,6 +57,16 @@ function recordOf(item, position) {
 }
 
 /**
+ * Undefined if the record has no body, if that is no text, or if a middleware has decoded it.
+ * @type {(record: SqsRecord) => string | undefined}
+ */
+function textOf(record) {
+  // The getter of a body that is no text throws.
+  const isBinary = 'bytes' in record && !Object.prototype.propertyIsEnumerable.call(record, 'body');
+  return !isBinary && typeof record.body === 'string' ? record.body : undefined;
+}
+
+/**
  * Whether the time is AWS's, and not the producer's.
  * @type {(item: Item) => boolean}
  */
@@ -79,4 +89,4 @@ function utf8(bytes) {
   return bytes?.equals(Buffer.from(text ?? '')) ? text : undefined;
 }
 
-module.exports = { Permanent, decode, hasATrueTime, recordOf, utf8 };
+module.exports = { Permanent, decode, hasATrueTime, recordOf, textOf, utf8 };

@@ -5,6 +5,7 @@
 const { createHash } = require('./builtin').crypto;
 const { decode } = require('./item');
 
+/** @import { Content } from './envelope.js' */
 /** @import { SqsRecord } from './index.js' */
 /** @import { Item } from './item.js' */
 
@@ -13,10 +14,21 @@ const { decode } = require('./item');
  * @property {string} source
  * @property {string} id
  * @property {string} [sentAt]
- * @property {boolean} [isWeak] Whether it replaces an all-zero id.
+ * @property {boolean} [isWeak] Whether it replaces an id that does not tell messages apart.
+ * @property {string} [advice] A warning about the producer's ids, for the log.
  */
 
-/** @typedef {Key & { problem?: string }} Found An id as the message has it, and why it cannot be a key, if so. */
+/**
+ * An id as the message has it. `problem` says why it cannot be a key, and `field` names its place if the source does not.
+ * @typedef {Key & { problem?: string, field?: string }} Found
+ */
+
+/**
+ * What a key is read from. `raw` is the record with its envelopes, and `record` without. Only a record of SQS has no item.
+ * @typedef {Content & { raw: SqsRecord, record: SqsRecord, item?: Item }} Subject
+ */
+
+/** @typedef {(subject: Subject) => Found} Find It may also throw, if there is no id. */
 
 // White space is Unicode's, which differs from \s.
 const BLANK = /^\p{White_Space}*$/u;
@@ -29,60 +41,80 @@ const SPELLINGS = [`(urn:uuid:)?${TIMED}`, `[{]${TIMED}[}]`, TIMED.replaceAll('}
 const OUTBOX_ID = new RegExp(`^\\p{White_Space}*(${SPELLINGS.join('|')})\\p{White_Space}*$`, 'iu');
 
 const PART_BYTES_MAX = 512;
+const PART_RULE = `must be 1 to ${PART_BYTES_MAX} bytes of UTF-8, without a NUL, and not only white space`;
+
+const NIL_ADVICE =
+  'the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the id that AWS gave them, so a ' +
+  "producer's retry is booked again: let the producer set a new id for each event";
 
 const IDEMPOTENCY_KEYS = '6c616d6264615d698e626f7800000001';
 
 /**
- * Throws if the message has no key. A record has an item if it is not from SQS.
- * @type {(record: SqsRecord, attribute?: string, item?: Item) => Key}
+ * The id that the consumer asks for.
+ * @type {(subject: Subject, find?: Find) => Found}
  */
-function keyOf(record, attribute, item) {
-  const [found, ...given] = idsOf(record, attribute, item);
-  // A producer that forgets to set its UUID gives the all-zero one to each message.
-  const isWeak = !found.problem && isNil(found.id);
-  const other = () => given.find(({ id, problem }) => !problem && !isNil(id)) ?? given[given.length - 1];
-  const { source, id, sentAt, problem } = isWeak ? other() : found;
-  if (problem) throw new Error(problem);
-  return { source, id: storedId(id), sentAt, isWeak };
+function idOf(subject, find) {
+  const found = find ? find(subject) : (byOutbox(subject) ?? byStamp(subject) ?? byMessageId(subject));
+  return checked(find ? { sentAt: subject.raw.attributes?.SentTimestamp, ...found } : found);
 }
 
 /**
- * First the id that the consumer asks for. Then those that the message has got on its way, the earliest first.
- * @type {(record: SqsRecord, attribute?: string, item?: Item) => Found[]}
+ * Throws if the id cannot be a key.
+ * @type {(found: Found, subject: Subject) => Key}
  */
-function idsOf(record, attribute, item) {
-  const given = [byOutbox(record), byStamp(record), byMessageId(record, item)].flatMap((it) => (it ? checked(it) : []));
-  return [attribute ? checked(byAttribute(record, attribute)) : given[0], ...given];
+function keyOf(found, subject) {
+  // A producer that forgets to set its UUID gives the all-zero one to each message.
+  const isWeak = !found.problem && (found.isWeak || isNil(found.id));
+  const given = isWeak ? givenIds(subject) : [found];
+  const { source, id, sentAt, problem } = given.find((it) => !it.problem && !isNil(it.id)) ?? given[given.length - 1];
+  if (problem) throw new Error(problem);
+  return { source, id: storedId(id), sentAt, isWeak, advice: found.advice ?? (isWeak ? NIL_ADVICE : undefined) };
 }
 
-/** @type {(record: SqsRecord, name: string) => Found} */
-function byAttribute(record, name) {
-  const { stringValue, binaryValue } = record.messageAttributes?.[name] ?? {};
+/**
+ * The ids that the message has got on its way. The earliest is first, because most of its copies have that one.
+ * @type {(subject: Subject) => Found[]}
+ */
+function givenIds(subject) {
+  const { raw, sns, eventBridge } = subject;
+  const sentAt = raw.attributes?.SentTimestamp;
+  const ofEventBridge = eventBridge && { source: eventBridge.source, id: eventBridge.id, sentAt };
+  const ofSns = sns && { source: sns.topicArn, id: sns.messageId, sentAt };
+  return [byOutbox(subject), ofEventBridge, ofSns, byStamp(subject), byMessageId(subject)].flatMap((it) => (it ? checked(it) : []));
+}
+
+/**
+ * The record's own attribute comes before that of an SNS envelope.
+ * @type {(subject: Subject, name: string) => Found}
+ */
+function byAttribute({ raw, record }, name) {
+  const stringValue = record.messageAttributes?.[name]?.stringValue;
+  const binaryValue = raw.messageAttributes?.[name]?.binaryValue;
   const bytes = typeof binaryValue === 'string' ? decode(binaryValue) : undefined;
   const id = String(stringValue ?? (bytes?.length === 16 ? uuid(bytes) : ''));
   const problem = id ? undefined : `its attribute "${name}" is not there, or no text or UUID; the producer must set it`;
-  return { source: name, id, sentAt: record.attributes?.SentTimestamp, problem };
+  return { source: name, id, problem, field: name };
 }
 
-/** @type {(record: SqsRecord) => Found | undefined} */
-function byOutbox(record) {
-  const id = text(record, 'inbox-id');
+/** @type {(subject: Subject) => Found | undefined} */
+function byOutbox({ raw, sns }) {
+  const id = text(raw, 'inbox-id') ?? sns?.attributes['inbox-id']?.value;
   if (id === undefined) return undefined;
   const problem = OUTBOX_ID.test(id) ? undefined : 'its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it';
   return { source: 'outbox', id, problem };
 }
 
-/** @type {(record: SqsRecord) => Found | undefined} */
-function byStamp(record) {
-  const stamp = text(record, 'inbox-redrive');
+/** @type {(subject: Subject) => Found | undefined} */
+function byStamp({ raw }) {
+  const stamp = text(raw, 'inbox-redrive');
   if (stamp === undefined) return undefined;
   const [, id, sentAt] = /^v1;([^;]+);(\d+)$/.exec(stamp) ?? [];
   if (id && BigInt(sentAt) < 2n ** 64n) return { source: 'sqs', id, sentAt };
   return { source: 'sqs', id: '', problem: 'its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>' };
 }
 
-/** @type {(record: SqsRecord, item?: Item) => Found} */
-function byMessageId({ messageId, attributes }, item) {
+/** @type {Find} */
+function byMessageId({ raw: { messageId, attributes }, item }) {
   const id = String((item ? item.id : messageId) ?? '');
   const problem = id ? undefined : 'it has no messageId; the producer must set one, or the function must take its key from a header';
   return { source: item?.source ?? 'sqs', id, sentAt: attributes?.SentTimestamp, problem };
@@ -90,11 +122,15 @@ function byMessageId({ messageId, attributes }, item) {
 
 /** @type {(found: Found) => Found} */
 function checked(found) {
-  const fits = (part) => !isBlank(part) && isStorable(part) && Buffer.byteLength(part) <= PART_BYTES_MAX;
   if (found.problem || (fits(found.source) && fits(storedId(found.id)))) return found;
-  const rule = `must be 1 to ${PART_BYTES_MAX} bytes of UTF-8, without a NUL, and not only white space`;
-  return { ...found, problem: `its id from "${found.source}" ${rule}; the producer must set another` };
+  return { ...found, problem: `its id from "${found.field ?? found.source}" ${PART_RULE}; the producer must set another` };
 }
+
+/**
+ * Whether a text can be the source or the id of a key.
+ * @type {(part: string) => boolean}
+ */
+const fits = (part) => !isBlank(part) && isStorable(part) && Buffer.byteLength(part) <= PART_BYTES_MAX;
 
 /** @type {(record: SqsRecord, name: string) => string | undefined} */
 function text(record, name) {
@@ -154,4 +190,7 @@ function checkConsumer(consumer) {
   }
 }
 
-module.exports = { checkConsumer, idempotencyKey, idsOf, isBlank, isNil, isPlain, isStorable, keyOf, storedId, uuid5 };
+module.exports = {
+  PART_RULE, byAttribute, byMessageId, checkConsumer, fits, givenIds, idOf, idempotencyKey, isBlank, isNil, isPlain, isStorable, keyOf,
+  storedId, uuid5,
+};

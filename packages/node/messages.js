@@ -2,18 +2,28 @@
 
 // The messages of a batch: their order, and their share of the time. It is the same on Postgres and on Redis.
 
+const { checkItems, checkRecords } = require('./decoded');
+const { identify } = require('./identify');
 const { recordOf } = require('./item');
-const { keyOf } = require('./key');
+const { READING_OPTIONS, readingOf } = require('./reading');
 const { itemsOf } = require('./source');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Item } from './item.js' */
-/** @import { Key } from './key.js' */
+/** @import { Found, Key } from './key.js' */
+/** @import { Reading } from './reading.js' */
+/** @import { EventBridgeEnvelope, SnsEnvelope } from './types/reading.js' */
 
 /**
  * @template {SqsRecord} [R=SqsRecord]
  * @typedef {object} Message
- * @property {R} record
+ * @property {R} record If envelopes were removed, a copy with the inner body and with SNS's attributes.
+ * @property {R} raw The record with its envelopes.
+ * @property {SnsEnvelope} [sns]
+ * @property {EventBridgeEnvelope} [eventBridge]
+ * @property {Found} [found] The id as the message has it.
+ * @property {string} [fingerprint] In hexadecimal. A message with a key lacks it only if a middleware has decoded the body.
+ * @property {boolean} [isIgnored] Whether it is S3's test message, which has a key, and for which no handler runs.
  * @property {string} outcome
  * @property {Key} [key]
  * @property {string} [group] Messages that share it run in order.
@@ -40,17 +50,21 @@ const OUTSIDE_OF_LAMBDA_MS = 30_000;
 
 /**
  * The messages of an event from any source. `isWhole` if the source takes no single record back.
- * @type {(event: any, attribute?: string) => { messages: Message[], isWhole: boolean }}
+ * @type {(event: any, reading: Reading) => { messages: Message[], isWhole: boolean }}
  */
-function read(event, attribute) {
+function read(event, reading) {
   const items = itemsOf(event);
-  if (items) return { messages: items.map((item, position) => readItem(item, position, attribute)), isWhole: true };
+  if (items) {
+    checkItems(items, reading);
+    return { messages: items.map((item, position) => readItem(item, position, reading)), isWhole: true };
+  }
   if (!Array.isArray(event?.Records) || !event.Records.every((record) => record?.messageId)) {
     throw new TypeError(
       'this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or Amazon MQ',
     );
   }
-  const messages = event.Records.map((record) => messageOf(record, attribute));
+  checkRecords(event.Records, reading);
+  const messages = event.Records.map((record) => identify(record, reading));
   if (messages.some(({ record }) => String(record.eventSourceARN).endsWith('.fifo'))) {
     // If one record does not name its group, all are one group, because it might belong to any.
     const areKnown = messages.every(({ record }) => record.attributes?.MessageGroupId != null);
@@ -59,20 +73,10 @@ function read(event, attribute) {
   return { messages, isWhole: false };
 }
 
-/** @type {(item: Item, position: number, attribute?: string) => Message} */
-function readItem(item, position, attribute) {
+/** @type {(item: Item, position: number, reading: Reading) => Message} */
+function readItem(item, position, reading) {
   const record = recordOf(item, position);
-  return { ...messageOf(record, attribute, item), group: record.attributes.MessageGroupId };
-}
-
-/** @type {(record: SqsRecord, attribute?: string, item?: Item) => Message} */
-function messageOf(record, attribute, item) {
-  try {
-    if (item && record.bytes === undefined) throw new Error('its data is not base64');
-    return { record, item, key: keyOf(record, attribute, item), outcome: 'not_started' };
-  } catch (error) {
-    return { record, item, error, outcome: 'poison' };
-  }
+  return { ...identify(record, reading, item), group: record.attributes.MessageGroupId };
 }
 
 /**
@@ -111,4 +115,4 @@ function share(left, waiting, time) {
   return waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
 }
 
-module.exports = { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, isSuspect, read, readItem, share, split };
+module.exports = { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, isSuspect, read, readItem, readingOf, share, split };

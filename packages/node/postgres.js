@@ -33,9 +33,9 @@ async function settle(consumer, messages, query) {
 
 /**
  * Finds the messages that have committed before this batch, under their key or under one that an earlier release gave them.
- * @type {(consumer: string, messages: Message[], attribute: string | undefined, query: Run) => Promise<void>}
+ * @type {(consumer: string, messages: Message[], reading: import('./reading.js').Reading, query: Run) => Promise<void>}
  */
-async function findDuplicates(consumer, messages, attribute, query) {
+async function findDuplicates(consumer, messages, reading, query) {
   /** @type {Run} */
   const tolerant = async (sql) => {
     try {
@@ -57,7 +57,7 @@ async function findDuplicates(consumer, messages, attribute, query) {
   const [together, singly] = /** @type {{ message: Message, key: FormerKey }[][]} */ ([[], []]);
   for (const message of messages.filter(isOpen)) {
     if (message.key && isPlain(message.key.id)) together.push({ message, key: message.key });
-    for (const key of formerKeys(message, attribute)) (isAscii(key) ? together : singly).push({ message, key });
+    for (const key of formerKeys(message, reading)) (isAscii(key) ? together : singly).push({ message, key });
   }
   await ask(together, query);
   for (const it of singly) if (isOpen(it.message)) await ask([it], tolerant);

@@ -4,7 +4,7 @@
 
 const { randomUUID } = require('./builtin').crypto;
 const { checkConsumer, idempotencyKey } = require('./key');
-const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, split } = require('./messages');
+const { OUTSIDE_OF_LAMBDA_MS, RESERVE_MS, read, readingOf, split } = require('./messages');
 const { ask, keptMs, nameOf, within } = require('./redis-store');
 const { count, warnOfNil } = require('./report');
 const { printable, reason } = require('./setup');
@@ -37,10 +37,11 @@ function onceOnRedis(consumer, client, handler, { attribute, concurrency, retent
   if (!Number.isInteger(concurrency) || concurrency < 1) {
     throw new TypeError('concurrency (or LAMBDA_INBOX_CONCURRENCY) must be a whole number, at least 1');
   }
+  const reading = readingOf({ attribute });
   const kept = keptMs(retention);
 
   return async (event, context) => {
-    const { messages, isWhole } = read(event, attribute);
+    const { messages, isWhole } = read(event, reading);
     if (isWhole) throw new TypeError('the inbox on Redis takes only events of SQS; other sources need exactlyOnce and Postgres');
     const ends = Date.now() + (context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS);
     warnOfNil(consumer, messages);

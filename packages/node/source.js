@@ -2,7 +2,8 @@
 
 // Reads the events of Kinesis, DynamoDB streams, Kafka, RabbitMQ and ActiveMQ, as the Rust library does.
 
-const { createHash } = require('node:crypto');
+const { createHash } = require('./builtin').crypto;
+const { unmarshalled } = require('./decoded');
 const { decode, utf8 } = require('./item');
 const { isBlank, isNil } = require('./key');
 
@@ -62,7 +63,7 @@ function kinesis(records) {
 function dynamodb(record) {
   const group = sorted(record?.dynamodb?.Keys ?? lacks('Keys'));
   const sentAt = time(record.dynamodb.ApproximateCreationDateTime, 1000);
-  return { ...ofStream('dynamodb', record), id: needed(record, 'eventID'), group, sentAt, data: encode(JSON.stringify(record)) };
+  return { ...ofStream('dynamodb', record), id: needed(record, 'eventID'), group, sentAt, data: encode(JSON.stringify(record, unmarshalled)) };
 }
 
 /**
@@ -187,7 +188,7 @@ function protobuf(message) {
  * @type {(value: any) => string}
  */
 function sorted(value) {
-  if (!isObject(value)) return JSON.stringify(value);
+  if (!isObject(value)) return JSON.stringify(value, unmarshalled);
   const all = fields(value).sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
   return `{${all.map(([name, it]) => `${JSON.stringify(name)}:${sorted(it)}`)}}`;
 }

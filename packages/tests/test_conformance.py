@@ -12,6 +12,8 @@ sys.path.insert(0, str(ROOT / "packages/python"))
 from lambda_inbox._key import idempotency_key
 from lambda_inbox._messages import read_event
 from lambda_inbox._parking import row_id
+from lambda_inbox._reading import reading_of
+from lambda_inbox._strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
 
 FOLDER = ROOT / "tests/conformance"
 CASES = [case for path in sorted(FOLDER.glob("*.json")) for case in json.loads(path.read_bytes())]
@@ -40,7 +42,7 @@ def observe(message):
     """All that a case can expect of a record."""
     record, item, key = message.record, message.item, message.key
     seen = {"poison": key is None, "key": key and [key.source, key.id], "group": message.group, "row_id": row_id("payments", message)}
-    seen["ignored"] = False
+    seen["ignored"], seen["fingerprint"] = message.is_ignored, message.fingerprint
     seen["parked"] = item and json.loads(item.to_json())
     if not key:
         return seen
@@ -52,7 +54,7 @@ def observe(message):
         seen["json"] = json.loads(body)
     except (TypeError, ValueError):
         seen["json"] = None
-    attributes = (record.get("messageAttributes") or {}).items()
+    attributes = (message.raw.get("messageAttributes") or {}).items()
     sent_at = str((record.get("attributes") or {}).get("SentTimestamp"))
     return seen | {
         "id": record["messageId"],
@@ -63,13 +65,29 @@ def observe(message):
     }
 
 
+def options_of(settings):
+    """The options that a case's settings stand for."""
+    get = settings.get
+    keys = {
+        "attribute": Attribute(get("attribute"), get("scope")),
+        "json_pointer": JsonPointer(get("json_pointer"), get("scope"), get("scope_at")),
+        "sns_id": SnsId(),
+        "event_bridge_id": EventBridgeId(get("replays_run_again", False)),
+        "deduplication_id": DeduplicationId(get("asserted_unique", False)),
+        "ignoring_attributes": MessageId(ignoring_attributes=True),
+    }
+    others = {name: value for name, value in settings.items() if name in ("unwrap", "may_differ", "handles_s3_test_events")}
+    return {"key": next((key for name, key in keys.items() if name in settings), None), **others}
+
+
 def differences(case):
     """Each field that is not as expected, with a text that says how."""
     settings, expected = case.get("settings", {}), case.get("records", [])
-    if settings.keys() - {"attribute"}:
+    if "edi" in settings:
         return [(field, "the package lacks a setting") for record in [["records"], *expected] for field in record]
+    reading = reading_of(**options_of(settings), needs_text=True)
     try:
-        messages, _ = read_event(case["event"], settings.get("attribute"))
+        messages, _ = read_event(case["event"], reading)
     except TypeError as error:
         words = case.get("refused")
         return [] if words is True or (words and words in str(error)) else [("refused", str(error))]

@@ -18,6 +18,7 @@ from ._key import Key, check_consumer, is_plain, key_of, system_attribute
 from ._messages import Message, _is_suspect, _message, _place, _read
 from ._parking import Parking, is_hopeless
 from ._postgres import _give_up, _insist, _settle
+from ._reading import reading_of
 from ._redis import once_on_redis
 from ._report import _count, _explain, _text, log
 from ._setup import FIX, first_line, name_the_fix
@@ -57,6 +58,7 @@ def exactly_once(consumer: str, query: Any, *, attribute: str | None = None) -> 
     """
     check_consumer(consumer)
     _check(query, "query")
+    reading = reading_of(attribute=attribute)
 
     def decorate(handler: Handler) -> Function:
         loop = None
@@ -65,7 +67,7 @@ def exactly_once(consumer: str, query: Any, *, attribute: str | None = None) -> 
         def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
             nonlocal loop
             total = context.get_remaining_time_in_millis() / 1000 if context else OUTSIDE_OF_LAMBDA
-            answer = _run(Invocation(consumer, query, handler, attribute, context, total, time.monotonic() + total), event)
+            answer = _run(Invocation(consumer, query, handler, reading, context, total, time.monotonic() + total), event)
             if not inspect.iscoroutinefunction(handler):
                 response: dict[str, Any] = _finish(answer)
                 return response

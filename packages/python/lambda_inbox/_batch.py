@@ -12,6 +12,7 @@ from ._handler import RESERVE, Handler, _attempt
 from ._messages import Message, _is_suspect, _place, read_event, read_item
 from ._parking import Parking, is_hopeless
 from ._postgres import _insist, _settle, find_duplicates
+from ._reading import Reading
 from ._report import _count, _explain, _warn_of_nil, log
 from ._setup import printable
 from ._shared_name import check_name
@@ -40,7 +41,7 @@ class Invocation:
     consumer: str
     query: Any
     handler: Handler
-    attribute: str | None
+    reading: Reading
     context: Any
     # How long it may take, in seconds.
     total: float
@@ -48,7 +49,7 @@ class Invocation:
 
 
 async def _run(invocation: Invocation, event: object) -> dict[str, Any]:
-    messages, is_whole = read_event(event, invocation.attribute)
+    messages, is_whole = read_event(event, invocation.reading)
     if is_whole:
         await _run_whole(invocation, messages)
         # This means success to every mapping, with or without ReportBatchItemFailures.
@@ -60,7 +61,7 @@ async def _run(invocation: Invocation, event: object) -> dict[str, Any]:
 
 async def _run_whole(invocation: Invocation, messages: list[Message]) -> None:
     """For a source that takes no single record back: raises unless each has committed or is parked."""
-    consumer, query, attribute = invocation.consumer, invocation.query, invocation.attribute
+    consumer, query, reading = invocation.consumer, invocation.query, invocation.reading
     parking = Parking(consumer, query)
     are_due = await parking.look_up(messages, lambda sql, fix: _insist(consumer, query, sql, fix))
     await _run_batch(invocation, messages, parking)
@@ -71,7 +72,7 @@ async def _run_whole(invocation: Invocation, messages: list[Message]) -> None:
         )
     # They come last and change no response, so that they cannot hold up the source.
     while are_due and (seconds := invocation.ends - time.monotonic()) > RESERVE:
-        due = await parking.take_due(seconds, lambda item, position: read_item(item, position, attribute))
+        due = await parking.take_due(seconds, lambda item, position: read_item(item, position, reading))
         if due:
             await _run_batch(invocation, due, parking, were_due=True)
         are_due = bool(due) and not any(message.is_open for message in due)
@@ -90,7 +91,7 @@ async def _run_batch(invocation: Invocation, messages: list[Message], parking: P
     # The other sources need each outcome at once: a group waits for it, or a failure must be noted.
     settles_each = is_ordered or parking is not None
     # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
-    await find_duplicates(consumer, messages, invocation.attribute, query)
+    await find_duplicates(consumer, messages, invocation.reading, query)
     if messages:
         await check_name(consumer, messages[0].record.get("eventSourceARN"), query)
     was_any_stopped, least_part = False, total / TURNS_MAX

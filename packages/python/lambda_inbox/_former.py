@@ -7,8 +7,9 @@ import re
 from dataclasses import dataclass
 
 from ._item import Record
-from ._key import Found, _text, ids_of, is_blank, is_nil, is_plain, is_storable, stored_id
+from ._key import Found, Subject, _text, given_ids, is_blank, is_nil, is_plain, is_storable, stored_id
 from ._messages import Message
+from ._reading import Reading
 
 # What the last release took for an all-zero id, an outbox's id and a stamp.
 NIL = re.compile(r"(?ai)\s*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?\s*")
@@ -25,10 +26,12 @@ class FormerKey:
     deliveries: list[str] | None
 
 
-def former_keys(message: Message, attribute: str | None) -> list[FormerKey]:
+def former_keys(message: Message, reading: Reading) -> list[FormerKey]:
     """Empty for nearly all messages."""
-    record, item, key = message.record, message.item, message.key
-    found, *given = ids_of(record, attribute, item)
+    record, item, key, found, attribute = message.raw, message.item, message.key, message.found, reading.attribute
+    if not found:
+        return []
+    given = given_ids(Subject(record, record, item))
     stamped = [stored_id(it.id) for it in given if it.source == "sqs" and not it.problem]
     deliveries = list(filter(is_storable, dict.fromkeys([str(record["messageId"]), *stamped])))
     ids = [found]
@@ -36,17 +39,17 @@ def former_keys(message: Message, attribute: str | None) -> list[FormerKey]:
         # No release has stored such an id for a source other than SQS, where a MessageId is ASCII.
         deliveries = [] if item else list(filter(is_plain, deliveries))
         ids += _replacements(record, given) if attribute else []
-    if item and attribute in item.former_headers:
-        ids.append(Found(found.source, item.former_headers[found.source]))
+    if item and attribute and attribute in item.former_headers:
+        ids.append(Found(found.source, item.former_headers[attribute]))
 
     def is_the_key(it: Found) -> bool:
         # Each locale trims the white space of ASCII.
         return key is not None and (it.source, stored_id(it.id) if it.id.isascii() else it.id) == (key.source, key.id)
 
     keys = [
-        FormerKey(it.source, it.id, deliveries if is_nil(it.id) or is_blank(it.id) else None)
+        FormerKey(it.source, it.id, deliveries if it.is_weak or is_nil(it.id) or is_blank(it.id) else None)
         for it in ids
-        if it.id and is_storable(it.id) and not is_the_key(it)
+        if it.id and is_storable(it.source) and is_storable(it.id) and not is_the_key(it)
     ]
     return [it for it in keys if it.deliveries != []]
 

@@ -78,6 +78,11 @@ def record_of(item: Item, position: int) -> Record:
     return record
 
 
+def text_of(record: Record) -> str | None:
+    """None if the record has no body, if that is no text, or if a middleware has decoded it."""
+    return record["body"] if "body" in record and isinstance(record["body"], str) else None
+
+
 class _Record(dict[str, Any]):
     def __missing__(self, name: str) -> NoReturn:
         raise Permanent('the body is not UTF-8 text; read record["bytes"]') if name == "body" else KeyError(name)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import hashlib
 import re
 import uuid
-from dataclasses import dataclass, replace
-from typing import Any
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
 
+from ._envelope import EventBridgeEnvelope, SnsEnvelope
 from ._item import Item, Record, _decode
 
 # Unicode's white space, which differs from \s.
@@ -21,6 +23,12 @@ TIMED = "[0-9a-f]{8}-[0-9a-f]{4}-[167][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}"
 OUTBOX_ID = "(?ai)" + "|".join(["(urn:uuid:)?" + TIMED, "[{]" + TIMED + "[}]", TIMED.replace("}-", "}")])
 
 PART_BYTES_MAX = 512
+PART_RULE = f"must be 1 to {PART_BYTES_MAX} bytes of UTF-8, without a NUL, and not only white space"
+
+NIL_ADVICE = (
+    "the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the id that AWS gave them, so a "
+    "producer's retry is booked again: let the producer set a new id for each event"
+)
 
 IDEMPOTENCY_KEYS = bytes.fromhex("6c616d6264615d698e626f7800000001")
 
@@ -30,35 +38,64 @@ class Key:
     source: str
     id: str
     sent_at: str = ""
-    # Whether it replaces an all-zero id.
+    # Whether it replaces an id that does not tell messages apart.
     is_weak: bool = False
+    # A warning about the producer's ids, for the log.
+    advice: str = ""
 
 
-@dataclass(frozen=True)
-class Found:
-    """An id as the message has it, and why it cannot be a key, if so."""
+class Found(NamedTuple):
+    """An id as the message has it. `problem` says why it cannot be a key, and `field` names its place if the source does not."""
 
     source: str
     id: str
     sent_at: str = ""
     problem: str = ""
+    field: str = ""
+    is_weak: bool = False
+    advice: str = ""
 
 
-def key_of(record: Record, attribute: str | None, item: Item | None = None) -> Key:
-    """Raises a ValueError if the message has no key. A record has an item if it is not from SQS."""
-    found, *given = ids_of(record, attribute, item)
+class Subject(NamedTuple):
+    """What a key is read from. `raw` is the record with its envelopes, and `record` without. Only a record of SQS has no item."""
+
+    raw: Record
+    record: Record
+    item: Item | None = None
+    text: str | None = None
+    sns: SnsEnvelope | None = None
+    event_bridge: EventBridgeEnvelope | None = None
+
+
+# It may also raise a ValueError or Permanent, if there is no id.
+Find = Callable[[Subject], Found]
+
+
+def id_of(subject: Subject, find: Find | None) -> Found:
+    """The id that the consumer asks for."""
+    if find:
+        return _checked(find(subject)._replace(sent_at=system_attribute(subject.raw, "SentTimestamp")))
+    return _checked(_by_outbox(subject) or _by_stamp(subject.raw) or by_message_id(subject))
+
+
+def key_of(found: Found, subject: Subject) -> Key:
+    """Raises a ValueError if the id cannot be a key."""
+    advice = found.advice
     # A producer that forgets to set its UUID gives the all-zero one to each message.
-    if is_weak := not found.problem and is_nil(found.id):
+    if is_weak := not found.problem and (found.is_weak or is_nil(found.id)):
+        given, advice = given_ids(subject), advice or NIL_ADVICE
         found = next((it for it in given if not it.problem and not is_nil(it.id)), given[-1])
     if found.problem:
         raise ValueError(found.problem)
-    return Key(found.source, stored_id(found.id), found.sent_at, is_weak)
+    return Key(found.source, stored_id(found.id), found.sent_at, is_weak, advice)
 
 
-def ids_of(record: Record, attribute: str | None, item: Item | None) -> list[Found]:
-    """First the id that the consumer asks for. Then those that the message has got on its way, the earliest first."""
-    given = [_checked(it) for it in (_by_outbox(record), _by_stamp(record), _by_message_id(record, item)) if it]
-    return [_checked(_by_attribute(record, attribute)) if attribute else given[0], *given]
+def given_ids(subject: Subject) -> list[Found]:
+    """The ids that the message has got on its way. The earliest is first, because most of its copies have that one."""
+    sns, event, sent_at = subject.sns, subject.event_bridge, system_attribute(subject.raw, "SentTimestamp")
+    of_event_bridge = Found(event.source, event.id, sent_at) if event else None
+    of_sns = Found(sns.topic_arn, sns.message_id, sent_at) if sns else None
+    return [_checked(it) for it in (_by_outbox(subject), of_event_bridge, of_sns, _by_stamp(subject.raw), by_message_id(subject)) if it]
 
 
 def idempotency_key(consumer: str, key: Key) -> str:
@@ -101,18 +138,33 @@ def system_attribute(record: Record, name: str) -> str:
     return _field(record.get("attributes"), name)
 
 
-def _by_attribute(record: Record, name: str) -> Found:
-    attribute = _get(record.get("messageAttributes"), name)
-    id, binary = _field(attribute, "stringValue"), _decode(_field(attribute, "binaryValue"))
+def fits(part: str) -> bool:
+    """Whether a text can be the source or the id of a key."""
+    return not is_blank(part) and is_storable(part) and len(part.encode()) <= PART_BYTES_MAX
+
+
+def by_attribute(subject: Subject, name: str) -> Found:
+    """The record's own attribute comes before that of an SNS envelope."""
+    attribute, own = (_get(it.get("messageAttributes"), name) for it in (subject.record, subject.raw))
+    id, binary = _field(attribute, "stringValue"), _decode(_field(own, "binaryValue"))
     if _get(attribute, "stringValue") is None and binary and len(binary) == 16:
         id = str(uuid.UUID(bytes=binary))
     problem = "" if id else f'its attribute "{name}" is not there, or no text or UUID; the producer must set it'
-    return Found(name, id, system_attribute(record, "SentTimestamp"), problem)
+    return Found(name, id, problem=problem, field=name)
 
 
-def _by_outbox(record: Record) -> Found | None:
-    if (id := _text(record, "inbox-id")) is None:
-        return None
+def by_message_id(subject: Subject) -> Found:
+    record, item = subject.raw, subject.item
+    id = item.id or "" if item else _field(record, "messageId")
+    problem = "" if id else "it has no messageId; the producer must set one, or the function must take its key from a header"
+    return Found(item.source if item else "sqs", id, system_attribute(record, "SentTimestamp"), problem)
+
+
+def _by_outbox(subject: Subject) -> Found | None:
+    if (id := _text(subject.raw, "inbox-id")) is None:
+        if not subject.sns or "inbox-id" not in subject.sns.attributes:
+            return None
+        id = subject.sns.attributes["inbox-id"].value
     if re.fullmatch(OUTBOX_ID, id.strip(WHITE_SPACE)):
         return Found("outbox", id)
     return Found("outbox", id, problem='its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it')
@@ -127,18 +179,10 @@ def _by_stamp(record: Record) -> Found | None:
     return Found("sqs", "", problem='its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>')
 
 
-def _by_message_id(record: Record, item: Item | None) -> Found:
-    id = item.id or "" if item else _field(record, "messageId")
-    problem = "" if id else "it has no messageId; the producer must set one, or the function must take its key from a header"
-    return Found(item.source if item else "sqs", id, system_attribute(record, "SentTimestamp"), problem)
-
-
 def _checked(found: Found) -> Found:
-    parts = found.source, stored_id(found.id)
-    if found.problem or all(not is_blank(it) and is_storable(it) and len(it.encode()) <= PART_BYTES_MAX for it in parts):
+    if found.problem or (fits(found.source) and fits(stored_id(found.id))):
         return found
-    rule = f"must be 1 to {PART_BYTES_MAX} bytes of UTF-8, without a NUL, and not only white space"
-    return replace(found, problem=f'its id from "{found.source}" {rule}; the producer must set another')
+    return found._replace(problem=f'its id from "{found.field or found.source}" {PART_RULE}; the producer must set another')
 
 
 def _text(record: Record, name: str) -> str | None:

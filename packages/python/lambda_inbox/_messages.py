@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from ._item import Item, Record, record_of
-from ._key import Key, _get, key_of, system_attribute
+from ._body import with_advice
+from ._decoded import as_sent, check_items, has_decoded_body, refuse_decoded
+from ._envelope import EventBridgeEnvelope, SnsEnvelope, is_s3_test_event
+from ._identify import check_base64, fingerprint, unwrapped
+from ._item import Item, Permanent, Record, record_of, text_of
+from ._key import Found, Key, Subject, _get, by_message_id, id_of, key_of, system_attribute
+from ._reading import Reading
 from ._source import items_of
 
 
 @dataclass
 class Message:
+    # If envelopes were removed, a copy with the inner body and with SNS's attributes.
     record: Record
     group: str | None = None
     key: Key | None = None
@@ -32,6 +38,16 @@ class Message:
     had_row: bool = False
     is_noted: bool = False
     is_parked: bool = False
+    # The record with its envelopes, and those that were removed.
+    raw: Record = field(default_factory=dict)
+    sns: SnsEnvelope | None = None
+    event_bridge: EventBridgeEnvelope | None = None
+    # The id as the message has it.
+    found: Found | None = None
+    # In hexadecimal. A message with a key lacks it only if a middleware has decoded the body.
+    fingerprint: str | None = None
+    # Whether it is S3's test message, which has a key, and for which no handler runs.
+    is_ignored: bool = False
 
     @property
     def is_open(self) -> bool:
@@ -39,27 +55,31 @@ class Message:
         return not self.done and not self.is_parked
 
 
-def read_event(event: object, attribute: str | None) -> tuple[list[Message], bool]:
+def read_event(event: object, reading: Reading) -> tuple[list[Message], bool]:
     """The messages of an event from any source, and whether that source takes no single record back."""
+    event = as_sent(event)
     if (items := items_of(event)) is None:
-        return _read(event, attribute), False
-    return [read_item(item, position, attribute) for position, item in enumerate(items)], True
+        return _read(event, reading), False
+    check_items(items, reading.needs_text)
+    return [read_item(item, position, reading) for position, item in enumerate(items)], True
 
 
-def read_item(item: Item, position: int, attribute: str | None) -> Message:
-    message = _message(record_of(item, position), attribute, item)
+def read_item(item: Item, position: int, reading: Reading) -> Message:
+    message = _message(record_of(item, position), reading, item)
     message.group = message.record["attributes"].get("MessageGroupId")
     return message
 
 
-def _read(event: object, attribute: str | None) -> list[Message]:
+def _read(event: object, reading: Reading) -> list[Message]:
     records = event.get("Records") if isinstance(event, dict) else None
     if not isinstance(records, list) or not all(_get(record, "messageId") for record in records):
         raise TypeError(
             "this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or "
             "Amazon MQ"
         )
-    messages = [_message(record, attribute) for record in records]
+    if reading.needs_text and any(map(has_decoded_body, records)):
+        refuse_decoded()
+    messages = [_message(record, reading) for record in records]
     if any(str(record.get("eventSourceARN")).endswith(".fifo") for record in records):
         # If one record does not name its group, all are one group, because it might belong to any.
         are_known = all(_get(record.get("attributes"), "MessageGroupId") is not None for record in records)
@@ -68,14 +88,20 @@ def _read(event: object, attribute: str | None) -> list[Message]:
     return messages
 
 
-def _message(record: Record, attribute: str | None, item: Item | None = None) -> Message:
-    message = Message(record, item=item)
+def _message(record: Record, reading: Reading, item: Item | None = None) -> Message:
+    message, subject = Message(record, raw=record, item=item), Subject(record, record, item, text_of(record))
     try:
-        if item and "bytes" not in record:
-            raise ValueError("its data is not base64")
-        message.key = key_of(record, attribute, item)
-    except ValueError as error:
-        message.outcome, message.error = "poison", error
+        # S3's test message lacks the key's field. Each queue may get a copy, so its key is the MessageId.
+        message.is_ignored = reading.ignores_s3_test_events and is_s3_test_event(subject.text)
+        if reading.envelopes and not message.is_ignored:
+            subject = unwrapped(subject, reading.envelopes)
+            message.record, message.sns, message.event_bridge = subject.record, subject.sns, subject.event_bridge
+        message.found = id_of(subject, by_message_id if message.is_ignored else reading.find)
+        check_base64(subject)
+        message.key = key_of(message.found, subject)
+        message.fingerprint = fingerprint(subject, message.found, reading)
+    except (ValueError, Permanent) as error:
+        message.outcome, message.error = "poison", ValueError(with_advice(str(error), subject.record))
     return message
 
 

@@ -11,6 +11,7 @@ from ._driver import _execute, _first, _roll_back
 from ._former import FormerKey, former_keys
 from ._key import Key, is_plain
 from ._messages import Message
+from ._reading import Reading
 from ._report import _count, _text, log
 from ._setup import FIX, is_unstorable, name_the_fix
 from ._sql import committed_sql
@@ -26,7 +27,7 @@ async def _settle(consumer: str, messages: list[Message], query: Any) -> None:
         message.done = committed
 
 
-async def find_duplicates(consumer: str, messages: list[Message], attribute: str | None, query: Any) -> None:
+async def find_duplicates(consumer: str, messages: list[Message], reading: Reading, query: Any) -> None:
     """Finds the messages that have committed before this batch, under their key or under one that an earlier release gave them."""
 
     async def tolerant(sql: str) -> Any:
@@ -50,7 +51,7 @@ async def find_duplicates(consumer: str, messages: list[Message], attribute: str
     together: list[tuple[Message, Key | FormerKey]] = [(m, m.key) for m in messages if m.is_open and m.key and is_plain(m.key.id)]
     singly: list[tuple[Message, Key | FormerKey]] = []
     for message in messages:
-        for key in former_keys(message, attribute) if message.is_open else []:
+        for key in former_keys(message, reading) if message.is_open else []:
             is_ascii = all(it.isascii() for it in (key.source, key.id, *(key.deliveries or [])))
             (together if is_ascii else singly).append((message, key))
     await ask(together, query)

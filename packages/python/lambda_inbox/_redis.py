@@ -19,6 +19,7 @@ from ._handler import RESERVE, Stopped, _stopped_after
 from ._item import Record
 from ._key import check_consumer, idempotency_key
 from ._messages import Message, _place, read_event
+from ._reading import reading_of
 from ._redis_store import ask, kept_ms, name_of
 from ._report import _count, _text, _warn_of_nil, log
 from ._setup import printable
@@ -67,12 +68,12 @@ def once_on_redis(
     check_consumer(consumer)
     if not hasattr(client, "pipeline"):
         raise TypeError("once_on_redis takes a name, and a client of redis-py or valkey-py")
-    kept = kept_ms(retention)
+    reading, kept = reading_of(attribute=attribute), kept_ms(retention)
 
     def decorate(handler: RedisHandler) -> Function:
         @wraps(handler)
         def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
-            messages, is_whole = read_event(event, attribute)
+            messages, is_whole = read_event(event, reading)
             if is_whole:
                 raise TypeError("the inbox on Redis takes only events of SQS; other sources need exactly_once and Postgres")
             total = context.get_remaining_time_in_millis() / 1000 if context else OUTSIDE_OF_LAMBDA

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
+from ._decoded import refuse_decoded
 from ._item import Item, _decode, _utf8
 from ._key import _get, is_blank, is_nil
 
@@ -204,7 +205,7 @@ def _needed(fields: Any, name: str) -> str:
 
 def _json(value: Any, sort_keys: bool = False) -> str:
     """Without spaces. A lone surrogate stays an escape."""
-    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=sort_keys)
+    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=sort_keys, default=refuse_decoded)
     return text.encode(errors="backslashreplace").decode()
 
 

@@ -8,7 +8,7 @@ const { join } = require('node:path');
 const { test } = require('node:test');
 const { isDeepStrictEqual } = require('node:util');
 const { idempotencyKey } = require('../../node/key');
-const { read } = require('../../node/messages');
+const { read, readingOf } = require('../../node/messages');
 const { rowId } = require('../../node/parking');
 
 const FOLDER = join(__dirname, '../../../tests/conformance');
@@ -39,13 +39,13 @@ function mistakes(it) {
 
 /** All that a case can expect of a record. */
 function observe(message) {
-  const { record, item, key, group } = message;
+  const { record, raw, item, key, group } = message;
   const seen = { poison: !key, key: key ? [key.source, key.id] : null, group: group ?? null, row_id: rowId('payments', message) ?? null };
-  seen.ignored = false;
+  Object.assign(seen, { ignored: Boolean(message.isIgnored), fingerprint: message.fingerprint });
   seen.parked = JSON.parse(JSON.stringify(item ?? null));
   if (!key) return seen;
   const body = record.bytes === null ? null : orElse(() => record.body ?? null, { base64: record.bytes?.toString('base64') });
-  const attributes = Object.entries(record.messageAttributes ?? {}).map(([name, it]) => [name, valueOf(it)]);
+  const attributes = Object.entries(raw.messageAttributes ?? {}).map(([name, it]) => [name, valueOf(it)]);
   return {
     ...seen,
     id: record.messageId,
@@ -67,12 +67,28 @@ function orElse(get, otherwise) {
   }
 }
 
+/** The options that a case's settings stand for. */
+function optionsOf(it) {
+  const keys = {
+    attribute: { attribute: it.attribute, scope: it.scope },
+    json_pointer: { pointer: it.json_pointer, scope: it.scope, scopeAt: it.scope_at },
+    sns_id: { id: 'sns' },
+    event_bridge_id: { id: 'eventBridge', replaysRunAgain: it.replays_run_again },
+    deduplication_id: { id: 'deduplication', assertedUnique: it.asserted_unique },
+    ignoring_attributes: { id: 'message', ignoringAttributes: true },
+  };
+  const key = keys[Object.keys(keys).find((name) => name in it)];
+  const unwrap = it.unwrap?.map((name) => name.replace('_b', 'B'));
+  return { key, unwrap, mayDiffer: it.may_differ, handlesS3TestEvents: it.handles_s3_test_events };
+}
+
 /** Each field that is not as expected, with a text that says how. */
-function differences({ settings: { attribute, ...unknown } = {}, event, records = [], refused }) {
-  if (Object.keys(unknown).length) return ['records', ...records.flatMap(Object.keys)].map((field) => [field, 'the package lacks a setting']);
+function differences({ settings = {}, event, records = [], refused }) {
+  if (settings.edi) return ['records', ...records.flatMap(Object.keys)].map((field) => [field, 'the package lacks a setting']);
+  const reading = readingOf(optionsOf(settings), { needsText: true });
   let messages;
   try {
-    ({ messages } = read(event, attribute));
+    ({ messages } = read(event, reading));
   } catch (error) {
     return refused === true || (refused && error.message.includes(refused)) ? [] : [['refused', error.message]];
   }

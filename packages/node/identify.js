@@ -1,0 +1,70 @@
+'use strict';
+
+// Gives a record its key and its fingerprint, or the reason why it can never run.
+
+const { withAdvice } = require('./body');
+const { hasDecodedBody } = require('./decoded');
+const { isS3TestEvent, unwrap } = require('./envelope');
+const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
+const { decode, textOf } = require('./item');
+const { byMessageId, idOf, keyOf } = require('./key');
+
+/** @import { SqsRecord } from './index.js' */
+/** @import { Item } from './item.js' */
+/** @import { Found, Subject } from './key.js' */
+/** @import { Message } from './messages.js' */
+/** @import { Reading } from './reading.js' */
+
+/**
+ * A record has an item if it is not from SQS.
+ * @type {(raw: SqsRecord, reading: Reading, item?: Item) => Message}
+ */
+function identify(raw, reading, item) {
+  /** @type {Subject} */
+  const subject = { raw, record: raw, item, text: textOf(raw) };
+  /** @type {Message} */
+  const message = { raw, record: raw, item, outcome: 'not_started' };
+  try {
+    // S3's test message lacks the key's field. Each queue may get a copy, so its key is the MessageId.
+    message.isIgnored = reading.ignoresS3TestEvents && isS3TestEvent(subject.text);
+    if (reading.envelopes.length && !message.isIgnored) {
+      unwrap(subject, reading.envelopes);
+      subject.record = unwrapped(subject);
+      Object.assign(message, { record: subject.record, sns: subject.sns, eventBridge: subject.eventBridge });
+    }
+    message.found = idOf(subject, message.isIgnored ? byMessageId : reading.find);
+    checkBase64(subject);
+    message.key = keyOf(message.found, subject);
+    message.fingerprint = fingerprint(subject, message.found, reading);
+  } catch (/** @type {any} */ error) {
+    Object.assign(message, { outcome: 'poison', error: new Error(withAdvice(error.message, subject.record)) });
+  }
+  return message;
+}
+
+/** @type {(subject: Subject) => SqsRecord} */
+function unwrapped({ raw, item, text = '', sns }) {
+  const published = Object.entries(sns?.attributes ?? {}).map(([name, { dataType, value }]) => {
+    return [name, dataType === 'Binary' ? { dataType, binaryValue: value } : { dataType, stringValue: value }];
+  });
+  const own = Object.entries(raw.messageAttributes ?? {}).filter(([, attribute]) => attribute != null);
+  return { ...raw, body: text, ...(item && { bytes: Buffer.from(text) }), messageAttributes: Object.fromEntries([...published, ...own]) };
+}
+
+/** @type {(subject: Subject) => void} */
+function checkBase64({ raw, item }) {
+  if (item && raw.bytes === undefined) throw new Error('its data is not base64');
+  // Sample events have a placeholder as the binaryValue of a text attribute.
+  const isBad = (it) => it?.stringValue == null && typeof it?.binaryValue === 'string' && !decode(it.binaryValue);
+  if (Object.values(raw.messageAttributes ?? {}).some(isBad)) throw new Error('it has a binary attribute that is not base64');
+}
+
+/** @type {(subject: Subject, found: Found, reading: Reading) => string | undefined} */
+function fingerprint({ raw, item, text }, found, { mayDiffer }) {
+  // AWS writes the body of a DynamoDB record, and may add a field between two deliveries.
+  if (item?.source.startsWith('dynamodb:') && found.source === item.source && !found.field) return fingerprintOfBytes(found.id);
+  if (item && text === undefined) return fingerprintOfBytes(raw.bytes ?? '');
+  return !item && hasDecodedBody(raw) ? undefined : fingerprintOf(text ?? '', mayDiffer);
+}
+
+module.exports = { identify };

@@ -1,0 +1,46 @@
+"""Recognises an event that a middleware has decoded, such as Powertools' parser. The text that was sent is lost then. If we need it, we
+refuse the whole event, because the fault is the function's and no record should be parked for it."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, NoReturn
+
+from ._item import Item, Record, _decode, _utf8
+
+
+def refuse_decoded(_value: object = None) -> NoReturn:
+    raise TypeError(
+        "a middleware has decoded the records of this event, and the inbox needs them as Lambda sends them; remove that middleware "
+        "from this function, such as Powertools' event_parser, and give the model to create_inbox as its schema"
+    )
+
+
+def as_sent(event: Any) -> Any:
+    """Powertools' data classes keep the event. Its parser gives a model, or with an envelope a list of bodies."""
+    if hasattr(event, "model_dump") or (isinstance(event, list) and event):
+        refuse_decoded()
+    return getattr(event, "raw_event", event)
+
+
+def has_decoded_body(record: Record) -> bool:
+    """For a record of SQS."""
+    return not isinstance(record.get("body"), (str, type(None)))
+
+
+def check_items(items: list[Item], needs_text: bool) -> None:
+    if items and items[0].source.startswith("dynamodb:"):
+        if needs_text and not all(_is_typed(json.loads(item.group or "")) for item in items):
+            refuse_decoded()
+        return
+    # AWS always sends base64. A decoded text can be base64 by chance, but then it hardly stands for a text itself.
+    bodies = [item.data for item in items if item.data]
+    broken = [data for data in bodies if _decode(data) is None]
+    if broken and (re.search("[^A-Za-z0-9+/=]", "".join(broken)) or not any(_utf8(_decode(data)) for data in bodies)):
+        refuse_decoded()
+
+
+def _is_typed(keys: Any) -> bool:
+    """DynamoDB writes each part of a key with its type, as in {"id": {"S": "7"}}."""
+    return not isinstance(keys, dict) or all(isinstance(part, dict) and part.keys() & {"S", "N", "B"} for part in keys.values())

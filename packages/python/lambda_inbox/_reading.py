@@ -1,0 +1,64 @@
+"""Checks the options that say how a record is read: its envelopes, its key, and the fields that do not count for its fingerprint."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from ._fingerprint import MayDiffer
+from ._key import Find, by_attribute
+
+if TYPE_CHECKING:
+    from ._strategy import KeyOption
+
+Envelope = Literal["sns", "event_bridge"]
+
+
+class Reading(NamedTuple):
+    # The default key has none.
+    find: Find | None
+    # The attribute that is the key.
+    attribute: str | None
+    # Outermost first.
+    envelopes: list[str]
+    may_differ: MayDiffer | None
+    ignores_s3_test_events: bool
+    # Whether we refuse an event whose bodies a middleware has decoded.
+    needs_text: bool
+
+
+def reading_of(
+    *,
+    key: KeyOption | None = None,
+    attribute: str | None = None,
+    unwrap: Sequence[Envelope] = (),
+    may_differ: Sequence[str] = (),
+    handles_s3_test_events: bool | None = None,
+    mismatch: str | None = None,
+    needs_text: bool = False,
+) -> Reading:
+    """Raises if an option is wrong. The short form sets `needs_text`."""
+    if key is not None and attribute:
+        raise ValueError("give either key or attribute")
+    if not isinstance(unwrap, (list, tuple)) or not all(name in ("sns", "event_bridge") for name in unwrap):
+        raise ValueError('unwrap must list the envelopes, outermost first, such as ["sns"] or ["sns", "event_bridge"]')
+    if not isinstance(may_differ, (list, tuple)):
+        raise TypeError('may_differ must be a list of JSON pointers, such as ["/sentAt"]')
+    if handles_s3_test_events not in (None, True, False):
+        raise TypeError("handles_s3_test_events must be True or False")
+
+    find: Find | None = partial(by_attribute, name=attribute) if attribute else None
+    envelopes, ignored = list[str](unwrap), None
+    if key is not None:
+        from ._strategy import strategy_of
+
+        find, attribute, envelope = strategy_of(key)
+        envelopes += [envelope] if envelope and envelope not in envelopes else []
+    if may_differ:
+        from ._may_differ import may_differ_of
+
+        ignored = may_differ_of(may_differ)
+    reads_bodies = needs_text or key is not None or bool(unwrap)
+    ignores = reads_bodies if handles_s3_test_events is None else not handles_s3_test_events
+    return Reading(find, attribute, envelopes, ignored, ignores, reads_bodies or ignores or bool(may_differ) or mismatch == "report")
