@@ -1,0 +1,20 @@
+'use strict';
+
+/** The time was up. What we waited for goes on. */
+class Late extends Error {}
+
+/**
+ * Waits for `work`, but no longer than `ms`.
+ * @template T
+ * @param {number} ms
+ * @param {PromiseLike<T>} work
+ * @returns {Promise<T>}
+ */
+function within(ms, work) {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Late(`the database did not answer within ${Math.round(ms)} ms`)), Math.max(ms, 0));
+    Promise.resolve(work).then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
+module.exports = { Late, within };
