@@ -1,25 +1,22 @@
 'use strict';
 
-// Runs the user's handler for one message: gives it `claim`, and stops waiting if it takes too long.
+// Runs a handler of exactlyOnce for one message: gives it `claim`, and stops waiting if it takes too long.
 
-const { isStorable } = require('./key');
+const { idempotencyKey } = require('./key');
 const { RESERVE_MS } = require('./messages');
 const { withFix } = require('./setup');
-const { first, literal, schema } = require('./sql');
+const { claimMessageSql, claimSql, first } = require('./sql');
 
-/** @import { Claim, Run, SqsRecord } from './index.js' */
+/** @import { Claim, Run } from './index.js' */
+/** @import { Invocation } from './invocation.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
 
 /** Thrown by `claim`, so that your transaction is rolled back. */
 class Duplicate extends Error {}
 
-/**
- * @type {<R extends SqsRecord>(
- *   consumer: string, message: Message<R>, key: Key, handler: (record: R, claim: Claim) => unknown, limit: number
- * ) => Promise<void>}
- */
-async function attempt(consumer, message, key, handler, limit) {
+/** @type {(invocation: Invocation, message: Message, handler: (record: any, claim: Claim) => unknown, limit: number) => Promise<void>} */
+async function attempt({ consumer, settings, context, comparesBodies }, message, handler, limit) {
   const { record } = message;
   // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
   const ends = Date.now() + limit + RESERVE_MS;
@@ -31,20 +28,18 @@ async function attempt(consumer, message, key, handler, limit) {
     // Its record may be parked by now, and its group may have gone on.
     if (message.item && message.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
     message.claimed = 'asked';
-    const values = [consumer, key.id, key.source].map(literal).join(', ');
-    const sentAt = /^\d{1,14}$/.test(key.sentAt ?? '') ? `to_timestamp(${key.sentAt} / 1000.0)` : 'NULL';
-    const delivery = `${isStorable(record.messageId) ? literal(record.messageId) : 'NULL'}, '${Math.round(ends - Date.now())} ms'`;
-    let isNew;
+    const how = { leftMs: ends - Date.now(), waitMs: settings.claimWaitMs, callerCommits: true };
+    let answer;
     try {
-      isNew = first(await run(`SELECT CAST(${schema()}.claim(${values}, ${sentAt}, ${delivery}) AS text)`));
+      answer = first(await run((comparesBodies ? claimMessageSql : claimSql)(consumer, message, how)));
     } catch (error) {
       message.claimError = error;
       throw error;
     }
     message.claimed = 'yes';
-    message.isDuplicate = isNew === 'false';
+    message.isDuplicate = answer === 'duplicate';
     if (message.isDuplicate) throw new Duplicate('this message was processed before, so its transaction is rolled back');
-    if (isNew !== 'true') throw new TypeError("what you give to claim must return the query's result");
+    if (!/^(true|\d+)$/.test(String(answer))) throw new TypeError("what you give to claim must return the query's result");
   };
   /** @param {Run} run */
   const claim = (run) => {
@@ -56,7 +51,9 @@ async function attempt(consumer, message, key, handler, limit) {
   claim.nothing = () => {
     message.outcome = 'ignored';
   };
-  Object.assign(message, { outcome: 'processed', claimed: 'no', isRunning: true });
+  claim.context = context;
+  claim.idempotencyKey = idempotencyKey(consumer, /** @type {Key} */ (message.key));
+  Object.assign(message, { claimed: 'no', isRunning: true });
   let timer;
   const late = new Promise((_, reject) => {
     timer = setTimeout(() => {
@@ -66,7 +63,7 @@ async function attempt(consumer, message, key, handler, limit) {
   });
   const handle = async () => {
     try {
-      await handler(record, claim);
+      await (message.isIgnored ? claim.nothing() : handler(record, claim));
     } finally {
       message.isRunning = false;
     }

@@ -6,10 +6,10 @@
 const { randomUUID } = require('./builtin').crypto;
 const { Permanent, hasATrueTime, recordOf } = require('./item');
 const { uuid5 } = require('./key');
-const { hasState, isUnstorable, reason, withFix } = require('./setup');
-const { first, literal, rollBack, schema } = require('./sql');
+const { hasState, isUnstorable, reason, unlisted, withFix } = require('./setup');
+const { bytes, first, literal, schema } = require('./sql');
 
-/** @import { Run } from './index.js' */
+/** @import { Invocation } from './invocation.js' */
 /** @import { Item } from './item.js' */
 /** @import { Message } from './messages.js' */
 
@@ -28,13 +28,12 @@ const FIX =
 
 /** The table of parked records, for one invocation. */
 class Parking {
-  /**
-   * @param {string} consumer
-   * @param {Run} query
-   */
-  constructor(consumer, query) {
+  /** @param {Invocation} invocation */
+  constructor({ consumer, query, rollBack, log }) {
     this.consumer = consumer;
     this.query = query;
+    this.rollBack = rollBack;
+    this.log = log;
     this.patience = process.env.LAMBDA_INBOX_PARK_AFTER_S?.trim() || '300';
     if (!/^\d{1,18}$/.test(this.patience)) throw new TypeError('LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds');
   }
@@ -93,7 +92,7 @@ class Parking {
     const calls = messages.map((message) => this.#noteCall(message, lackedTime));
     if (!calls.length || calls.includes(undefined)) return;
     // A handler may have left its transaction open.
-    await rollBack(this.query);
+    await this.rollBack();
     const sql = `SELECT array_to_string(ARRAY[${calls.join(', ')}], '')`;
     const answer = await this.#change(sql, 'a failure could not be noted, so its record is not parked yet');
     if (answer) messages.forEach((message, position) => Object.assign(message, { isNoted: true, isParked: answer[position] === 't' }));
@@ -126,14 +125,13 @@ class Parking {
    */
   #noteCall(message, lackedTime) {
     const { item, key, error, row } = message;
-    const isPermanent = message.outcome === 'poison';
+    const isPermanent = ['poison', 'mismatch'].includes(message.outcome);
     if (!item || !(isPermanent || lackedTime || isAtFault(message))) return undefined;
     const withoutError = lackedTime ? 'too little time was left to start it' : 'the handler returned, but no claim has committed';
     const why = error ? reason(error, 0) : withoutError;
     const texts = [item.source, item.id, key?.id, message.group, why, JSON.stringify(item)];
-    const bytes = texts.map((text) => (text == null ? 'NULL' : `decode('${Buffer.from(text).toString('hex')}', 'hex')`));
     const patience = this.#patience(message, lackedTime);
-    const values = [literal(this.consumer), literal(row ?? randomUUID()), ...bytes, isPermanent, patience];
+    const values = [literal(this.consumer), literal(row ?? randomUUID()), ...texts.map(bytes), isPermanent, patience];
     return `${schema()}.note_failure(${values.join(', ')})`;
   }
 
@@ -162,8 +160,8 @@ class Parking {
     } catch (error) {
       // Knex quotes the statement, which has the record with its body.
       const why = reason(withFix(error, FIX), 0).replace(sql, '...');
-      console.warn(`lambda-inbox: ${this.consumer}: ${warning}: ${why}`);
-      await rollBack(this.query);
+      this.log('warn', warning, { reason: why });
+      await this.rollBack();
       return '';
     }
   }
@@ -202,7 +200,7 @@ function mayStillCommit({ done, isRunning, claimed }) {
  * @type {(message: Message) => boolean}
  */
 function isHopeless({ error, claimError }) {
-  return Boolean(error) && (error instanceof Permanent || isUnstorable(claimError));
+  return Boolean(error) && (unlisted(error) instanceof Permanent || isUnstorable(claimError));
 }
 
 /**
@@ -224,6 +222,8 @@ function hasLackedTime({ outcome, wasStopped, hadLittleTime }) {
  */
 function isAtFault({ outcome, error, claimed, claimError, wasStopped, hadLittleTime }) {
   if (outcome === 'not_started') return false;
+  // createInbox claims by itself, so the handler has not begun.
+  if (claimed === undefined) return false;
   if (wasStopped) return !hadLittleTime;
   // The handler has called claim twice, or outside of a transaction.
   if (error && claimError) return hasState(claimError, /^(25000|25P01)$/);

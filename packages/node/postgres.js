@@ -1,126 +1,158 @@
 'use strict';
 
-// Asks the inbox which messages have committed, and ends the process if it gets no answer.
+// Asks the inbox which messages have committed, and whether with the same body.
 
 const { formerKeys } = require('./former');
 const { isPlain } = require('./key');
 const { isOpen } = require('./parking');
 const { count } = require('./report');
 const { isUnstorable, reason, withFix } = require('./setup');
-const { first, literal, rollBack, schema } = require('./sql');
+const { first, fromHex, literal, schema } = require('./sql');
 
 /** @import { FormerKey } from './former.js' */
 /** @import { Run } from './index.js' */
+/** @import { Invocation } from './invocation.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
 
+/** @typedef {{ message: Message, key: FormerKey }} Question */
+
+const MISMATCH = 'the same key was committed for another body: the key is too coarse, or its numbers start over (see the mismatch policy)';
+
 /**
- * Asks, outside of any transaction, which messages have committed.
- * @type {(consumer: string, messages: Message[], query: Run) => Promise<void>}
+ * Asks, outside of any transaction, about the messages that are not proven to have committed.
+ * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
  */
-async function settle(consumer, messages, query) {
+async function settle(invocation, messages) {
   for (const message of messages) {
     message.done ||= message.outcome === 'ignored' && message.claimed === 'no' && !message.error;
   }
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-  const asked = messages.filter((it) => it.key && !it.done && (it.claimed === 'yes' || (isOpen(it) && isPlain(it.key.id))));
-  const answers = await haveCommitted(consumer, asked.map(({ key }) => /** @type {Key} */ (key)), query);
-  asked.forEach((message, position) => {
-    message.done = answers[position];
-    if (message.done) message.isParked = false;
-  });
+  const unproven = messages.filter(({ done, outcome }) => !done && outcome !== 'mismatch');
+  const asked = unproven.flatMap((message) => questionOf(message, message.claimed === 'yes'));
+  try {
+    await ask(invocation, asked, (message) => Object.assign(message, { done: true, isParked: false }));
+  } catch (error) {
+    if (!invocation.runsTransactions) throw error;
+    // What is proven stays done.
+    invocation.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
+    for (const { message } of asked) message.isInDoubt = true;
+  }
 }
 
 /**
  * Finds the messages that have committed before this batch, under their key or under one that an earlier release gave them.
- * @type {(consumer: string, messages: Message[], reading: import('./reading.js').Reading, query: Run) => Promise<void>}
+ * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
  */
-async function findDuplicates(consumer, messages, reading, query) {
+async function findDuplicates(invocation, messages) {
   /** @type {Run} */
   const tolerant = async (sql) => {
     try {
-      return await query(sql);
+      return await invocation.query(sql);
     } catch (error) {
       if (!isUnstorable(error)) throw error;
       // If the database's encoding lacks a character of the key, nobody has stored it.
-      await rollBack(query);
-      return '0';
+      await invocation.rollBack();
+      return 'n';
     }
   };
-  /** @type {(asked: { message: Message, key: FormerKey }[], run: Run) => Promise<void>} */
-  const ask = async (asked, run) => {
-    const answers = await haveCommitted(consumer, asked.map(({ key }) => key), run);
-    asked.forEach(({ message }, position) => {
-      if (answers[position]) Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
-    });
-  };
-  const [together, singly] = /** @type {{ message: Message, key: FormerKey }[][]} */ ([[], []]);
+  /** @param {Message} message */
+  const skip = (message) => Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
+  const [together, singly] = /** @type {Question[][]} */ ([[], []]);
   for (const message of messages.filter(isOpen)) {
-    if (message.key && isPlain(message.key.id)) together.push({ message, key: message.key });
-    for (const key of formerKeys(message, reading)) (isAscii(key) ? together : singly).push({ message, key });
+    together.push(...questionOf(message, false));
+    for (const key of formerKeys(message, invocation.settings.reading)) (isAscii(key) ? together : singly).push({ message, key });
   }
-  await ask(together, query);
-  for (const it of singly) if (isOpen(it.message)) await ask([it], tolerant);
+  await ask(invocation, together, skip);
+  for (const it of singly) if (isOpen(it.message)) await ask({ ...invocation, query: tolerant }, [it], skip);
+}
+
+/** @type {(message: Message, wasStored: boolean) => Question[]} */
+function questionOf(message, wasStored) {
+  const { key } = message;
+  return key && (wasStored || (isOpen(message) && isPlain(key.source + key.id))) ? [{ message, key }] : [];
 }
 
 /** @type {(key: FormerKey) => boolean} */
 const isAscii = ({ source, id, deliveries = [] }) => /^\p{ASCII}*$/u.test([source, id, ...deliveries].join(''));
 
 /**
- * Asks for all keys in one query.
- * @type {(consumer: string, keys: FormerKey[], query: Run) => Promise<boolean[]>}
+ * Asks for all keys in one query. Calls `committed` for each message that has committed, and marks each mismatch.
+ * @type {(invocation: Invocation, questions: Question[], committed: (message: Message) => void) => Promise<void>}
  */
-async function haveCommitted(consumer, keys, query) {
-  if (!keys.length) return [];
-  const rows = keys.map((key, position) => `(${position}, ${hasCommitted(consumer, key)})`);
-  const sql =
-    "SELECT string_agg(CAST(CAST(done AS int) AS text), '' ORDER BY position) " +
-    `FROM (VALUES ${rows.join(', ')}) AS message (position, done)`;
-  const digits = String(await insist(consumer, query, sql));
-  if (digits.length !== keys.length) throw new TypeError("the function `query` must return the query's result");
-  return [...digits].map((digit) => digit === '1');
+async function ask(invocation, questions, committed) {
+  if (!questions.length) return;
+  const rows = questions.map((question, position) => `(${position}, ${answerSql(invocation, question)})`);
+  const sql = `SELECT string_agg(left(answer, 1), '' ORDER BY position) FROM (VALUES ${rows.join(', ')}) AS message (position, answer)`;
+  const answers = String(await insist(invocation, sql));
+  if (answers.length !== questions.length || /[^ndm]/.test(answers)) throw new TypeError("the function `query` must return the query's result");
+  questions.forEach(({ message }, position) => {
+    if (answers[position] === 'd') committed(message);
+    if (answers[position] === 'm') mismatched(invocation, message);
+  });
+}
+
+/**
+ * SQL that answers "new", "duplicate" or "mismatch". A former key has no fingerprint that we could compare.
+ * @type {(invocation: Invocation, question: Question) => string}
+ */
+function answerSql({ consumer, comparesBodies }, { message, key }) {
+  const { source, id, deliveries } = key;
+  const values = [consumer, id, source].map(literal).join(', ');
+  if (comparesBodies && key === message.key) return `${schema()}.look_up(${values}, ${fromHex(message.fingerprint)})`;
+  // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
+  const hasCommitted = deliveries
+    ? `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +
+      `AND message_id = ${schema()}.stored_id(${literal(id)}) ` +
+      `AND coalesce(transport_message_id, message_id) IN (${deliveries.map(literal).join(', ')}))`
+    : `${schema()}.has_committed(${values})`;
+  return `CASE WHEN ${hasCommitted} THEN 'duplicate' ELSE 'new' END`;
+}
+
+/**
+ * On SQS, exactlyOnce skips a mismatch by default, so that an upgrade makes no dead letters. It skips none that its handler has rejected.
+ * @type {(invocation: Invocation, message: Message) => void}
+ */
+function mismatched({ settings, runsTransactions }, message) {
+  const policy = settings.mismatch ?? (runsTransactions || message.item ? 'report' : 'skip');
+  const wasRejected = !settings.mismatch && message.claimed === 'no' && message.error;
+  Object.assign(message, { outcome: 'mismatch', done: policy === 'skip' && !wasRejected, error: Object.assign(new Error(MISMATCH), { name: 'Mismatch' }) });
+}
+
+/** @type {(invocation: Invocation) => Promise<boolean>} */
+async function canCompareBodies(invocation) {
+  const mayRun = (name) => `has_function_privilege(to_regproc(${literal(`${schema()}.${name}`)}), 'EXECUTE')`;
+  return (await insist(invocation, `SELECT CAST(${mayRun('look_up')} AND ${mayRun('claim_message')} AS text)`)) === 'true';
 }
 
 /**
  * The first value of a query. Asks twice, because the connection may have died.
- * @type {(consumer: string, query: Run, sql: string, fix?: string) => Promise<unknown>}
+ * @type {(invocation: Invocation, sql: string, fix?: string) => Promise<unknown>}
  */
-async function insist(consumer, query, sql, fix) {
+async function insist(invocation, sql, fix) {
   try {
-    return first(await query(sql));
+    return first(await invocation.query(sql));
   } catch {
-    await rollBack(query);
+    await invocation.rollBack();
     try {
-      return first(await query(sql));
+      return first(await invocation.query(sql));
     } catch (error) {
-      giveUp(consumer, withFix(error, fix));
+      giveUp(invocation, withFix(error, fix));
     }
   }
 }
 
 /**
- * SQL for whether a key has committed, and if `deliveries` are given, by one of them.
- * @type {(consumer: string, key: FormerKey) => string}
+ * The messages come back, and what has committed is skipped. With exactlyOnce we cannot replace a connection, so on Lambda the
+ * process ends.
+ * @type {(invocation: Invocation, error: unknown) => never}
  */
-function hasCommitted(consumer, { source, id, deliveries }) {
-  if (!deliveries) return `${schema()}.has_committed(${[consumer, id, source].map(literal).join(', ')})`;
-  // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
-  return (
-    `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +
-    `AND message_id = ${schema()}.stored_id(${literal(id)}) ` +
-    `AND coalesce(transport_message_id, message_id) IN (${deliveries.map(literal).join(', ')}))`
-  );
-}
-
-/**
- * On Lambda the process ends, and the next one has new connections. The messages come back, and what has committed is skipped.
- * @type {(consumer: string, error: unknown) => never}
- */
-function giveUp(consumer, error) {
+function giveUp({ consumer, log, runsTransactions }, error) {
   count(consumer, ['outages']);
+  if (runsTransactions) throw new Error(`consumer ${consumer} cannot use its database: ${reason(error, 0)}`, { cause: error });
   if (!process.env.AWS_LAMBDA_FUNCTION_NAME) throw error;
-  console.error(`lambda-inbox: ${consumer} cannot ask the database what has committed, and ends: ${reason(error)}`);
+  log('error', 'cannot ask the database what has committed, and ends', { reason: reason(error) });
   process.exit(1);
 }
 
-module.exports = { findDuplicates, insist, settle };
+module.exports = { canCompareBodies, findDuplicates, insist, settle };

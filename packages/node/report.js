@@ -1,57 +1,106 @@
 'use strict';
 
-// Writes each message's outcome to the log, and counts the outcomes for CloudWatch.
+// Tells people about each message: in the log, in the failure log, and by counts for CloudWatch.
 
-const { Duplicate } = require('./handler');
-const { printable, reason } = require('./setup');
+const { textLog } = require('./log');
+const { reason, sqlstate, withFix } = require('./setup');
+const { bytes, literal, schema } = require('./sql');
+const { judge } = require('./verdict');
+const { within } = require('./within');
 
+/** @import { Invocation } from './invocation.js' */
+/** @import { Level, Log } from './log.js' */
 /** @import { Message } from './messages.js' */
+/** @import { Verdict } from './verdict.js' */
 
-/**
- * Names the outcome of a message, and logs what a person should know.
- * @type {(consumer: string, message: Message, logsDuplicates: boolean) => void}
- */
-function explain(consumer, message, logsDuplicates) {
-  const { record, done, claimed, error, outcome } = message;
-  const id = printable(record.messageId);
-  /** @param {string} text */
-  const log = (text) => console.error(`lambda-inbox: ${consumer}, message ${id} ${text}`);
-  if (done && (outcome !== 'ignored' || claimed !== 'no')) {
-    const isDuplicate = outcome === 'not_started' || message.isDuplicate;
-    message.outcome = isDuplicate ? 'duplicates' : 'processed';
-    if (!isDuplicate) {
-      if (error) log(`has committed, and failed afterwards: ${reason(error)}`);
-    } else if (outcome === 'not_started' || error instanceof Duplicate) {
-      if (logsDuplicates) console.info(`lambda-inbox: ${consumer}, message ${id} was processed before, and is skipped`);
-    } else {
-      log('was processed before, and is skipped, but the handler went on after claim: await it, and do not catch its error');
-    }
-  } else if (outcome === 'poison') {
-    log(`can never be processed: ${error.message}`);
-  } else if (error) {
-    message.outcome = 'failed';
-    const before = claimed !== 'yes' && ' before it was claimed; if the handler had committed anything by then, IT HAPPENS AGAIN';
-    log(`failed${message.isParked ? '' : ' and comes back'}${before || ''}: ${reason(error)}`);
-  } else if (outcome === 'processed' || (outcome === 'ignored' && !done)) {
-    message.outcome = 'boundary_violations';
-    log(
-      claimed !== 'yes'
-        ? 'comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: await it first in the ' +
-            'transaction, or call claim.nothing() if there is nothing to do'
-        : 'comes back, because its claim has not committed although the handler returned: is a COMMIT or an await missing, ' +
-            'or was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN',
-    );
+/** The other metrics have the names of their outcomes. */
+const METRICS = { duplicate: 'duplicates', mismatch: 'mismatches' };
+
+/** How long the failure log may delay the response. */
+const FAILURE_LOG_MS = 1000;
+
+const FAILURE_LOG_FIX = 'run the migrations (`npx lambda-inbox migrate`), grant the role INSERT on inbox_failure, or switch the log off';
+
+/** @type {(invocation: Invocation, messages: Message[]) => Promise<void>} */
+async function report(invocation, messages) {
+  const { consumer, settings, log, context, runsTransactions } = invocation;
+  const judged = messages.map((message) => ({ message, verdict: judge(message, runsTransactions) }));
+  const metrics = [];
+  for (const { message, verdict } of judged) {
+    const { record, key, isParked, isNoted } = message;
+    const fields = { message_id: record.messageId, key: key?.id, outcome: verdict.outcome, reason: verdict.reason };
+    const [level, text] = (settings.logsText ? sentence : line)(message, verdict);
+    // The command `invoke` and the test helper show the outcomes themselves.
+    const isShown = context?.printOutcome && (level === 'info' || runsTransactions);
+    if (!isShown) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
+    if (isParked && isNoted) log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
+    message.outcome = verdict.outcome;
+    context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, verdict.reason);
+
+    if (runsTransactions || !verdict.isViolation) metrics.push(METRICS[verdict.outcome] ?? verdict.outcome);
+    if (verdict.isViolation) metrics.push('boundary_violations');
+    if (key?.isWeak) metrics.push('weak_ids');
+    if (isParked && isNoted) metrics.push('parked');
   }
-  if (!message.isParked) return;
-  if (message.isNoted) console.error(`lambda-inbox: ${consumer}, ${id}: record parked: see \`inboxctl parked\``);
-  else log('is skipped, because an earlier delivery has parked it');
+  count(consumer, metrics);
+  if (settings.failureLog) await writeFailureLog(invocation, judged);
 }
 
-/** @type {(consumer: string, messages: Message[]) => void} */
-function warnOfNil(consumer, messages) {
+/**
+ * The level and text that Rust logs. Outcome and reason are fields.
+ * @type {(message: Message, verdict: Verdict) => [Level, string]}
+ */
+function line({ done, item, isParked, isNoted }, { outcome, isBug }) {
+  if (isBug) return ['error', 'the handler has a bug'];
+  if ((done && outcome === 'mismatch') || (isParked && !isNoted)) return ['warn', 'record skipped'];
+  if (done) return outcome === 'duplicate' ? ['info', 'duplicate skipped'] : ['debug', 'record done'];
+  const waits = outcome === 'busy' || outcome === 'not_started';
+  return [waits ? 'info' : 'warn', item ? `record ${waits ? 'waits' : 'failed'}` : 'record reported to SQS'];
+}
+
+/**
+ * What exactlyOnce logs behind the message's id, if it has no logger.
+ * @type {(message: Message, verdict: Verdict) => [Level, string]}
+ */
+function sentence({ done, claimed, isParked }, { outcome, reason: why = '', isBug }) {
+  const andThen = isParked ? '' : ' and comes back';
+  if (outcome === 'duplicate') return [isBug ? 'error' : 'info', `was processed before, and is skipped${isBug ? `, but ${why}` : ''}`];
+  if (isBug) return ['error', why];
+  if (outcome === 'mismatch' && done) return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${why}`];
+  if (outcome === 'mismatch') return ['error', `is a mismatch${andThen}: ${why}`];
+  if (outcome === 'busy') return ['info', `is busy${andThen}: ${why}`];
+  if (outcome === 'poison') return ['error', `can never be processed: ${why}`];
+  if (outcome === 'failed') return ['error', `failed${andThen}${claimed === 'yes' ? '' : ' before it was claimed'}: ${why}`];
+  return isParked ? ['error', `is skipped, because ${why}`] : ['debug', outcome];
+}
+
+/**
+ * Nothing depends on it: if it cannot be written, the response stays the same.
+ * @type {(invocation: Invocation, judged: { message: Message, verdict: Verdict }[]) => Promise<void>}
+ */
+async function writeFailureLog({ consumer, query, rollBack, log, ends }, judged) {
+  const failed = judged.filter(({ verdict }) => ['failed', 'poison', 'mismatch', 'unknown'].includes(verdict.outcome));
+  const calls = failed.map(({ message: { key, record, error }, verdict }) => {
+    const [ids, state] = [[key?.source, key?.id, record.messageId].map(bytes), sqlstate(error)];
+    const receives = /^\d{1,9}$/.exec(record.attributes?.ApproximateReceiveCount)?.[0] ?? 1;
+    const why = bytes(verdict.reason?.replace(/(\n +at .*)+$/, '').replaceAll('\0', '').slice(0, 2000) ?? '');
+    return `CAST(${schema()}.log_failure(${[literal(consumer), ...ids, literal(verdict.outcome), state ? literal(state) : 'NULL', why, receives]}) AS text)`;
+  });
+  if (!calls.length) return;
+  const sql = `SELECT array_to_string(ARRAY[${calls}], '')`;
+  // If `query` has left a transaction open, the next question would fail in it.
+  const write = async () => Promise.resolve(query(sql)).finally(rollBack);
+  await within(Math.min(FAILURE_LOG_MS, (ends - Date.now()) / 2), write()).catch((error) => {
+    log('warn', 'the failure log was not written', { count: calls.length, reason: reason(withFix(error, FAILURE_LOG_FIX), 0).replace(sql, '...') });
+  });
+}
+
+/** @type {(consumer: string, messages: Message[], log?: Log) => void} */
+function warnOfNil(consumer, messages, log = textLog(consumer)) {
   if (messages.some(({ key }) => key?.isWeak)) {
-    console.warn(
-      `lambda-inbox: ${consumer}: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the ` +
+    log(
+      'warn',
+      'the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the ' +
         "id that AWS gave them, so a producer's retry is booked again: let the producer set a new id for each event",
     );
   }
@@ -76,4 +125,4 @@ function count(consumer, outcomes) {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-module.exports = { count, explain, warnOfNil };
+module.exports = { count, report, warnOfNil };

@@ -39,6 +39,20 @@ function hasState(error, sqlstate) {
   return chain(error).some((it) => sqlstate.test(it.originalCode ?? it.code));
 }
 
+/** @type {(error: any) => string | undefined} */
+function sqlstate(error) {
+  // Prisma has codes of its own that look like these.
+  return chain(error).map((it) => it.originalCode ?? it.code).find((code) => /^(?!P[1-9]|EPIPE|EPERM)[\dA-Z]{5}$/.test(code));
+}
+
+/**
+ * Whether one of our own queries has failed because it had no connection. Drivers have no common code for that.
+ * @type {(error: any) => boolean}
+ */
+function isDisconnect(error) {
+  return !(error instanceof TypeError) && /^(08...|25P03|57P..)$/.test(sqlstate(error) ?? '08000');
+}
+
 /**
  * Whether the database has refused a value, such as a character that its encoding lacks.
  * @type {(error: any) => boolean}
@@ -48,11 +62,21 @@ function isUnstorable(error) {
 }
 
 /**
+ * The first of the errors that this one stands for. Powertools' batch processor and Promise.any throw such lists.
+ * @type {(error: any) => any}
+ */
+function unlisted(error) {
+  const [inner] = [error?.recordErrors, error instanceof AggregateError && error.errors].find(Array.isArray) ?? [];
+  return inner instanceof Error ? inner : error;
+}
+
+/**
  * The first cause, because some libraries put the values of a query around it; and where it was thrown.
  * @type {(error: any, depth?: number) => string}
  */
-function reason(error, depth = 5) {
+function reason(thrown, depth = 5) {
   try {
+    const error = unlisted(thrown);
     let cause = error;
     for (const seen = new Set(); cause.cause instanceof Error && !seen.has(cause); cause = cause.cause) seen.add(cause);
     // JSON.parse quotes the body.
@@ -73,4 +97,4 @@ function printable(id) {
   return String(id).replace(/[\p{Cc}\u2028\u2029]/gu, '\ufffd');
 }
 
-module.exports = { chain, hasState, isUnstorable, printable, reason, withFix };
+module.exports = { chain, hasState, isDisconnect, isUnstorable, printable, reason, sqlstate, unlisted, withFix };

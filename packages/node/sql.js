@@ -1,8 +1,12 @@
 'use strict';
 
-// Runs SQL with whatever driver the user has.
+// SQL for whatever driver the user has. Values are in its text, because each driver has other placeholders.
+
+const { isStorable } = require('./key');
 
 /** @import { Run } from './index.js' */
+/** @import { Key } from './key.js' */
+/** @import { Message } from './messages.js' */
 
 /**
  * The first value of a result, whatever the driver wraps around it: rows, `{ rows }` or `[rows, metadata]`.
@@ -23,6 +27,41 @@ function literal(text) {
   return `E'${String(text).replace(/[^\w ./-]/gu, escape)}'`;
 }
 
+/**
+ * The UTF-8 of a text, for a database whose encoding may lack its characters.
+ * @type {(text?: string | null) => string}
+ */
+const bytes = (text) => fromHex(text == null ? undefined : Buffer.from(text).toString('hex'));
+
+/** @type {(hex?: string) => string} */
+const fromHex = (hex) => `decode(${hex === undefined ? 'NULL' : `'${hex}'`}, 'hex')`;
+
+/**
+ * Answers with the transaction's id, or with "duplicate".
+ * @type {(consumer: string, message: Message, how: { leftMs: number, waitMs: number, callerCommits: boolean }) => string}
+ */
+function claimMessageSql(consumer, message, { leftMs, waitMs, callerCommits }) {
+  const [key, delivery] = claimValues(consumer, message, leftMs);
+  const rest = `'${waitMs} ms', '${message.isIgnored ? 'ignored' : 'processed'}', ${callerCommits}`;
+  return `SELECT coalesce(${schema()}.claim_message(${key}, ${fromHex(message.fingerprint)}, ${delivery}, ${rest}), 'duplicate')`;
+}
+
+/**
+ * For tables that cannot compare bodies yet. Answers with "true", or with "duplicate".
+ * @type {(consumer: string, message: Message, how: { leftMs: number }) => string}
+ */
+function claimSql(consumer, message, { leftMs }) {
+  return `SELECT CASE WHEN ${schema()}.claim(${claimValues(consumer, message, leftMs).join(', ')}) THEN 'true' ELSE 'duplicate' END`;
+}
+
+/** @type {(consumer: string, message: Message, leftMs: number) => string[]} */
+function claimValues(consumer, { key, record }, leftMs) {
+  const { id, source, sentAt = '' } = /** @type {Key} */ (key);
+  const time = /^\d{1,14}$/.test(sentAt) ? `to_timestamp(${sentAt} / 1000.0)` : 'NULL';
+  const delivery = isStorable(record.messageId) ? literal(record.messageId) : 'NULL';
+  return [[consumer, id, source].map(literal).join(', '), `${time}, ${delivery}, '${Math.round(leftMs)} ms'`];
+}
+
 function schema() {
   return `"${(process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox').replaceAll('"', '""')}"`;
 }
@@ -39,4 +78,4 @@ async function rollBack(query) {
   }
 }
 
-module.exports = { first, literal, rollBack, schema };
+module.exports = { bytes, claimMessageSql, claimSql, first, fromHex, literal, rollBack, schema };

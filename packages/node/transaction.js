@@ -3,7 +3,7 @@
 // Runs a message's transaction for createInbox: BEGIN, the claim, the handler, the proof, COMMIT. The server refuses a COMMIT
 // without the proof, so a handler that we have given up can never commit.
 
-const { isPlainKey } = require('./postgres');
+const { isPlain } = require('./key');
 const { RESERVE_MS } = require('./messages');
 const { isDisconnect, withFix } = require('./setup');
 const { claimMessageSql, first, schema } = require('./sql');
@@ -84,7 +84,6 @@ class Steps {
 
   /** @type {(message: Message, answer: unknown) => void} */
   proven(message, answer) {
-    message.isProven = true;
     if (answer === 'elsewhere' && this.handler.looksForWrites) {
       const text =
         'a handler has written nothing through tx. If it writes through db, that is outside of the transaction and can happen twice: ' +
@@ -124,6 +123,8 @@ function adapterWorker(adapter, invocation, handler) {
     close: async () => {},
     async attempt(message, limit) {
       let giveUp = () => {};
+      /** @type {{ error: unknown } | undefined} */
+      let failure;
       /** @param {unknown} tx */
       const work = async (tx) => {
         if (message.wasStopped) throw message.error;
@@ -147,8 +148,6 @@ function adapterWorker(adapter, invocation, handler) {
           giveUp = () => {};
         }
       };
-      /** @type {{ error: unknown } | undefined} */
-      let failure;
       const run = async () => {
         failure = undefined;
         try {
@@ -216,7 +215,6 @@ function driverWorker(driver, invocation, handler) {
         const proof = await steps.handle(message, id, lent.tx).finally(lent.close);
         const following = chainable(next());
         const claim = following ? `; BEGIN; ${steps.claimSql(following.message, following.limit, NEXT_WAIT_MS)}` : '';
-        message.isChained = Boolean(following);
         const [answer, nextId] = (await own.run(`${proof}; COMMIT${claim}`)).map(first);
         // We have stopped waiting, and have closed the connection.
         if (!take()) return;
@@ -237,6 +235,9 @@ function driverWorker(driver, invocation, handler) {
  * would fail too.
  * @type {(next: ReturnType<Next>) => ReturnType<Next>}
  */
-const chainable = (next) => (next?.message.key && isPlainKey(next.message.key) && /^[ -~]*$/.test(next.message.record.messageId) ? next : undefined);
+function chainable(next) {
+  const { key, record } = next?.message ?? {};
+  return key && isPlain(key.source + key.id + record?.messageId) ? next : undefined;
+}
 
 module.exports = { adapterWorker, driverWorker };

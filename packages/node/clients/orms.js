@@ -25,7 +25,16 @@ function drizzle(db) {
   prepare(client);
   return {
     ...adapter,
-    transaction: (work) => db.transaction((tx) => fenced(tx.session, 'client', () => work(tx))),
+    // We take the connection ourselves, because Drizzle never gives it back if BEGIN fails.
+    async transaction(work) {
+      const session = Object.assign(Object.create(db.session), { client: await client.connect() });
+      const connection = session.client;
+      try {
+        await session.transaction((tx) => fenced(session, 'client', () => work(tx)));
+      } finally {
+        connection.release(session.client === connection);
+      }
+    },
     discard: (tx) => Object.getPrototypeOf(tx.session.client).end(),
   };
 }

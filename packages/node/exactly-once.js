@@ -1,0 +1,56 @@
+'use strict';
+
+// The form in which the handler runs its own transaction, and calls `claim` in it.
+
+const { run } = require('./batch');
+const { attempt } = require('./handler');
+const { begin } = require('./invocation');
+const { settingsOf } = require('./options');
+const { canCompareBodies } = require('./postgres');
+const { rollBack } = require('./sql');
+
+/** @import { Invocation } from './invocation.js' */
+
+/** How often we ask whether old tables have been migrated. */
+const ASK_EVERY_MS = 600_000;
+
+const OLD_TABLES =
+  'the tables cannot compare bodies: run the migrations (`npx lambda-inbox migrate`), and grant the role EXECUTE on the functions ' +
+  'claim_message and look_up';
+
+/**
+ * See index.d.ts. Done is what has committed, as the inbox's table tells, whatever the handler says.
+ * @type {typeof import('./index.js').exactlyOnce}
+ */
+function exactlyOnce(consumer, query, handler, options = {}) {
+  const settings = settingsOf('exactlyOnce', consumer, options);
+  if (typeof query !== 'function' || typeof handler !== 'function') {
+    throw new TypeError('exactlyOnce takes a name, a function that runs SQL, and a handler');
+  }
+  let [comparesBodies, askAt] = [false, 0];
+
+  /** The function must go on working if the package is upgraded before the tables. @param {Invocation} invocation */
+  const prepare = async (invocation) => {
+    if (comparesBodies || Date.now() < askAt) return;
+    comparesBodies = invocation.comparesBodies = await canCompareBodies(invocation);
+    if (comparesBodies) return;
+    if (settings.mismatch === 'report') throw new Error(OLD_TABLES);
+    if (!askAt) settings.log('warn', `${OLD_TABLES}. Until then, a known key with another body is skipped without a warning`);
+    askAt = Date.now() + ASK_EVERY_MS;
+  };
+
+  return async (event, context) => {
+    /** @type {Invocation} */
+    const invocation = {
+      ...begin(settings, context),
+      runsTransactions: false,
+      comparesBodies,
+      query,
+      rollBack: () => rollBack(query),
+      worker: () => ({ attempt: (message, limit) => attempt(invocation, message, handler, limit), close: async () => {} }),
+    };
+    return run(invocation, event, prepare);
+  };
+}
+
+module.exports = { exactlyOnce };

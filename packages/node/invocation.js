@@ -1,0 +1,42 @@
+'use strict';
+
+// What exactlyOnce and createInbox tell the code that they share.
+
+const { OUTSIDE_OF_LAMBDA_MS } = require('./messages');
+
+/** @import { Run } from './index.js' */
+/** @import { Log } from './log.js' */
+/** @import { Message } from './messages.js' */
+/** @import { Settings } from './options.js' */
+
+/**
+ * @typedef {object} Invocation
+ * @property {string} consumer
+ * @property {Settings} settings
+ * @property {Log} log
+ * @property {any} context Lambda's. The command `invoke` and the test helper add `printOutcome`.
+ * @property {number} time How long it may take.
+ * @property {number} ends
+ * @property {boolean} runsTransactions Whether the package begins and commits them, and not the handler.
+ * @property {boolean} comparesBodies False on tables that were not migrated.
+ * @property {Run} query Runs SQL outside of any transaction.
+ * @property {() => Promise<void>} rollBack Ends what a handler may have left open on the connection of `query`.
+ * @property {() => Worker} worker
+ */
+
+/**
+ * Runs messages one after the other, and notes in each what happened.
+ * @typedef {object} Worker
+ * @property {(message: Message, limit: number, next: Next) => Promise<void>} attempt
+ * @property {() => Promise<void>} close
+ */
+
+/** @typedef {() => { message: Message, limit: number } | undefined} Next The message that a worker runs next if this one commits. */
+
+/** @type {(settings: Settings, context: any) => Pick<Invocation, 'consumer' | 'settings' | 'log' | 'context' | 'time' | 'ends'>} */
+function begin(settings, context) {
+  const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
+  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time };
+}
+
+module.exports = { begin };

@@ -1,0 +1,108 @@
+'use strict';
+
+// Checks the options of exactlyOnce and createInbox at the start, and reads the LAMBDA_INBOX_ variables. An option wins over its variable.
+
+const { checkConsumer } = require('./key');
+const { jsonLog, textLog, usersLog } = require('./log');
+const { READING_OPTIONS, readingOf } = require('./messages');
+
+/** @import { Log } from './log.js' */
+
+/** @typedef {ReturnType<typeof settingsOf>} Settings */
+
+const PREFIX = 'LAMBDA_INBOX_';
+const OPTIONS = ['mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds', 'sqs', 'logger'];
+
+/** SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit. */
+const PAUSE_MAX_SECONDS = 11 * 3600;
+
+/** @type {Set<string>} */
+const named = new Set();
+
+/**
+ * @param {'exactlyOnce' | 'createInbox'} form
+ * @param {string} consumer
+ * @param {any} options
+ */
+function settingsOf(form, consumer, options) {
+  checkConsumer(consumer);
+  const isShort = form === 'createInbox';
+  const known = [...READING_OPTIONS, ...(isShort ? ['schema', 'json', 'sns'] : []), ...OPTIONS];
+  for (const name in options) {
+    if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; it has ${known.join(', ')}`);
+  }
+  const { sqs, sns, logger, concurrency = 1 } = options;
+  const log = logger ? usersLog(consumer, logger) : (isShort ? jsonLog : textLog)(consumer);
+  if (options.retryPauseMaxSeconds !== undefined && !sqs) throw new TypeError('retryPauseMaxSeconds needs the option sqs: give it an SQSClient');
+  const sendsOutbox = switchOf('SEND_OUTBOX');
+  const settings = {
+    consumer,
+    log,
+    logsText: !isShort && !logger,
+    reading: readingOf(options, { needsText: isShort }),
+    concurrency: isShort ? whole(concurrency, 'concurrency', 1) : Math.floor(concurrency) || 1,
+    mismatch: mismatchOf(options.mismatch),
+    failureLog: Boolean(options.failureLog ?? switchOf('FAILURE_LOG')),
+    claimWaitMs: whole(variable('CLAIM_WAIT_MS') ?? 250, `${PREFIX}CLAIM_WAIT_MS`, 0, 900_000),
+    /** @type {number | undefined} */
+    retryPauseMaxSeconds: sqs && pauseOf(options.retryPauseMaxSeconds),
+    sqs,
+    senders: sendsOutbox === false ? {} : { sqs, sns },
+  };
+  const working = ['SCHEMA', 'PARK_AFTER_S', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
+  if (sqs) working.push('RETRY_PAUSE_MAX_S');
+  if (!sendsOutbox || (isShort && (sqs || sns))) working.push('SEND_OUTBOX');
+  if (variable('LAYOUT')?.toLowerCase() === 'keyed') working.push('LAYOUT');
+  warnOfVariables(working, log);
+  return settings;
+}
+
+/**
+ * Undefined if the user has not chosen.
+ * @type {(option: unknown) => 'report' | 'skip' | undefined}
+ */
+function mismatchOf(option) {
+  const policy = option ?? variable('MISMATCH_POLICY')?.toLowerCase();
+  if (policy === undefined || policy === 'report' || policy === 'skip') return policy;
+  throw new TypeError(`mismatch (or ${PREFIX}MISMATCH_POLICY) must be report or skip`);
+}
+
+/** @type {(option: unknown) => number | undefined} */
+function pauseOf(option) {
+  const seconds = option ?? variable('RETRY_PAUSE_MAX_S');
+  return seconds === undefined ? undefined : whole(seconds, `retryPauseMaxSeconds (or ${PREFIX}RETRY_PAUSE_MAX_S)`, 0, PAUSE_MAX_SECONDS);
+}
+
+/** @type {(name: string) => string | undefined} */
+const variable = (name) => process.env[PREFIX + name]?.trim() || undefined;
+
+/** @type {(name: string) => boolean | undefined} */
+function switchOf(name) {
+  const value = variable(name);
+  if (value === undefined) return undefined;
+  if (/^(on|true|yes|1|off|false|no|0)$/i.test(value)) return /^(on|true|yes|1)$/i.test(value);
+  throw new TypeError(`${PREFIX}${name} must be on or off`);
+}
+
+/** @type {(value: unknown, name: string, least: number, most?: number) => number} */
+function whole(value, name, least, most = Infinity) {
+  const number = /^\d+$/.test(String(value)) ? Number(value) : NaN;
+  if (number >= least && number <= most) return number;
+  throw new TypeError(`${name} must be a whole number, at least ${least}${most < Infinity ? ` and at most ${most}` : ''}`);
+}
+
+/**
+ * Names each variable that has no effect, once in a process. `working` has names without LAMBDA_INBOX_.
+ * @type {(working: string[], log: Log) => void}
+ */
+function warnOfVariables(working, log) {
+  const rest = Object.keys(process.env).filter((name) => name.startsWith(PREFIX)).map((name) => name.slice(PREFIX.length));
+  const idle = rest.filter((name) => variable(name) && !working.includes(name) && !named.has(name)).sort();
+  for (const name of idle) named.add(name);
+  if (!idle.length) return;
+  const hint = idle.some((name) => /^(RETRY_PAUSE_MAX_S|SEND_OUTBOX)$/.test(name)) ? ' Pauses and sending need the option sqs.' : '';
+  const names = idle.map((name) => PREFIX + name).join(', ');
+  log('warn', `these variables have no effect unless your own code reads them: ${names}.${hint} The guide "Configuration" says which ones work in Node`);
+}
+
+module.exports = { mismatchOf, settingsOf, warnOfVariables };

@@ -1,0 +1,77 @@
+'use strict';
+
+// Names what has happened to a message, in the words that Rust has for it.
+
+const { Duplicate } = require('./handler');
+const { hasState, isDisconnect, reason } = require('./setup');
+
+/** @import { Message } from './messages.js' */
+
+/**
+ * @typedef {object} Verdict
+ * @property {'processed' | 'ignored' | 'duplicate' | 'mismatch' | 'busy' | 'not_started' | 'failed' | 'poison' | 'unknown'} outcome
+ * @property {string} [reason]
+ * @property {boolean} [isBug] Whether somebody must mend the handler.
+ * @property {boolean} [isViolation] Whether the handler has ended or broken its transaction.
+ */
+
+const BUSY = "another delivery of the same message is at work on it, or another transaction locks the inbox's table";
+const NOT_STARTED = 'too little time was left to start it, or an earlier message of its group did not finish';
+
+const SWALLOWED =
+  'an SQL statement failed, and the handler went on; let its error through, or if it may fail use ON CONFLICT DO NOTHING or a nested transaction';
+const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
+const UNCOMMITTED = 'the transaction has ended without an error, but has not committed; await each query of the handler';
+
+const UNCLAIMED =
+  'comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: await it first in the ' +
+  'transaction, or call claim.nothing() if there is nothing to do';
+const CLAIM_UNCOMMITTED =
+  'comes back, because its claim has not committed although the handler returned: is a COMMIT or an await missing, ' +
+  'or was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN';
+
+/** @type {(message: Message, runsTransactions: boolean) => Verdict} */
+function judge(message, runsTransactions) {
+  const { outcome, done, error, claimError } = message;
+  if (outcome === 'mismatch') return { outcome, reason: error.message };
+  if (done) return runsTransactions ? committedByUs(message) : committedByHandler(message);
+  if (outcome === 'poison') return { outcome, reason: message.key ? reason(error, 0).replace(/^Permanent: /, '') : error.message };
+  if (outcome === 'not_started') return { outcome, reason: message.isParked ? 'an earlier delivery has parked it' : NOT_STARTED };
+  if (error && hasState(claimError, /^55P03$/)) return { outcome: 'busy', reason: BUSY };
+  if (runsTransactions) return rolledBack(message);
+  if (error) return { outcome: 'failed', reason: reason(error) };
+  return { outcome: 'failed', reason: message.claimed === 'yes' ? CLAIM_UNCOMMITTED : UNCLAIMED, isBug: true, isViolation: true };
+}
+
+/** @type {Verdict} */
+const DUPLICATE = { outcome: 'duplicate', reason: 'committed by an earlier delivery' };
+
+/** @type {(message: Message) => Verdict} */
+function committedByUs({ hasReturned, isIgnored }) {
+  if (!hasReturned) return DUPLICATE;
+  return isIgnored ? { outcome: 'ignored', reason: "S3's test message: there is nothing to do" } : { outcome: 'processed' };
+}
+
+/** @type {(message: Message) => Verdict} */
+function committedByHandler({ outcome, claimed, isDuplicate, error }) {
+  if (outcome === 'ignored' && claimed === 'no') return { outcome };
+  if (isDuplicate && !(error instanceof Duplicate)) {
+    return { outcome: 'duplicate', reason: 'the handler went on after claim: await it, and do not catch its error', isBug: true };
+  }
+  if (isDuplicate || claimed !== 'yes') return DUPLICATE;
+  return error ? { outcome: 'processed', reason: `has committed, and failed afterwards: ${reason(error)}`, isBug: true } : { outcome: 'processed' };
+}
+
+/** @type {(message: Message) => Verdict} */
+function rolledBack({ error, hasReturned, isDuplicate, isInDoubt, wasStopped }) {
+  /** @type {(why: string) => Verdict} */
+  const violation = (why) => ({ outcome: 'failed', reason: `BoundaryViolation: ${why}`, isBug: true, isViolation: true });
+  if (hasState(error, /^25P02$/)) return violation(SWALLOWED);
+  if (hasState(error, /^2D000$/)) return violation(ENDED);
+  if (isDuplicate || (hasReturned && (error ? isDisconnect(error) : isInDoubt))) {
+    return { outcome: 'unknown', reason: `${error ? reason(error, 0) : 'the database could not say what has committed'}; the next delivery finds out` };
+  }
+  return error ? { outcome: 'failed', reason: reason(error, hasReturned || wasStopped ? 0 : 5) } : violation(UNCOMMITTED);
+}
+
+module.exports = { judge };
