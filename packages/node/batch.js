@@ -5,6 +5,7 @@
 const { runLanes } = require('./lanes');
 const { RESERVE_MS, read, readItem } = require('./messages');
 const { Parking, isOpen, mayStillCommit } = require('./parking');
+const { pauseFailed } = require('./pause');
 const { findDuplicates, insist } = require('./postgres');
 const { report, warnOfNil } = require('./report');
 const { responseOf } = require('./response');
@@ -24,12 +25,12 @@ async function run(invocation, event, prepare) {
   const { messages, isWhole } = read(event, reading);
   if (isWhole || messages.some(({ key }) => key)) await prepare?.(invocation);
   if (isWhole) {
-    await runWhole(invocation, messages);
+    await runWhole(invocation, messages).finally(invocation.send);
     // This means success to every mapping, with or without ReportBatchItemFailures.
     return responseOf(messages, () => false);
   }
   await runBatch(invocation, messages);
-  if (messages.some(isOpen)) await require('./pause').pauseFailed({ sqs, maxSeconds, log: invocation.log }, messages, invocation.ends);
+  await Promise.all([invocation.send?.(), pauseFailed({ sqs, maxSeconds, log: invocation.log }, messages, invocation.ends)]);
   return responseOf(messages, isOpen);
 }
 

@@ -7,7 +7,7 @@ const { RESERVE_MS } = require('./messages');
 const { withFix } = require('./setup');
 const { claimMessageSql, claimSql, first } = require('./sql');
 
-/** @import { Claim, Run } from './index.js' */
+/** @import { ClaimOfMessage, Run } from './index.js' */
 /** @import { Invocation } from './invocation.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
@@ -15,11 +15,13 @@ const { claimMessageSql, claimSql, first } = require('./sql');
 /** Thrown by `claim`, so that your transaction is rolled back. */
 class Duplicate extends Error {}
 
-/** @type {(invocation: Invocation, message: Message, handler: (record: any, claim: Claim) => unknown, limit: number) => Promise<void>} */
+/** @type {(invocation: Invocation, message: Message, handler: (record: any, claim: ClaimOfMessage) => unknown, limit: number) => Promise<void>} */
 async function attempt({ consumer, settings, context, comparesBodies }, message, handler, limit) {
   const { record } = message;
   // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
   const ends = Date.now() + limit + RESERVE_MS;
+  // The test helper can have the server refuse the COMMIT.
+  const callerCommits = !context?.lambdaInbox?.failsBeforeCommit;
   /** @param {Run} run */
   const ask = async (run) => {
     if (typeof run !== 'function') {
@@ -28,7 +30,7 @@ async function attempt({ consumer, settings, context, comparesBodies }, message,
     // Its record may be parked by now, and its group may have gone on.
     if (message.item && message.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
     message.claimed = 'asked';
-    const how = { leftMs: ends - Date.now(), waitMs: settings.claimWaitMs, callerCommits: true };
+    const how = { leftMs: ends - Date.now(), waitMs: settings.claimWaitMs, callerCommits };
     let answer;
     try {
       answer = first(await run((comparesBodies ? claimMessageSql : claimSql)(consumer, message, how)));

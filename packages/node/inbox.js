@@ -3,7 +3,7 @@
 // The form in which the package runs the transaction.
 
 const { run } = require('./batch');
-const { checkSchema, decode } = require('./body');
+const { attributesOf, checkSchema, decode } = require('./body');
 const { begin } = require('./invocation');
 const { idempotencyKey } = require('./key');
 const { settingsOf } = require('./options');
@@ -19,7 +19,7 @@ const { within } = require('./within');
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;
 
-/** How long `inbox.send()` may take. */
+/** The timeout of the transaction in which the outbox sends. */
 const SEND_MS = 5000;
 
 /** @type {typeof import('./index.js').createInbox} See index.d.ts. */
@@ -31,12 +31,10 @@ function createInbox(consumer, db, options = {}) {
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
-  /** @type {InstanceType<typeof import('./outbox.js').Outbox> | undefined} */
-  let outbox;
   /** @type {WeakMap<object, string | undefined>} */
   const traces = new WeakMap();
-  /** @param {number} ends */
-  const send = async (ends) => outbox?.send((work) => inATransaction(client, work), ends);
+  /** @param {number} [ends] */
+  const send = (ends) => settings.outbox.send((work) => inATransaction(client, work), ends);
 
   return {
     handler(handle) {
@@ -59,12 +57,9 @@ function createInbox(consumer, db, options = {}) {
           query: (sql) => within(Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2), client.query(sql)),
           rollBack: async () => {},
           worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
+          send: () => send(invocation.ends),
         };
-        try {
-          return await run(invocation, event);
-        } finally {
-          await send(invocation.ends);
-        }
+        return run(invocation, event);
       };
     },
 
@@ -72,12 +67,10 @@ function createInbox(consumer, db, options = {}) {
       if (tx === db || tx == null || typeof tx === 'string') {
         throw new TypeError('publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)');
       }
-      outbox ??= new (require('./outbox').Outbox)({ ...settings.senders, log: settings.log });
-      const trace = traces.get(tx) || process.env._X_AMZN_TRACE_ID;
-      return outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, trace);
+      return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, traces.get(tx) || undefined);
     },
 
-    send: () => send(Date.now() + SEND_MS),
+    send: () => send(),
   };
 }
 
@@ -85,19 +78,16 @@ function createInbox(consumer, db, options = {}) {
 const isDriver = (client) => !('transaction' in client);
 
 /** @type {(consumer: string, message: Message, body: any, context: any) => InboxMessage<any>} */
-function messageOf(consumer, { record, raw = record, key, group, sns, eventBridge }, body, context) {
+function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body, context) {
   const { source, id } = /** @type {Key} */ (key);
   const { SentTimestamp, ApproximateReceiveCount, MessageGroupId } = record.attributes ?? {};
-  const texts = Object.entries(record.messageAttributes ?? {}).filter(([, it]) => it?.stringValue != null);
   return {
     body,
-    get text() {
-      return record.body;
-    },
+    text: record.body,
     id: record.messageId,
     key: { source, id },
     idempotencyKey: idempotencyKey(consumer, { source, id }),
-    attributes: Object.fromEntries(texts.map(([name, it]) => [name, String(it.stringValue)])),
+    attributes: attributesOf(record),
     group: MessageGroupId ?? (group || undefined),
     receiveCount: Number(ApproximateReceiveCount) || 1,
     sentAt: SentTimestamp ? new Date(Number(SentTimestamp)) : undefined,

@@ -1,3 +1,11 @@
+import type { SqsClient } from './types/outbox.js';
+import type { ReadingOptions } from './types/reading.js';
+
+export * from './types/clients.js';
+export * from './types/inbox.js';
+export * from './types/outbox.js';
+export * from './types/reading.js';
+
 /** A record of an SQS event, as Lambda delivers it. One of another source is put into these words: its headers are `messageAttributes`. */
 export interface SqsRecord {
   messageId: string;
@@ -9,8 +17,8 @@ export interface SqsRecord {
   eventSource?: string;
   eventSourceARN: string;
   /** Outside of SQS, `SentTimestamp` is missing if the source gives no usable time. RabbitMQ never gives one. */
-  attributes: { SentTimestamp: string; ApproximateReceiveCount: string; MessageGroupId?: string };
-  messageAttributes: { [name: string]: { stringValue?: string; binaryValue?: string } };
+  attributes: { SentTimestamp: string; ApproximateReceiveCount: string; MessageGroupId?: string | undefined };
+  messageAttributes: { [name: string]: { stringValue?: string | undefined; binaryValue?: string | undefined } };
 }
 
 /** An event of Kinesis, DynamoDB streams, Kafka or Amazon MQ, or the one that runs parked records again. */
@@ -27,9 +35,9 @@ export type AnyEvent<R, Use> = Use extends unknown
   ? string extends Use
     ? { Records: R[] } | (OtherEvent & { Records: R[] })
     : unknown
-  : never;;
+  : never;
 
-/** Throw it if a record can never succeed, so that it is parked at once. On SQS it is like any other error. */
+/** Throw it if a record can never succeed, so that it is parked at once. On SQS it is retried until it is a dead letter. */
 export class Permanent extends Error {}
 
 /** Runs a text of SQL and returns what your driver returns. The text has no placeholders. */
@@ -47,18 +55,51 @@ export interface Claim {
   nothing(): void;
 }
 
-export interface Options {
+/** What a handler of `exactlyOnce` gets. A test that makes its own `Claim` need not have these. */
+export interface ClaimOfMessage extends Claim {
+  /** A UUID for the services that you call. It is the same for each delivery, and in each language. */
+  readonly idempotencyKey: string;
+  readonly context: LambdaContext;
+}
+
+/** The context that Lambda has given the function. */
+export interface LambdaContext {
+  readonly awsRequestId: string;
+  readonly functionName: string;
+  readonly functionVersion: string;
+  readonly invokedFunctionArn: string;
+  readonly memoryLimitInMB: string;
+  readonly logGroupName: string;
+  readonly logStreamName: string;
+  getRemainingTimeInMillis(): number;
+}
+
+/** Lambda deletes each message from the queue that this does not name, if the mapping has ReportBatchItemFailures. */
+export type Response = { batchItemFailures: { itemIdentifier: string }[] };
+
+/** Each method gets a text and an object with fields. `console` and the loggers of Powertools, pino and winston fit. */
+export type Logger = Record<'debug' | 'info' | 'warn' | 'error', (message: any, fields: any) => unknown>;
+
+export interface Options extends ReadingOptions {
   /**
-   * A message attribute that the producer sets, and that is the same if it sends a message twice. Without it, the SQS MessageId
-   * tells messages apart, as it does if the value is an all-zero UUID. If two different events have one value, the second is lost.
+   * What happens if a known key comes with another body. `report` retries the message until it is a dead letter, or parks it. `skip`
+   * deletes it with a warning. The default is LAMBDA_INBOX_MISMATCH_POLICY, or else `report`; but `exactlyOnce` and `onceOnRedis` skip on SQS.
    */
-  attribute?: string;
+  mismatch?: 'report' | 'skip';
   /** How many messages run at once. The default is 1. The pool needs one connection more than that. */
   concurrency?: number;
+  /** Writes each failure to the table `inbox_failure`, with an error text that may quote private data. The default is LAMBDA_INBOX_FAILURE_LOG. */
+  failureLog?: boolean;
+  /** Sends what was published to queues at once, and sets the pauses before a retry. */
+  sqs?: SqsClient;
+  /** Each pause before a retry is four times as long as the last, up to this. It needs `sqs`. The default is LAMBDA_INBOX_RETRY_PAUSE_MAX_S. */
+  retryPauseMaxSeconds?: number;
+  /** Gets our log lines. Without it, `createInbox` writes JSON to standard output, and `exactlyOnce` writes text to the console. */
+  logger?: Logger;
 }
 
 /**
- * Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
+ * Like `createInbox`, for a handler that runs its transaction itself.
  *
  * For each message, the handler opens a transaction, awaits `claim` in it, does its work there and commits. Afterwards `query`
  * asks the inbox which messages have committed. Those are done, whatever the handler says, and the others go back to the queue.
@@ -74,19 +115,19 @@ export interface Options {
 export function exactlyOnce<R extends SqsRecord = SqsRecord>(
   consumer: string,
   query: Run,
-  handler: (record: R, claim: Claim) => PromiseLike<unknown> | void,
+  handler: (record: R, claim: ClaimOfMessage) => PromiseLike<unknown> | void,
   options?: Options,
 ): <Use extends string = 'call'>(
   event: AnyEvent<R, Use>,
   context: { getRemainingTimeInMillis(): number },
-) => Promise<{ batchItemFailures: { itemIdentifier: string }[] }>;
+) => Promise<Response>;
 
 /** A client of node-redis, ioredis or iovalkey, also for a cluster. Do not set its `keyPrefix`: other languages would not find the keys. */
 export interface RedisClient {
   eval(script: string, ...rest: any[]): PromiseLike<unknown>;
 }
 
-export interface RedisOptions extends Pick<Options, 'attribute'> {
+export interface RedisOptions extends ReadingOptions, Pick<Options, 'mismatch'> {
   /** How many messages run at once. The default is LAMBDA_INBOX_CONCURRENCY, or else 100. */
   concurrency?: number;
   /** How long a key is kept, such as `14d` or `1d 12h`; we add 12 hours. The default is LAMBDA_INBOX_RETENTION, or else `14d`. */
@@ -98,7 +139,7 @@ export interface RedisOptions extends Pick<Options, 'attribute'> {
  *
  * A message that is done never runs again while its key is kept, and two deliveries never run at once. After a crash between the
  * effect and the mark in Redis, the message runs again. So give `idempotencyKey` to the services that you call. If the effect is
- * in Postgres, use `exactlyOnce` instead.
+ * in Postgres, use `createInbox` instead.
  *
  * Nothing can stop a handler. If one still runs a second before the function's timeout, it keeps its claim, and on Lambda the
  * process ends, so that the handler cannot go on in a later invocation. The process also ends if Redis cannot be used. The whole
@@ -117,4 +158,4 @@ export function onceOnRedis<R extends SqsRecord = SqsRecord>(
 ): (
   event: { Records: R[] },
   context: { getRemainingTimeInMillis(): number },
-) => Promise<{ batchItemFailures: { itemIdentifier: string }[] }>;
+) => Promise<Response>;

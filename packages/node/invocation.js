@@ -22,6 +22,7 @@ const { OUTSIDE_OF_LAMBDA_MS } = require('./messages');
  * @property {Run} query Runs SQL outside of any transaction.
  * @property {() => Promise<void>} rollBack Ends what a handler may have left open on the connection of `query`.
  * @property {() => Worker} worker
+ * @property {() => Promise<void>} [send] Sends what the handlers have published.
  */
 
 /**

@@ -5,6 +5,7 @@
 const { checkConsumer } = require('./key');
 const { jsonLog, textLog, usersLog } = require('./log');
 const { READING_OPTIONS, readingOf } = require('./messages');
+const { Outbox } = require('./outbox');
 
 /** @import { Log } from './log.js' */
 
@@ -47,7 +48,7 @@ function settingsOf(form, consumer, options) {
     /** @type {number | undefined} */
     retryPauseMaxSeconds: sqs && pauseOf(options.retryPauseMaxSeconds),
     sqs,
-    senders: sendsOutbox === false ? {} : { sqs, sns },
+    outbox: new Outbox({ ...(sendsOutbox !== false && { sqs, sns }), log }),
   };
   const working = ['SCHEMA', 'PARK_AFTER_S', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
   if (sqs) working.push('RETRY_PAUSE_MAX_S');
@@ -70,7 +71,7 @@ function mismatchOf(option) {
 /** @type {(option: unknown) => number | undefined} */
 function pauseOf(option) {
   const seconds = option ?? variable('RETRY_PAUSE_MAX_S');
-  return seconds === undefined ? undefined : whole(seconds, `retryPauseMaxSeconds (or ${PREFIX}RETRY_PAUSE_MAX_S)`, 0, PAUSE_MAX_SECONDS);
+  return seconds === undefined ? undefined : whole(seconds, `retryPauseMaxSeconds (or ${PREFIX}RETRY_PAUSE_MAX_S)`, 1, PAUSE_MAX_SECONDS);
 }
 
 /** @type {(name: string) => string | undefined} */

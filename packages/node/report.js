@@ -35,7 +35,7 @@ async function report(invocation, messages) {
     if (!isShown) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
     if (isParked && isNoted) log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
     message.outcome = verdict.outcome;
-    context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, verdict.reason);
+    context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, withoutStack(verdict));
 
     if (runsTransactions || !verdict.isViolation) metrics.push(METRICS[verdict.outcome] ?? verdict.outcome);
     if (verdict.isViolation) metrics.push('boundary_violations');
@@ -45,6 +45,9 @@ async function report(invocation, messages) {
   count(consumer, metrics);
   if (settings.failureLog) await writeFailureLog(invocation, judged);
 }
+
+/** @type {(verdict: Verdict) => string | undefined} */
+const withoutStack = (verdict) => verdict.reason?.replace(/(\n +at .*)+$/, '');
 
 /**
  * The level and text that Rust logs. Outcome and reason are fields.
@@ -83,7 +86,7 @@ async function writeFailureLog({ consumer, query, rollBack, log, ends }, judged)
   const calls = failed.map(({ message: { key, record, error }, verdict }) => {
     const [ids, state] = [[key?.source, key?.id, record.messageId].map(bytes), sqlstate(error)];
     const receives = /^\d{1,9}$/.exec(record.attributes?.ApproximateReceiveCount)?.[0] ?? 1;
-    const why = bytes(verdict.reason?.replace(/(\n +at .*)+$/, '').replaceAll('\0', '').slice(0, 2000) ?? '');
+    const why = bytes(withoutStack(verdict)?.replaceAll('\0', '').slice(0, 2000) ?? '');
     return `CAST(${schema()}.log_failure(${[literal(consumer), ...ids, literal(verdict.outcome), state ? literal(state) : 'NULL', why, receives]}) AS text)`;
   });
   if (!calls.length) return;
