@@ -68,7 +68,7 @@ function rolledBack({ error, hasReturned, isDuplicate, isInDoubt, wasStopped }) 
   const violation = (why) => ({ outcome: 'failed', reason: `BoundaryViolation: ${why}`, isBug: true, isViolation: true });
   if (hasState(error, /^25P02$/)) return violation(SWALLOWED);
   if (hasState(error, /^2D000$/)) return violation(ENDED);
-  if (isDuplicate || (hasReturned && (error ? isDisconnect(error) : isInDoubt))) {
+  if (isDuplicate || (hasReturned && (isInDoubt || (error && isDisconnect(error))))) {
     return { outcome: 'unknown', reason: `${error ? reason(error, 0) : 'the database could not say what has committed'}; the next delivery finds out` };
   }
   return error ? { outcome: 'failed', reason: reason(error, hasReturned || wasStopped ? 0 : 5) } : violation(UNCOMMITTED);

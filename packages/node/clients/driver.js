@@ -19,7 +19,9 @@
 
 /** The connection of a transaction that has ended may already work for the next message. */
 function hasEnded() {
-  return new Error("this message's transaction has ended: await each query in the handler, and send no COMMIT or ROLLBACK of your own");
+  const text = "this message's transaction has ended: await each query in the handler, and send no COMMIT or ROLLBACK of your own";
+  // The server has this code for a refused COMMIT.
+  return Object.assign(new Error(text), { code: '2D000' });
 }
 
 /** @type {(name: string) => () => never} */
