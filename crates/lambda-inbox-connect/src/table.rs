@@ -81,6 +81,8 @@ table! {
         /// The consumer [sends](outbox.md#who-sends) what it has published. Off on Lambda.
         SEND_OUTBOX = "LAMBDA_INBOX_SEND_OUTBOX", SWITCH,
             default: "on", when: "if polling", feature: "sqs";
+        /// How Rust makes the [ids of published messages](outbox.md#copies-and-restores). Choose `lasting` for a new consumer.
+        OUTBOX_IDS = "LAMBDA_INBOX_OUTBOX_IDS", Word("dated or lasting"), default: "dated";
         /// Whether an outage of the database fails the invocation, which shows in Lambda's `Errors`.
         OUTAGE_POLICY = "LAMBDA_INBOX_OUTAGE_POLICY", Word("fail-invocation or report-each"), default: "fail-invocation";
         /// What happens to a [mismatch](#outcomes).

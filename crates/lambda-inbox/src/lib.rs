@@ -91,7 +91,7 @@ pub use lambda_inbox_store::{Consumer, StatementError};
 pub use outcome::{Outcome, Report};
 pub use process::log::install_log;
 pub use service::InboxService;
-pub use settings::{MismatchPolicy, OutagePolicy, S3TestEvents};
+pub use settings::{MismatchPolicy, OutagePolicy, OutboxIds, S3TestEvents};
 pub use source::event::InboxEvent;
 
 /// The inbox's tables. The deployment creates them; a consumer never does.

@@ -46,6 +46,31 @@ pub enum S3TestEvents {
     Handle,
 }
 
+/// How the [outbox](crate::outbox) makes the ids of the messages that a handler publishes. The next inbox skips an id that it
+/// knows, so a handler that runs again after a restore must publish under the same ids.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OutboxIds {
+    /// The id comes from the consumer, its queue, the handled message's key, the destination and the number of the publication.
+    /// It holds a recent time, so a time-ordered receiver takes it. But it stays the same only for a while:
+    ///
+    /// | the handled message's key | the time in the id | the id stays the same |
+    /// |---|---|---|
+    /// | the MessageId, on a standard queue | the hour of the first send | for ten days from then, also through `inboxctl redrive` |
+    /// | the `inbox-id` from another outbox | the time in that id | for ten days from then, and then for ten days each; for a lasting id, always |
+    /// | any other | the Monday before the send, 00:00 UTC | if it is sent again in the same week, and runs within ten days from that Monday |
+    ///
+    /// This is the default, so that an upgrade changes no ids.
+    #[default]
+    Dated,
+    /// The id comes from the database's salt, the consumer, the handled message's key and body, the destination and the number of
+    /// the publication. It is the same on any day and by any queue, and also in Node, Python and SQL. Choose this for a new consumer.
+    ///
+    /// It needs tables of version 13. A time-ordered receiver refuses such an id, so give its messages a
+    /// [`fresh_id`](crate::outbox::Outgoing::fresh_id).
+    Lasting,
+}
+
 pub(crate) type OutcomeHook = Arc<dyn Fn(&Report) + Send + Sync>;
 
 pub(crate) struct Settings {
@@ -63,6 +88,7 @@ pub(crate) struct Settings {
     pub(crate) timing: Timing,
     pub(crate) outage: OutagePolicy,
     pub(crate) mismatch: MismatchPolicy,
+    pub(crate) outbox_ids: OutboxIds,
     pub(crate) hook: Option<OutcomeHook>,
     pub(crate) failure_log: bool,
     /// Whether a COMMIT may leave the flush to a later one of its connection.

@@ -25,7 +25,7 @@ mod order;
 mod payment;
 mod stock;
 
-use lambda_inbox::Inbox;
+use lambda_inbox::{Inbox, OutboxIds};
 use std::env::var;
 
 /// Where each service is reached.
@@ -44,7 +44,9 @@ async fn main() -> Result<(), lambda_runtime::Error> {
     };
     let step = var("STEP")?;
     // The name is part of every key, so it stays the same for ever.
-    let inbox = Inbox::from_env(format!("saga-{step}"))?;
+    let inbox = Inbox::builder_from_env(format!("saga-{step}"))?
+        .outbox_ids(OutboxIds::Lasting)
+        .build()?;
     let service = match step.as_str() {
         "order" => inbox.handler(order::Orders(queues)),
         "payment" => inbox.handler(payment::Payments(queues)),

@@ -315,7 +315,7 @@ fn tables(schema: &str) -> String {
          FROM pg_class AS c LEFT JOIN pg_inherits AS i ON i.inhparent = c.oid \
            LEFT JOIN pg_stat_all_tables AS s ON s.relid = coalesce(i.inhrelid, c.oid) \
          WHERE c.relnamespace = to_regnamespace('{schema}') AND c.relkind IN ('r', 'p') \
-         AND c.relname IN ('inbox', 'inbox_by_time', 'inbox_failure', 'outbox') \
+         AND c.relname IN ('inbox', 'inbox_by_time', 'inbox_failure', 'outbox', 'outbox_salt') \
          GROUP BY c.oid, c.relname ORDER BY c.relname"
     )
 }

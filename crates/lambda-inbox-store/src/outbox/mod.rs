@@ -9,7 +9,7 @@ mod waiting;
 pub use decide::{Decision, decide};
 pub use due::{Due, Group, Search, due};
 pub use note::{Fate, Noted, note};
-pub use publish::{publish, publish_again};
+pub use publish::{publish, publish_again, publish_lasting};
 pub(crate) use waiting::unsent_up_to;
 pub use waiting::{Backlog, Unsent, backlog, unsent};
 

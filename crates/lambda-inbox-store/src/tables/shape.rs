@@ -9,7 +9,13 @@ use serde::{Deserialize, Serialize};
 const SCHEMA_SQL: &str = include_str!("../../schema.sql");
 
 /// The tables that we compare.
-const TABLES: [&str; 4] = ["inbox", "inbox_by_time", "inbox_failure", "outbox"];
+const TABLES: [&str; 5] = [
+    "inbox",
+    "inbox_by_time",
+    "inbox_failure",
+    "outbox",
+    "outbox_salt",
+];
 
 /// How a table differs from what the migrations make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

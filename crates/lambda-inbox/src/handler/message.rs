@@ -103,7 +103,7 @@ impl<T> Message<T> {
         &self.record
     }
 
-    pub(crate) fn entry(&self) -> &Entry {
+    pub(crate) fn entry(&self) -> &Arc<Entry> {
         &self.entry
     }
 

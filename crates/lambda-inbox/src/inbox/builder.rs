@@ -11,7 +11,9 @@ use crate::json::pointer::Pointer;
 use crate::key::KeyStrategy;
 use crate::outcome::Report;
 use crate::postgres::Database;
-use crate::settings::{MismatchPolicy, OutagePolicy, OutcomeHook, S3TestEvents, Settings};
+use crate::settings::{
+    MismatchPolicy, OutagePolicy, OutboxIds, OutcomeHook, S3TestEvents, Settings,
+};
 #[cfg(feature = "sqs")]
 use crate::sqs::redelivery::Redelivery;
 use lambda_inbox_connect::Connector;
@@ -41,6 +43,7 @@ pub struct InboxBuilder {
     pub(super) timing: Timing,
     pub(super) outage: OutagePolicy,
     pub(super) mismatch: MismatchPolicy,
+    pub(super) outbox_ids: OutboxIds,
     pub(super) hook: Option<OutcomeHook>,
     pub(super) failure_log: bool,
     pub(super) one_flush: bool,
@@ -112,6 +115,10 @@ impl InboxBuilder {
         /// How long a record of a source other than SQS may fail before it is parked, and its group goes on without it. It must
         /// also have failed three times. A record that can never succeed is parked at once.
         park_after(park_after: Duration) => park_after;
+        /// How the ids of [published](crate::outbox::publish) messages are made. Choose [`OutboxIds::Lasting`] for a new
+        /// consumer. If you change it, a message that committed before and runs again after a restore publishes under new ids, and
+        /// the next service books it twice.
+        outbox_ids(ids: OutboxIds) => outbox_ids;
         /// Sends what handlers have [published](crate::outbox::publish) before the response goes out, in two seconds at most.
         /// Without it, and after a failure, those messages wait for the outbox's next scheduled run.
         /// In a program that polls its queue it is on by default, and there it also sends all else that is due, every 10 to
@@ -264,6 +271,7 @@ impl InboxBuilder {
             timing: self.timing,
             outage: self.outage,
             mismatch: self.mismatch,
+            outbox_ids: self.outbox_ids,
             hook: self.hook,
             failure_log: self.failure_log,
             one_flush: self.one_flush,

@@ -3,7 +3,7 @@
 use crate::deadline::{SystemClock, Timing};
 use crate::inbox::{BuildError, Inbox, InboxBuilder};
 use crate::key::KeyStrategy;
-use crate::settings::{MismatchPolicy, OutagePolicy, S3TestEvents};
+use crate::settings::{MismatchPolicy, OutagePolicy, OutboxIds, S3TestEvents};
 use lambda_inbox_connect::setting::{
     Setting, Variables, milliseconds, number, one_of, seconds, switch,
 };
@@ -20,6 +20,8 @@ const MISMATCH_POLICIES: &[(&str, MismatchPolicy)] = &[
     ("report", MismatchPolicy::Report),
     ("skip", MismatchPolicy::Skip),
 ];
+const ID_RULES: &[(&str, OutboxIds)] =
+    &[("dated", OutboxIds::Dated), ("lasting", OutboxIds::Lasting)];
 
 impl Inbox {
     /// An inbox for `consumer`, configured by environment variables. Only the database is required, such as by
@@ -81,6 +83,7 @@ pub(crate) fn builder(
         },
         outage: env.get(OUTAGE_POLICY, one_of(OUTAGE_POLICIES))?,
         mismatch: env.get(MISMATCH_POLICY, one_of(MISMATCH_POLICIES))?,
+        outbox_ids: env.get(OUTBOX_IDS, one_of(ID_RULES))?,
         failure_log: env.get(FAILURE_LOG, switch)?,
         one_flush: env.get(ONE_FLUSH, switch)?,
         park_after: env.get(PARK_AFTER_S, seconds)?,
@@ -182,6 +185,7 @@ mod tests {
             (TIME_LIMIT_S, "90"),
             (RETRY_PAUSE_MAX_S, "7200"),
             (SEND_OUTBOX, "on"),
+            (OUTBOX_IDS, "Lasting"),
             (OUTAGE_POLICY, "report-each"),
             (MISMATCH_POLICY, "Skip"),
             (FAILURE_LOG, "ON\r\n"),
@@ -199,6 +203,7 @@ mod tests {
         assert_eq!(settings.timing.limit, Duration::from_secs(90));
         assert_eq!(settings.outage, OutagePolicy::ReportEach);
         assert_eq!(settings.mismatch, MismatchPolicy::Skip);
+        assert_eq!(settings.outbox_ids, OutboxIds::Lasting);
         assert!(settings.failure_log && settings.one_flush);
         assert_eq!(settings.table.layout, Layout::TimeOrdered);
         let profile = settings.table.profile;
@@ -210,6 +215,7 @@ mod tests {
         let settings = build(&[URL]).unwrap().settings;
         assert_eq!(settings.table, Table::default());
         assert_eq!((settings.outage, settings.mismatch), Default::default());
+        assert_eq!(settings.outbox_ids, OutboxIds::default());
         #[cfg(feature = "sqs")]
         assert!(settings.redelivery.is_none() && !settings.sends_outbox);
     }

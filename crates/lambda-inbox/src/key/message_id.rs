@@ -2,7 +2,7 @@
 
 use super::{KeyProblem, Keyed, Subject};
 use crate::source::raw::Raw;
-use lambda_inbox_store::Fingerprint;
+use lambda_inbox_store::{Fingerprint, Key};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
@@ -17,6 +17,9 @@ pub(crate) const OUTBOX_ID: &str = "inbox-id";
 
 /// The source of keys that an outbox has given.
 const OUTBOX: &str = "outbox";
+
+/// In seconds since 1970. A lasting id has a later time, which means nothing: see `migrations/0013_publish.sql`.
+const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 
 /// Keys by the SQS MessageId, with source `sqs`. If the message comes from an [outbox](crate::outbox), which may send it
 /// twice, the key is the id in its attribute `inbox-id`, with source `outbox`. Other sources have ids of their own: see
@@ -93,22 +96,28 @@ pub(super) fn outbox_id<'a>(message: &Subject<'a>) -> Option<&'a str> {
 
 pub(super) fn by_outbox_id(id: &str) -> Result<Keyed, KeyProblem> {
     let field = || format!("message attribute {:?}", OUTBOX_ID);
-    // A copy has another SentTimestamp, so the time comes from the id.
-    let published = Uuid::try_parse(id.trim())
-        .ok()
-        .and_then(|id| id.get_timestamp());
-    let (seconds, nanoseconds) =
-        published
-            .map(|time| time.to_unix())
-            .ok_or_else(|| KeyProblem::NotAnIdentity {
-                field: field(),
-                problem: "is no UUID of version 7, as an outbox sends it",
-            })?;
-    let published = SystemTime::UNIX_EPOCH.checked_add(Duration::new(seconds, nanoseconds));
+    let published = time_in(id).ok_or_else(|| KeyProblem::NotAnIdentity {
+        field: field(),
+        problem: "is no UUID of version 7, as an outbox sends it",
+    })?;
     Ok(Keyed {
-        sent_at: published,
+        // A copy has another SentTimestamp, so the time comes from the id if it has a true one.
+        sent_at: (published < YEAR_10000).then(|| SystemTime::UNIX_EPOCH + published),
         ..Keyed::new(OUTBOX, id, field)?
     })
+}
+
+/// The time in the key, if the key is a [lasting id](crate::OutboxIds::Lasting) of an outbox. It is not when anything was sent.
+pub(crate) fn time_of_a_lasting_id(key: &Key) -> Option<SystemTime> {
+    let id = (key.source() == OUTBOX).then(|| key.id())?;
+    let time = time_in(id).filter(|time| *time >= YEAR_10000)?;
+    SystemTime::UNIX_EPOCH.checked_add(time)
+}
+
+/// The time in a UUID, since 1970.
+fn time_in(id: &str) -> Option<Duration> {
+    let (seconds, nanoseconds) = Uuid::try_parse(id.trim()).ok()?.get_timestamp()?.to_unix();
+    Some(Duration::new(seconds, nanoseconds))
 }
 
 pub(super) fn stamped(record: &Raw) -> Result<Keyed, KeyProblem> {

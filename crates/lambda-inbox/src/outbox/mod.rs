@@ -26,11 +26,14 @@
 //! }
 //! ```
 //!
+//! Give a new consumer [`OutboxIds::Lasting`](crate::OutboxIds::Lasting). Then the next inbox also recognises what a handler
+//! publishes again after a restore, however late that is.
+//!
 //! Who sends? The consumer itself before it returns, if [`InboxBuilder::send_outbox`](crate::InboxBuilder::send_outbox) is
 //! on. All else is sent by the function `lambda-inbox-operate`, which runs every minute, or by `relay`. A program that polls its
 //! queue sends all of it by itself.
 
-mod cause;
+mod dated;
 #[cfg(feature = "sqs")]
 mod pages;
 #[cfg(feature = "sqs")]
@@ -51,10 +54,10 @@ use crate::error::BoxError;
 use crate::handler::Advice;
 use crate::handler::message::Message;
 use crate::key::OUTBOX_ID as ID;
-use cause::Cause;
 use lambda_inbox_connect::facts::{self, ATTRIBUTES_MAX, DELAY_MAX, MESSAGE_BYTES_MAX};
 use lambda_inbox_connect::sqlstate;
-use lambda_inbox_store::outbox::{OutboxRow, publish as store, publish_again};
+use lambda_inbox_store::outbox::{OutboxRow, publish as store, publish_again, publish_lasting};
+use scope::{NextId, Origin};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use sqlx::PgConnection;
@@ -71,7 +74,8 @@ pub struct Outgoing {
     group: Option<String>,
     delay: Duration,
     attributes: Map<String, Value>,
-    cause: Option<Cause>,
+    cause: Option<Origin>,
+    has_a_fresh_id: bool,
     size_max: Option<usize>,
 }
 
@@ -95,6 +99,7 @@ impl Outgoing {
             delay: Duration::ZERO,
             attributes: Map::new(),
             cause: None,
+            has_a_fresh_id: false,
             size_max: None,
         }
     }
@@ -147,11 +152,18 @@ impl Outgoing {
     /// }
     /// ```
     pub fn caused_by<T>(mut self, message: &Message<T>) -> Self {
-        self.cause = Some(Cause::new(message.entry(), message.raw()).named());
+        self.cause = Some(Origin::named(message.entry(), message.raw()));
         self
     }
 
-    /// The row, as yet without an id.
+    /// Gives the message a random id with today's time, which a receiver with the time-ordered layout needs. That receiver still
+    /// recognises a second copy. But if this handler runs again after a restore, the message gets another id and is booked twice.
+    pub fn fresh_id(mut self) -> Self {
+        self.has_a_fresh_id = true;
+        self
+    }
+
+    /// The row, as yet without an id. The SQL function `why_unsendable` has the same rules.
     fn row(self, trace: Option<String>) -> Result<OutboxRow, PublishError> {
         // Two ways to write a queue's address would be two destinations, each with an order of its own.
         let Some(address) = Address::parse(&self.destination) else {
@@ -228,17 +240,11 @@ fn size(body: &str, attributes: &str) -> usize {
 ///
 /// # The identity
 /// If a handler runs again, because its database was restored or its key forgotten, the message gets the same identity as before.
-/// It is made from the consumer, its queue, the handled message's key, the destination and the number of the publication. One
-/// that a nested transaction takes back has a number too. The identity is random outside of handlers, on another connection, and
-/// in a handler for many messages without [`Outgoing::caused_by`].
+/// [`OutboxIds`](crate::OutboxIds) says what it is made from. The publications of a message to each destination are numbered, and
+/// one that a nested transaction takes back has a number too.
 ///
-/// It is a UUID v7, so it holds a time, and stays the same only for a while:
-///
-/// | the handled message's key | the time in the identity | it stays the same |
-/// |---|---|---|
-/// | the MessageId, on a standard queue | the hour of the first send | for ten days from then, also through `inboxctl redrive` |
-/// | the `inbox-id` from another outbox | the time in that id | for ten days from then, and then for ten days each |
-/// | any other | the Monday before the send, 00:00 UTC | if it is sent again in the same week, and runs within ten days from that Monday |
+/// The identity is random outside of handlers, on another connection, with [`Outgoing::fresh_id`], and in a handler for many
+/// messages without [`Outgoing::caused_by`].
 ///
 /// # Errors
 /// [`PublishError`]. In a handler, pass it on with `?`.
@@ -247,13 +253,15 @@ pub async fn publish(
     message: Outgoing,
 ) -> Result<Uuid, PublishError> {
     let scope = Scope::current();
-    let cause = message.cause;
+    let (cause, has_a_fresh_id) = (message.cause.clone(), message.has_a_fresh_id);
     let mut row = message.row(scope.trace())?;
-    let id = scope.next_id(connection, cause, &row.destination);
-    let id = id.unwrap_or_else(Uuid::now_v7);
-    row.id = id.to_string();
-    let stored = store_once(connection, &scope, &mut row).await;
-    stored.map_err(|error| match sqlstate(&error).as_deref() {
+    let next = match has_a_fresh_id {
+        true => None,
+        false => scope.next_id(connection, cause, &row.destination),
+    };
+    let next = next.unwrap_or_else(|| NextId::Known(Uuid::now_v7()));
+    let stored = store_once(connection, &scope, next, &mut row).await;
+    let id = stored.map_err(|error| match sqlstate(&error).as_deref() {
         Some("55P03") => PublishError::GroupInUse {
             advice: Box::new(Advice::AtOnce),
         },
@@ -263,25 +271,37 @@ pub async fn publish(
     Ok(id)
 }
 
+/// Stores the row and gives it its id. Returns the message's identity.
+///
 /// If the handled message's key was forgotten, the row of its first run is still there. It is sent again if it says the same. If
 /// not, we store another row with the same identity, so that the next inbox reports the difference and books nothing twice.
 async fn store_once(
     connection: &mut PgConnection,
     scope: &Scope,
+    next: NextId,
     row: &mut OutboxRow,
-) -> Result<(), sqlx::Error> {
+) -> Result<Uuid, sqlx::Error> {
     let (schema, is_prepared) = (scope.schema(), scope.is_prepared());
-    if store(connection, schema, row, is_prepared).await?
-        || publish_again(connection, schema, row).await?
-    {
-        return Ok(());
+    let (identity, is_stored) = match next {
+        NextId::Known(id) => {
+            row.id = id.to_string();
+            (id, store(connection, schema, row, is_prepared).await?)
+        }
+        NextId::Lasting(cause, number) => {
+            publish_lasting(connection, schema, row, &cause, number, is_prepared).await?
+        }
+    };
+    row.id = identity.to_string();
+    if is_stored || publish_again(connection, schema, row).await? {
+        return Ok(identity);
     }
-    let identity = std::mem::replace(&mut row.id, Uuid::now_v7().to_string());
+    row.id = Uuid::now_v7().to_string();
     let mut attributes: Map<String, Value> =
         serde_json::from_str(&row.attributes).unwrap_or_default();
-    attributes.insert(ID.to_owned(), identity.into());
+    attributes.insert(ID.to_owned(), identity.to_string().into());
     row.attributes = Value::Object(attributes).to_string();
-    store(connection, schema, row, is_prepared).await.map(drop)
+    store(connection, schema, row, is_prepared).await?;
+    Ok(identity)
 }
 
 /// A message was not stored.
@@ -350,8 +370,8 @@ pub enum PublishError {
     Body(String),
     /// The statement failed.
     #[error(
-        "the message was not stored in the outbox; if its table is missing or the role may not use it, run the migrate \
-         function"
+        "the message was not stored in the outbox; if its table or a function is missing, or the role may not use them, \
+         run the migrate function"
     )]
     Database(#[source] sqlx::Error),
 }

@@ -1,9 +1,10 @@
 //! What [`publish`](super::publish) knows about the handler that calls it.
 
-use super::cause::Cause;
+use super::dated::Cause;
+use crate::settings::OutboxIds;
 use crate::source::raw::Raw;
 use lambda_inbox_connect::table::{SCHEMA, TRACE_ID};
-use lambda_inbox_store::{Entry, Profile, Schema, Table};
+use lambda_inbox_store::{Entry, Key, Profile, Schema, Table};
 use sqlx::PgConnection;
 use std::collections::HashMap;
 use std::future::Future;
@@ -52,7 +53,42 @@ struct Run {
     connection: usize,
     /// What the handler works on, if it is a single message.
     message: Option<(Arc<Entry>, Arc<Raw>)>,
-    counts: Mutex<HashMap<(Cause, String), u32>>,
+    rule: OutboxIds,
+    takes_many: bool,
+    counts: Mutex<HashMap<Series, u32>>,
+}
+
+/// Publications that are numbered together.
+#[derive(PartialEq, Eq, Hash)]
+struct Series {
+    key: Key,
+    destination: String,
+    /// Dated ids have other numbers if the handler names their cause.
+    is_apart: bool,
+}
+
+/// The message that a publication follows from.
+#[derive(Clone, Debug)]
+pub(super) struct Origin {
+    entry: Arc<Entry>,
+    dated: Cause,
+}
+
+impl Origin {
+    /// A message that the handler names.
+    pub(super) fn named(entry: &Arc<Entry>, record: &Raw) -> Self {
+        Self {
+            entry: Arc::clone(entry),
+            dated: Cause::new(entry, record).named(),
+        }
+    }
+}
+
+/// The id of a publication, or how to get it.
+pub(super) enum NextId {
+    Known(Uuid),
+    /// The database makes it from the handled message and the number of the publication.
+    Lasting(Arc<Entry>, u32),
 }
 
 impl Scope {
@@ -61,10 +97,14 @@ impl Scope {
         published: &Arc<Published>,
         connection: &PgConnection,
         message: Option<(Arc<Entry>, Arc<Raw>)>,
+        rule: OutboxIds,
+        takes_many: bool,
     ) -> Self {
         let run = Run {
             connection: address(connection),
             message,
+            rule,
+            takes_many,
             counts: Mutex::default(),
         };
         Self {
@@ -101,17 +141,25 @@ impl Scope {
     pub(super) fn next_id(
         &self,
         connection: &PgConnection,
-        cause: Option<Cause>,
+        named: Option<Origin>,
         destination: &str,
-    ) -> Option<Uuid> {
+    ) -> Option<NextId> {
         let run = self.run.as_deref();
         let run = run.filter(|run| run.connection == address(connection))?;
-        let message = run.message.as_ref();
-        let cause = cause.or_else(|| message.map(|(entry, raw)| Cause::new(entry, raw)))?;
+        let is_apart = named.is_some() && run.rule == OutboxIds::Dated;
+        let Origin { entry, dated } = named.or_else(|| run.origin())?;
+        let series = Series {
+            key: entry.key.clone(),
+            destination: destination.to_owned(),
+            is_apart,
+        };
         let mut counts = lock(&run.counts);
-        let count = counts.entry((cause, destination.to_owned())).or_default();
+        let count = counts.entry(series).or_default();
         *count += 1;
-        Some(cause.id(destination, *count))
+        Some(match run.rule {
+            OutboxIds::Dated => NextId::Known(dated.id(destination, *count)),
+            OutboxIds::Lasting => NextId::Lasting(entry, *count),
+        })
     }
 
     pub(super) fn schema(&self) -> &Schema {
@@ -134,6 +182,21 @@ impl Scope {
 
     pub(super) fn add(&self, id: String) {
         lock(&self.published.ids).push(id);
+    }
+}
+
+impl Run {
+    /// What a publication follows from if the handler names nothing.
+    fn origin(&self) -> Option<Origin> {
+        // It would take a number only if the message is alone in its batch, and so change the ids of the named ones.
+        if self.takes_many && self.rule == OutboxIds::Lasting {
+            return None;
+        }
+        let (entry, record) = self.message.as_ref()?;
+        Some(Origin {
+            entry: Arc::clone(entry),
+            dated: Cause::new(entry, record),
+        })
     }
 }
 

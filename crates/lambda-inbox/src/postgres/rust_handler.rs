@@ -40,12 +40,19 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         // How long the handler may run depends on when it began, and on who waits.
         let turn = batch.turns.begin();
         let is_used = claim.has_a_used_session();
+        let rule = batch.settings.outbox_ids;
         let alone = set
             .records(batch)
             .next()
             .filter(|_| set.positions.len() == 1);
-        let cause = alone.map(|it| (Arc::clone(it.entry()), Arc::clone(&it.raw)));
-        let outbox = Scope::new(&batch.published, claim.connection(), cause);
+        let alone = alone.map(|it| (Arc::clone(it.entry()), Arc::clone(&it.raw)));
+        let outbox = Scope::new(
+            &batch.published,
+            claim.connection(),
+            alone,
+            rule,
+            self.takes_many,
+        );
         // In an async block, so that a panic before the first await is caught too.
         let work = async {
             if !messages.is_empty() {

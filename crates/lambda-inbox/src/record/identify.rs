@@ -3,7 +3,7 @@
 use super::Record;
 use crate::deadline::Deadline;
 use crate::envelope::{ContentError, ResolveError, Unwrapped, is_s3_test_event, unwrap};
-use crate::key::{Weak, by_message_id};
+use crate::key::{Weak, by_message_id, time_of_a_lasting_id};
 use crate::metrics;
 use crate::outcome::Verdict;
 use crate::settings::{S3TestEvents, Settings};
@@ -16,6 +16,10 @@ use tokio::time::timeout_at;
 
 /// How many offloaded bodies are fetched at once.
 const FETCHES_MAX: usize = 8;
+
+/// Each copy of such a message has another send time, so a time-ordered table would book each one.
+const NO_TIME_IN_THE_ID: &str = "the attribute inbox-id holds no send time, which the time-ordered layout needs: take the \
+     keyed layout, or let the sender publish with a fresh id (see \"A time-ordered receiver\" in the guide \"The outbox\")";
 
 /// Gives each record its key, or a refusal. Waits only for bodies that are stored in S3.
 pub(crate) async fn find_keys(records: &mut [Record], settings: &Settings, deadline: &Deadline) {
@@ -65,6 +69,11 @@ impl Record {
             let found = found.map_err(|error| self.unexpected(&error.to_string(), settings))?;
             (found, Status::Processed)
         };
+        if settings.table.layout == Layout::TimeOrdered
+            && time_of_a_lasting_id(&found.key).is_some()
+        {
+            return Err(Verdict::poison(NO_TIME_IN_THE_ID));
+        }
         let body = self.body().unwrap_or_default();
         let of_body = || match self.raw.binary() {
             Some(bytes) => Fingerprint::of_bytes(bytes),

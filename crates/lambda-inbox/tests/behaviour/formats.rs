@@ -147,7 +147,8 @@ async fn has_the_latest_shape(world: &World) {
         );
     }
     // In partitions too.
-    let checks = "SELECT count(*) FROM pg_constraint WHERE connamespace = 'lambda_inbox'::regnamespace AND contype = 'c'";
+    let checks = "SELECT count(*) FROM pg_constraint WHERE connamespace = 'lambda_inbox'::regnamespace AND contype = 'c' \
+                  AND conrelid <> 'lambda_inbox.outbox_salt'::regclass";
     assert_eq!(world.count(checks).await, 0);
     let unguarded = "SELECT count(*) FROM pg_partition_tree('lambda_inbox.inbox_by_time') \
                      WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relid AND tgenabled = 'A')";

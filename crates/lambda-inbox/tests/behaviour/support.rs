@@ -43,6 +43,11 @@ impl World {
         let business = "CREATE TABLE effect (message_id text NOT NULL, body text, \
                         CONSTRAINT later UNIQUE (body) DEFERRABLE INITIALLY DEFERRED)";
         sqlx::raw_sql(business).execute(&mut admin).await.unwrap();
+        Self::unmigrated(database)
+    }
+
+    /// On a database as it is.
+    pub(crate) fn unmigrated(database: TestDatabase) -> Self {
         Self {
             database,
             reports: Arc::default(),
@@ -328,4 +333,34 @@ impl Handler<String> for Meeting {
         self.go_on.notified().await;
         Ok(self.result?)
     }
+}
+
+/// Runs `sql`. Returns the last row if it is a text, or the error as `SQLSTATE: message`.
+pub(crate) async fn ask(connection: &mut PgConnection, sql: &str) -> Result<String, String> {
+    use sqlx::Row;
+    let rows = sqlx::raw_sql(sqlx::AssertSqlSafe(sql))
+        .fetch_all(connection)
+        .await;
+    let rows = rows.map_err(|error| {
+        let error = error.as_database_error().unwrap();
+        format!("{}: {}", error.code().unwrap(), error.message())
+    })?;
+    Ok(rows
+        .last()
+        .and_then(|row| row.try_get(0).ok())
+        .unwrap_or_default())
+}
+
+/// SQL for these bytes.
+pub(crate) fn bytea(bytes: &[u8]) -> String {
+    let digits = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
+    format!("decode('{digits}', 'hex')")
+}
+
+/// SQL that begins a transaction and claims a key of the scope `shop`, as the packages do. `fingerprint` is SQL.
+pub(crate) fn claim_message(id: &str, fingerprint: &str, caller_commits: bool) -> String {
+    format!(
+        "BEGIN; SELECT lambda_inbox.claim_message('payments', '{id}', 'shop', {fingerprint}, NULL, NULL, '1 min', '1 s', \
+         'processed', {caller_commits})"
+    )
 }

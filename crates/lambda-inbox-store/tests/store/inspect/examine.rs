@@ -33,6 +33,7 @@ async fn a_fresh_database_has_all_that_it_needs() {
         ("inbox_by_time", Some(true)),
         ("inbox_failure", None),
         ("outbox", None),
+        ("outbox_salt", None),
     ];
     assert_eq!(tables, expected);
     let connections = facts.connections;

@@ -1,10 +1,11 @@
-//! Why a message is published, and the id that follows from it.
+//! The ids of [`OutboxIds::Dated`](crate::OutboxIds::Dated). They must stay what the earlier releases made.
 //!
 //! A handler can run again after it has committed: if its database was restored, or the message's key was forgotten. The next
 //! service must then recognise what it already has. So the id comes from the message that is handled and from the number of the
-//! publication, and is the same in each run.
+//! publication. The rule for lasting ids is the SQL function `outbox_id`.
 
 use crate::handler::message::idempotency_key;
+use crate::key::time_of_a_lasting_id;
 use crate::source::raw::Raw;
 use lambda_inbox_store::Entry;
 use std::time::SystemTime;
@@ -20,7 +21,7 @@ const FIRST_MONDAY: u64 = 4 * DAY;
 const AGE_MAX: u64 = 10 * DAY;
 
 /// The message that a handler works on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Cause {
     name: Uuid,
     time: u64,
@@ -57,7 +58,9 @@ impl Cause {
 
 /// The time in the ids, which must be the same in each run.
 fn time(now: u64, entry: &Entry, is_fifo: bool) -> u64 {
-    let first = entry.sent_at.map_or(now, milliseconds);
+    // Each copy of a message has another send time, and the same id.
+    let first = time_of_a_lasting_id(&entry.key).or(entry.sent_at);
+    let first = first.map_or(now, milliseconds);
     let time = match entry.key.source() {
         "outbox" => first,
         // Records that a test makes one after the other have the same hour.
