@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 13.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 14.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. The files in migrations/ explain each
 -- column and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -353,6 +353,72 @@ BEGIN
     END IF;
 END $function$;
 
+CREATE OR REPLACE FUNCTION lambda_inbox.lock_unsent(ids uuid[], transactions xid8[], time_left interval)
+ RETURNS text
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET enable_sort TO 'off'
+ SET enable_incremental_sort TO 'off'
+ SET jit TO 'off'
+ SET lock_timeout TO '1s'
+AS $function$
+DECLARE
+    group_rows_max CONSTANT integer := 10;
+    -- The bodies must fit a small function's memory.
+    bytes_max CONSTANT integer := 4 * 1024 * 1024;
+    still_open text[] := ARRAY(SELECT it::text FROM unnest(transactions) AS it WHERE NOT pg_visible_in_snapshot(it, pg_current_snapshot()));
+    first_id uuid;
+    head record;
+    taken record;
+    groups json[] := '{}';
+    bytes bigint := 0;
+    has_more boolean := false;
+BEGIN
+    PERFORM set_config(name, (1000 * extract(epoch FROM time_left + '10 s'))::int::text, true)
+    FROM unnest(ARRAY['statement_timeout', 'idle_in_transaction_session_timeout']) AS name;
+    FOR first_id IN
+        SELECT (
+            SELECT coalesce((
+                SELECT e.id FROM "lambda_inbox".outbox AS e WHERE e.destination = mine.destination AND e.group_id = mine.group_id
+                    AND e.position <= mine.position AND e.done_at IS NULL ORDER BY e.position LIMIT 1), mine.id)
+            FROM "lambda_inbox".outbox AS mine WHERE mine.id = asked.id)
+        FROM unnest(ids) WITH ORDINALITY AS asked (id, place) GROUP BY 1 ORDER BY min(place)
+    LOOP
+        IF bytes >= bytes_max THEN
+            has_more := true;
+            EXIT;
+        END IF;
+        -- A row that another sender has just sent no longer meets the conditions, which Postgres checks again after it has the lock.
+        SELECT o.destination, o.group_id, o.position INTO head FROM "lambda_inbox".outbox AS o
+        WHERE o.id = first_id AND o.status = 'waiting' AND o.due_at <= now() FOR UPDATE SKIP LOCKED;
+        CONTINUE WHEN NOT FOUND;
+
+        SELECT count(*) AS count, sum(octet_length(n.body)) AS bytes, json_agg(json_strip_nulls(json_build_object(
+            'id', n.id, 'destination', n.destination, 'body', n.body, 'group_id', n.group_id, 'trace', n.trace,
+            'deduplication_id', CASE WHEN n.position IS NOT NULL THEN n.id END,
+            -- Zero would override the queue's own delay.
+            'delay_seconds', CASE WHEN n.position IS NULL THEN nullif(n.delay_seconds, 0) END,
+            -- What SQS counts, at most: the types of ten attributes too, and the attribute with the id.
+            'size', octet_length(convert_to(n.body || n.attributes::text, 'UTF8')) + 104,
+            -- A number is text here, so that it keeps its digits.
+            'attributes', (
+                SELECT json_object_agg(key, json_build_object(
+                    'DataType', CASE jsonb_typeof(value) WHEN 'string' THEN 'String' ELSE 'Number' END, 'StringValue', value #>> '{}'))
+                FROM jsonb_each(jsonb_build_object('inbox-id', n.id) || n.attributes))
+        )) ORDER BY n.position) AS list INTO taken
+        FROM (
+            SELECT * FROM "lambda_inbox".outbox AS o WHERE o.id = first_id
+            UNION ALL (
+                SELECT * FROM "lambda_inbox".outbox AS o WHERE o.destination = head.destination AND o.group_id = head.group_id
+                    AND o.position > head.position AND o.done_at IS NULL ORDER BY o.position LIMIT group_rows_max - 1)
+        ) AS n;
+        groups := array_append(groups, taken.list);
+        bytes := bytes + taken.bytes;
+        has_more := has_more OR taken.count = group_rows_max;
+    END LOOP;
+    RETURN json_build_object('groups', groups, 'has_more', has_more, 'open', still_open)::text;
+END $function$;
+
 CREATE OR REPLACE FUNCTION lambda_inbox.log_failure(consumer text, source bytea, message_id bytea, delivery bytea, outcome text, state text, error bytea, receive_count integer)
  RETURNS void
  LANGUAGE plpgsql
@@ -436,6 +502,38 @@ BEGIN
             'follow "Two functions under one name" in the guide "Operating", which also says how to accept a shared name',
             consumer, readers)
         FROM "lambda_inbox".shared_names($1));
+END $function$;
+
+CREATE OR REPLACE FUNCTION lambda_inbox.note_sent(ids uuid[], results text[], errors bytea[])
+ RETURNS text
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+    answer record;
+    new_status text;
+    parked uuid[] := '{}';
+BEGIN
+    FOR answer IN
+        SELECT *, (result = 'refused')::int AS refusals FROM unnest(ids, results, errors) AS answers (id, result, error)
+    LOOP
+        -- The clock goes on during the transaction, and now() does not.
+        UPDATE "lambda_inbox".outbox AS o SET
+            status = CASE
+                WHEN answer.result = 'sent' THEN 'sent'
+                WHEN answer.result = 'refused' AND o.refusals + 1 >= 5 THEN 'parked'
+                ELSE 'waiting' END,
+            refusals = o.refusals + answer.refusals,
+            error = "lambda_inbox".readable(answer.error),
+            due_at = clock_timestamp() + interval '30 seconds' * greatest(o.refusals + answer.refusals, 1),
+            done_at = CASE WHEN answer.result = 'sent' THEN clock_timestamp() END
+        WHERE o.id = answer.id RETURNING o.status INTO new_status;
+        IF new_status = 'parked' THEN
+            parked := parked || answer.id;
+        END IF;
+    END LOOP;
+    RETURN array_to_string(parked, ',');
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.outbox_id(consumer text, source text, message_id text, fingerprint bytea, destination text, number integer)
