@@ -2,7 +2,6 @@
 
 // What the inbox keeps in Redis, and how we ask for it. Keys, values and the script are the same in Rust and Python.
 
-const { setTimeout: sleep } = require('node:timers/promises');
 const { RESERVE_MS } = require('./messages');
 
 /** @import { RedisClient } from './index.js' */
@@ -68,7 +67,7 @@ async function ask(client, steps, kept, ends) {
     const open = steps.filter((_, position) => answers[position] === undefined);
     if (!open.length) return { answers };
     if (Date.now() >= until || (tries > 1 && !open.some(([, , value]) => value === 'done:'))) return { answers, problem };
-    if (tries > 1) await sleep(PAUSE_MS);
+    if (tries > 1) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
 }
 

@@ -10,21 +10,40 @@ import unittest
 
 from support import HERE, MODULES, ROOT
 
+STRICTEST = """--strict --exactOptionalPropertyTypes --noUncheckedIndexedAccess --noImplicitOverride
+    --noImplicitReturns --noUnusedLocals --noUnusedParameters --isolatedModules"""
+
 
 class Types(unittest.TestCase):
-    def test_typescript_accepts_handlers_and_wrappers_and_refuses_an_unknown_option(self):
+    def compiles(self, options, programs, kind="commonjs"):
         with tempfile.TemporaryDirectory() as folder:
             # It looks for packages beside the source.
             (pathlib.Path(folder) / "node_modules").symlink_to(MODULES)
-            programs = [shutil.copy(program, folder) for program in (HERE / "types").glob("*.ts")]
-            options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
+            (pathlib.Path(folder) / "package.json").write_text(f'{{"type": "{kind}"}}')
+            copies = [shutil.copy(program, folder) for program in programs]
             result = subprocess.run(
-                [f"{MODULES}/.bin/tsc", *options, "--preserveSymlinks", *programs],
+                [f"{MODULES}/.bin/tsc", "--noEmit", "--target", "es2022", "--types", "node", "--preserveSymlinks", *options.split(), *copies],
                 cwd=folder,
                 capture_output=True,
                 text=True,
                 check=False,
             )
+        self.assertEqual(result.returncode, 0, result.stdout)
+
+    def test_typescript_accepts_handlers_and_wrappers_and_refuses_an_unknown_option(self):
+        self.compiles("--strict --skipLibCheck --module nodenext", [HERE / "types" / name for name in ("sample.ts", "wrappers.ts")])
+
+    def test_the_strictest_typescript_knows_each_clients_transaction_and_refuses_wrong_uses(self):
+        programs = [*(HERE / "types").glob("*.ts"), *(ROOT / "examples/orders-typescript" / name for name in ("orders.ts", "schema.ts"))]
+        self.compiles(f"{STRICTEST} --skipLibCheck --module preserve --moduleResolution bundler", programs, "module")
+
+    def test_the_packages_own_types_are_right_and_need_no_other_package(self):
+        with tempfile.TemporaryDirectory() as folder:
+            shutil.copytree(ROOT / "packages/node", f"{folder}/node_modules/lambda-inbox")
+            imports = (f"export * as {name} from 'lambda-inbox{path}';" for name, path in zip("abc", ["", "/migrate", "/testing"]))
+            pathlib.Path(folder, "all.mts").write_text("".join(imports))
+            arguments = [f"{MODULES}/.bin/tsc", "--noEmit", "--module", "nodenext", *STRICTEST.split(), "all.mts"]
+            result = subprocess.run(arguments, cwd=folder, capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, 0, result.stdout)
 
     def test_mypy_accepts_a_handler(self):

@@ -18,6 +18,7 @@ GUIDE = (ROOT / "docs/guide/installing.md").read_text()
 COMMANDS = {"Node": "npx lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
 SAMPLES = {"Node": "index.js", "Python": "index.py", "Rust": "src/main.rs"}
 SHOWN_IN = {"Node": "packages/node/README.md", "Python": "packages/python/README.md", "Rust": "README.md"}
+IMPORTS = {"Node": "node -e \"require('lambda-inbox/testing')\"", "Python": "python -c 'import lambda_inbox.testing'"}
 PYTHON = TARGET / "packages/python/bin/python"
 BALANCE = "import os, psycopg; print('balance', *psycopg.connect(os.environ['DATABASE_URL']).execute('TABLE account').fetchone())"
 
@@ -51,6 +52,7 @@ class Install(unittest.TestCase):
         script = f"""
             trap '{COMMANDS[language]} sandbox --stop' EXIT
             {typed}
+            {IMPORTS.get(language, "")}
             cp event.json first.json
             sed 's/m-1/m-2/; s/7/8/' first.json >event.json
             {typed.splitlines()[-1]} || echo "exit code $?"
@@ -106,3 +108,5 @@ class Pages(unittest.TestCase):
             self.assertEqual(top.get(field), package.get(field), field)
         for field in "main", "types", "bin":
             self.assertEqual(top[field], f"packages/node/{package[field]}")
+        for name in ".", "./migrate", "./testing":
+            self.assertEqual(top["exports"][name], package["exports"][name].replace("./", "./packages/node/"))

@@ -12,18 +12,18 @@ export interface SnsClient {
 
 export interface PublishOptions {
   /** The message group. FIFO queues and topics need one, and deliver each group in the order in which its publishers have committed. */
-  group?: string | number | bigint;
+  group?: string | number | bigint | undefined;
   /** How long SQS keeps the message back after it was sent: 900 at most, and on standard queues only. */
-  delaySeconds?: number;
+  delaySeconds?: number | undefined;
   /** Up to nine attributes. The outbox adds `inbox-id`. */
-  attributes?: { [name: string]: string | number | bigint | undefined };
+  attributes?: { [name: string]: string | number | bigint | undefined } | undefined;
   /** The destination's `MaximumMessageSize` in bytes, if it is not AWS's default: 1 MiB for a queue, and 256 KiB for a topic. */
-  maximumMessageSize?: number;
+  maximumMessageSize?: number | undefined;
   /**
    * Gives the message a new id with today's time, which a receiver with the time-ordered layout needs. If the handler runs again
    * after a restore, the receiver does not recognise the second message.
    */
-  freshId?: boolean;
+  freshId?: boolean | undefined;
 }
 
 /**
