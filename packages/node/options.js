@@ -48,7 +48,7 @@ function settingsOf(form, consumer, options) {
     /** @type {number | undefined} */
     retryPauseMaxSeconds: sqs && pauseOf(options.retryPauseMaxSeconds),
     sqs,
-    outbox: new Outbox({ ...(sendsOutbox !== false && { sqs, sns }), log }),
+    outbox: new Outbox(sendsOutbox === false ? { log() {} } : { sqs, sns, log }),
   };
   const working = ['SCHEMA', 'PARK_AFTER_S', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
   if (sqs) working.push('RETRY_PAUSE_MAX_S');

@@ -35,7 +35,7 @@ async function report(invocation, messages) {
     if (!isShown) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
     if (isParked && isNoted) log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
     message.outcome = verdict.outcome;
-    context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, withoutStack(verdict));
+    context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, withoutStack(verdict), !runsTransactions);
 
     if (runsTransactions || !verdict.isViolation) metrics.push(METRICS[verdict.outcome] ?? verdict.outcome);
     if (verdict.isViolation) metrics.push('boundary_violations');

@@ -6,15 +6,15 @@ const { existsSync, readFileSync } = require('node:fs');
 const { extname } = require('node:path');
 const { pathToFileURL } = require('node:url');
 const { itemsOf } = require('../source');
+const { lambdaContext } = require('../testing/events');
 
-const TIMEOUT_MS = 30_000;
 const EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}';
 
 /**
- * Outcomes are named after their metrics. These read better in other words.
+ * These outcomes read better in other words.
  * @type {Record<string, string>}
  */
-const WORDS = { duplicates: 'duplicate skipped', boundary_violations: 'failed' };
+const WORDS = { duplicate: 'duplicate skipped', duplicates: 'duplicate skipped', boundary_violations: 'failed' };
 
 /**
  * Returns the exit code.
@@ -24,18 +24,21 @@ async function invoke(file, name) {
   const event = read(file);
   if (!process.env.DATABASE_URL) console.error('note: DATABASE_URL is not set; for the sandbox: export DATABASE_URL=$(npx lambda-inbox sandbox)');
   const handler = await load(name);
-  const ends = Date.now() + TIMEOUT_MS;
-  const response = await handler(event, {
-    getRemainingTimeInMillis: () => ends - Date.now(),
-    /** @type {(id: string, outcome: string) => void} */
-    printOutcome: (id, outcome) => console.log(`${id}: ${WORDS[outcome] ?? outcome}`),
-  });
+  const response = await handler(event, { ...lambdaContext(), printOutcome });
   const failed = response?.batchItemFailures?.length;
   if (failed === undefined) {
-    throw new Error(`${name} returned no batchItemFailures, so SQS would delete failed messages: return what exactlyOnce answers`);
+    throw new Error(`${name} returned no batchItemFailures, so SQS would delete failed messages: return what the inbox answers`);
   }
   if (failed) console.error(`error: SQS would deliver ${failed} of these messages again`);
   return failed ? 1 : 0;
+}
+
+/**
+ * exactlyOnce writes the reason to its log, so we do not repeat it.
+ * @type {(id: string, outcome: string, reason?: string, isLogged?: boolean) => void}
+ */
+function printOutcome(id, outcome, reason, isLogged) {
+  console.log(`${id}: ${WORDS[outcome] ?? outcome}${reason && !isLogged && outcome !== 'duplicate' ? `: ${reason}` : ''}`);
 }
 
 /** @type {(file: string) => unknown} */

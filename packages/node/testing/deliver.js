@@ -7,7 +7,7 @@ const { lambdaContext } = require('./events');
 /** @import * as Testing from './index.js' */
 
 /**
- * exactlyOnce names these outcomes after their metrics.
+ * The inbox on Redis names these outcomes after their metrics.
  * @type {Record<string, Testing.Outcome>}
  */
 const OUTCOMES = { duplicates: 'duplicate', boundary_violations: 'failed' };

@@ -46,7 +46,7 @@ export interface Result {
   /** The message's id. */
   id: string;
   outcome: Outcome;
-  /** Why the message is not done. */
+  /** Why the message was not processed. */
   reason: string | undefined;
   /** Whether your function's response makes the source deliver the message again. */
   isRetried: boolean;

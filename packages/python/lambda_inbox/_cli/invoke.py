@@ -1,38 +1,30 @@
 """Runs one event from a file, so that people can try their function without a queue."""
 
+from __future__ import annotations
+
 import importlib
 import json
 import os
 import sys
-import time
 import traceback
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from .._source import items_of
+from ..testing import LambdaContext
 
-TIMEOUT = 30
 EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'
 
-# Outcomes are named after their metrics. These read better in other words.
-WORDS = {"duplicates": "duplicate skipped", "boundary_violations": "failed"}
+# These outcomes read better in other words.
+WORDS = {"duplicate": "duplicate skipped", "duplicates": "duplicate skipped", "boundary_violations": "failed"}
 
 
-class Context:
-    """As much of Lambda's context as the inbox and the usual loggers read."""
-
-    function_name = function_version = invoked_function_arn = aws_request_id = "local"
-    memory_limit_in_mb = 128
-
-    def __init__(self) -> None:
-        self._ends = time.monotonic() + TIMEOUT
-
-    def get_remaining_time_in_millis(self) -> int:
-        return round(1000 * (self._ends - time.monotonic()))
-
-    def print_outcome(self, id: str, outcome: str) -> None:
-        print(f"{id}: {WORDS.get(outcome, outcome)}", flush=True)
+class Context(LambdaContext):
+    def print_outcome(self, id: str, outcome: str, reason: str | None = None, is_logged: bool = False) -> None:
+        """exactly_once writes the reason to its log, so we do not repeat it."""
+        why = f": {reason}" if reason and not is_logged and outcome != "duplicate" else ""
+        print(f"{id}: {WORDS.get(outcome, outcome)}{why}", flush=True)
 
 
 def invoke(file: Path, name: str) -> int:
@@ -43,7 +35,7 @@ def invoke(file: Path, name: str) -> int:
     response = _load(name)(event, Context())
     if not isinstance(response, dict) or "batchItemFailures" not in response:
         raise RuntimeError(
-            f"{name} returned no batchItemFailures, so SQS would delete failed messages: return what exactly_once answers"
+            f"{name} returned no batchItemFailures, so SQS would delete failed messages: return what the inbox answers"
         )
     if failed := len(response["batchItemFailures"]):
         print(f"error: SQS would deliver {failed} of these messages again", file=sys.stderr)

@@ -12,7 +12,7 @@ from ._events import Event, LambdaContext
 
 Function = Callable[[Any, Any], Any]
 
-# exactly_once names these outcomes after their metrics.
+# The inbox on Redis names these outcomes after their metrics.
 OUTCOMES = {"duplicates": "duplicate", "boundary_violations": "failed"}
 
 PLANNED_FAILURE = "the test has rolled the transaction back"
@@ -23,7 +23,7 @@ class Result:
     """What has become of a message.
 
     `outcome` is processed, ignored, duplicate, mismatch, busy, not_started, failed, poison, unknown or parked. `reason` says why the
-    message is not done. `is_retried` says whether your function's response makes the source deliver the message again.
+    message was not processed. `is_retried` says whether your function's response makes the source deliver the message again.
     """
 
     id: str
@@ -62,7 +62,7 @@ class _Recorder(LambdaContext):
         self.fails_before_commit = fails_before_commit
         self.outcomes: list[tuple[str, str, str | None]] = []
 
-    def print_outcome(self, id: str, outcome: str, reason: str | None = None) -> None:
+    def print_outcome(self, id: str, outcome: str, reason: str | None = None, is_logged: bool = False) -> None:
         self.outcomes.append((id, OUTCOMES.get(outcome, outcome), reason or None))
 
 
