@@ -74,7 +74,10 @@ function createInbox(consumer, db, options = {}) {
   };
 }
 
-/** @type {(client: Adapter<any> | Driver) => client is Driver} */
+/**
+ * @param {Adapter<any> | Driver} client
+ * @returns {client is Driver}
+ */
 const isDriver = (client) => !('transaction' in client);
 
 /** @type {(consumer: string, message: Message, body: any, context: any) => InboxMessage<any>} */
@@ -100,7 +103,7 @@ function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body
 
 /**
  * For the outbox, which locks rows while it sends them.
- * @type {(client: Adapter<any> | Driver, work: (run: (sql: string) => Promise<unknown>) => Promise<unknown>) => Promise<unknown>}
+ * @type {(client: Adapter<any> | Driver, work: (run: (sql: string) => Promise<unknown>) => Promise<any>) => Promise<unknown>}
  */
 async function inATransaction(client, work) {
   if (!isDriver(client)) return client.transaction(async (tx) => work(async (sql) => first(await client.query(sql, tx))), { timeoutMs: SEND_MS });

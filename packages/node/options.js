@@ -17,8 +17,8 @@ const OPTIONS = ['mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds'
 /** SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit. */
 const PAUSE_MAX_SECONDS = 11 * 3600;
 
-/** @type {Set<string>} */
-const named = new Set();
+/** The variables that need no more warning. The project's own test scripts read the first. */
+const named = new Set(['NODE_MODULES']);
 
 /**
  * @param {'exactlyOnce' | 'createInbox'} form

@@ -78,7 +78,8 @@ class Parking {
       } catch {
         const item = { source: '', id: row, queue: '', arn: null, group: null, sentAt: null, data: null, headers: {} };
         const error = new Error('its stored record cannot be read');
-        return { record: recordOf(item, position), item, error, outcome: 'poison', row, hadRow: true };
+        const record = recordOf(item, position);
+        return { record, raw: record, item, error, outcome: 'poison', row, hadRow: true };
       }
     });
   }
