@@ -29,7 +29,7 @@ def connect(given: str | None) -> Iterator[Run]:
         with ExitStack() as cleanups:
             try:
                 run = open_with(driver, url, cleanups)
-            except Exception as error:
+            except Exception as error:  # noqa: BLE001 - each driver has its own errors
                 reason = first_line(error).replace(url, "...")
                 raise RuntimeError(f"no connection to the database{' of DATABASE_URL' if given is None else ''}: {reason}") from None
             yield run
