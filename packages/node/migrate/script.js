@@ -3,7 +3,7 @@
 // The migrations as SQL: a script for psql, and one statement for migration tools.
 
 /** @type {string} */
-const SCRIPT = require('./script.json');
+const SCRIPT = require('./migrations.json');
 
 /** These are longer than any schema's name, which may contain dollar signs. */
 const [OUTER_QUOTE, INNER_QUOTE] = ['statement', 'migrations'].map((name) => `$${name.padEnd(63, '_')}$`);

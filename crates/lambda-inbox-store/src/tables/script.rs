@@ -207,7 +207,7 @@ mod tests {
         // Bundlers take along JSON, but no SQL file. For printable text, Rust's quoting is that of JSON.
         let json = format!("{script:?}\n");
         for (file, script) in [
-            ("node/migrate/script.json", json.as_str()),
+            ("node/migrate/migrations.json", json.as_str()),
             ("node/cli/migrate.sql", script.as_str()),
             ("python/lambda_inbox/_cli/migrate.sql", script.as_str()),
         ] {
