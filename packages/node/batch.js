@@ -3,8 +3,7 @@
 // One invocation on Postgres: read the event, skip what is known, run the rest, and answer the source.
 
 const { runLanes } = require('./lanes');
-const { RESERVE_MS, read, readItem } = require('./messages');
-const { Parking, isOpen, mayStillCommit } = require('./parking');
+const { RESERVE_MS, isOpen, mayStillCommit, read, readItem } = require('./messages');
 const { pauseFailed } = require('./pause');
 const { findDuplicates, insist } = require('./postgres');
 const { report, warnOfNil } = require('./report');
@@ -40,7 +39,7 @@ async function run(invocation, event, prepare) {
  */
 async function runWhole(invocation, messages) {
   const { consumer, settings, log, ends } = invocation;
-  const parking = new Parking(invocation);
+  const parking = new (require('./parking').Parking)(invocation);
   let areDue = await parking.lookUp(messages, (sql, fix) => insist(invocation, sql, fix));
   await runBatch(invocation, messages, parking);
   if (process.env.AWS_LAMBDA_FUNCTION_NAME && messages.some(mayStillCommit)) {
@@ -67,7 +66,7 @@ async function runWhole(invocation, messages) {
 
 /**
  * Runs each message that is not done, and reports the outcomes. `wereDue` if they are from the table of parked records.
- * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof Parking>, wereDue?: boolean) => Promise<void>}
+ * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof import('./parking.js').Parking>, wereDue?: boolean) => Promise<void>}
  */
 async function runBatch(invocation, messages, parking, wereDue = false) {
   warnOfNil(invocation.consumer, messages, invocation.log);

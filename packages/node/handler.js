@@ -6,14 +6,12 @@ const { idempotencyKey } = require('./key');
 const { RESERVE_MS } = require('./messages');
 const { withFix } = require('./setup');
 const { claimMessageSql, claimSql, first } = require('./sql');
+const { Duplicate } = require('./verdict');
 
 /** @import { ClaimOfMessage, Run } from './index.js' */
 /** @import { Invocation } from './invocation.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
-
-/** Thrown by `claim`, so that your transaction is rolled back. */
-class Duplicate extends Error {}
 
 /** @type {(invocation: Invocation, message: Message, handler: (record: any, claim: ClaimOfMessage) => unknown, limit: number) => Promise<void>} */
 async function attempt({ consumer, settings, context, comparesBodies }, message, handler, limit) {
@@ -78,4 +76,4 @@ async function attempt({ consumer, settings, context, comparesBodies }, message,
   clearTimeout(timer);
 }
 
-module.exports = { Duplicate, attempt };
+module.exports = { attempt };

@@ -1,9 +1,17 @@
 'use strict';
 
-const { exactlyOnce } = require('./exactly-once');
-const { createInbox } = require('./inbox');
+// A function uses one of the three forms, so each is loaded when it is called. index.d.ts describes them.
+
 const { Permanent } = require('./item');
 const { RetryAfter } = require('./pause');
-const { onceOnRedis } = require('./redis');
+
+/** @type {typeof import('./index.js').createInbox} */
+const createInbox = (consumer, db, options) => require('./inbox').createInbox(consumer, db, options);
+
+/** @type {typeof import('./index.js').exactlyOnce} */
+const exactlyOnce = (consumer, query, handler, options) => require('./exactly-once').exactlyOnce(consumer, query, handler, options);
+
+/** @type {typeof import('./index.js').onceOnRedis} */
+const onceOnRedis = (consumer, client, handler, options) => require('./redis').onceOnRedis(consumer, client, handler, options);
 
 module.exports = { createInbox, exactlyOnce, onceOnRedis, Permanent, RetryAfter };

@@ -2,9 +2,10 @@
 
 // Runs the messages of a batch: their order, and their share of the time.
 
-const { RESERVE_MS, isSuspect, share, split } = require('./messages');
-const { isHopeless, isOpen } = require('./parking');
+const { Permanent } = require('./item');
+const { RESERVE_MS, isOpen, isSuspect, share, split } = require('./messages');
 const { settle } = require('./postgres');
+const { isUnstorable, unlisted } = require('./setup');
 
 /** @import { Invocation, Worker } from './invocation.js' */
 /** @import { Message } from './messages.js' */
@@ -84,5 +85,13 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
 
 /** Poison and mismatches never reach a handler. @param {Message} message */
 const canRun = ({ outcome }) => outcome === 'not_started';
+
+/**
+ * Whether a record that has run can never succeed: its handler says so, or the database cannot store its key.
+ * @type {(message: Message) => boolean}
+ */
+function isHopeless({ error, claimError }) {
+  return Boolean(error) && (unlisted(error) instanceof Permanent || isUnstorable(claimError));
+}
 
 module.exports = { runLanes };

@@ -102,6 +102,22 @@ function split(messages) {
 }
 
 /**
+ * Whether the source must deliver it again.
+ * @type {(message: Message) => boolean}
+ */
+function isOpen(message) {
+  return (!message.done && !message.isParked) || mayStillCommit(message);
+}
+
+/**
+ * Whether its handler was stopped after it called claim, and has not ended.
+ * @type {(message: Message) => boolean}
+ */
+function mayStillCommit({ done, isRunning, claimed }) {
+  return !done && Boolean(isRunning) && claimed !== 'no';
+}
+
+/**
  * From its third delivery on, a message is a suspect: its handler may never end.
  * @type {(message: Message) => boolean}
  */
@@ -117,4 +133,4 @@ function share(left, waiting, time) {
   return waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
 }
 
-module.exports = { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, isSuspect, read, readItem, readingOf, share, split };
+module.exports = { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, isOpen, isSuspect, mayStillCommit, read, readItem, readingOf, share, split };

@@ -4,9 +4,10 @@
 // failing. Its group then goes on. The rules are in migrations/0010_parked.sql, for all languages.
 
 const { randomUUID } = require('./builtin').crypto;
-const { Permanent, hasATrueTime, recordOf } = require('./item');
+const { hasATrueTime, recordOf } = require('./item');
 const { uuid5 } = require('./key');
-const { hasState, isUnstorable, reason, unlisted, withFix } = require('./setup');
+const { isOpen } = require('./messages');
+const { hasState, reason, withFix } = require('./setup');
 const { bytes, first, literal, schema } = require('./sql');
 
 /** @import { Invocation } from './invocation.js' */
@@ -181,30 +182,6 @@ function rowId(consumer, { item, key }) {
 }
 
 /**
- * Whether the source must deliver it again.
- * @type {(message: Message) => boolean}
- */
-function isOpen(message) {
-  return (!message.done && !message.isParked) || mayStillCommit(message);
-}
-
-/**
- * Whether its handler was stopped after it called claim, and has not ended.
- * @type {(message: Message) => boolean}
- */
-function mayStillCommit({ done, isRunning, claimed }) {
-  return !done && Boolean(isRunning) && claimed !== 'no';
-}
-
-/**
- * Whether a record that has run can never succeed: its handler says so, or the database cannot store its key.
- * @type {(message: Message) => boolean}
- */
-function isHopeless({ error, claimError }) {
-  return Boolean(error) && (unlisted(error) instanceof Permanent || isUnstorable(claimError));
-}
-
-/**
  * Whether its broker gives the whole batch up after a few deliveries. RabbitMQ's quorum queues count them in a header.
  * @type {(message: { item?: Item }) => boolean}
  */
@@ -246,4 +223,4 @@ function canWait(item) {
   return !(hasATrueTime(item) && item.sentAt && Date.now() - item.sentAt > 6 * 3_600_000);
 }
 
-module.exports = { Parking, isHopeless, isOpen, mayStillCommit, rowId };
+module.exports = { Parking, rowId };

@@ -4,7 +4,7 @@
 
 const { formerKeys } = require('./former');
 const { isPlain } = require('./key');
-const { isOpen } = require('./parking');
+const { isOpen } = require('./messages');
 const { count } = require('./report');
 const { isUnstorable, reason, withFix } = require('./setup');
 const { first, fromHex, literal, schema } = require('./sql');

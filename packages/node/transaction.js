@@ -7,6 +7,7 @@ const { isPlain } = require('./key');
 const { RESERVE_MS } = require('./messages');
 const { isDisconnect, withFix } = require('./setup');
 const { claimMessageSql, first, schema } = require('./sql');
+const { Duplicate } = require('./verdict');
 const { Late, within } = require('./within');
 
 /** @import { Adapter } from './index.js' */
@@ -26,9 +27,6 @@ const NEXT_WAIT_MS = 5;
 
 /** How often we try to claim. Connections of the pool may have died while the function was frozen. */
 const TRIES = 3;
-
-/** Rolls back the transaction of a duplicate. */
-class Duplicate extends Error {}
 
 /** What is the same for all clients. A worker runs one message after the other. */
 class Steps {

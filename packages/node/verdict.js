@@ -2,7 +2,6 @@
 
 // Names what has happened to a message, in the words that Rust has for it.
 
-const { Duplicate } = require('./handler');
 const { hasState, isDisconnect, reason } = require('./setup');
 
 /** @import { Message } from './messages.js' */
@@ -14,6 +13,9 @@ const { hasState, isDisconnect, reason } = require('./setup');
  * @property {boolean} [isBug] Whether somebody must mend the handler.
  * @property {boolean} [isViolation] Whether the handler has ended or broken its transaction.
  */
+
+/** A claim throws it, so that the transaction of a duplicate is rolled back. */
+class Duplicate extends Error {}
 
 const BUSY = "another delivery of the same message is at work on it, or another transaction locks the inbox's table";
 const NOT_STARTED = 'too little time was left to start it, or an earlier message of its group did not finish';
@@ -74,4 +76,4 @@ function rolledBack({ error, hasReturned, isDuplicate, isInDoubt, wasStopped }) 
   return error ? { outcome: 'failed', reason: reason(error, hasReturned || wasStopped ? 0 : 5) } : violation(UNCOMMITTED);
 }
 
-module.exports = { judge };
+module.exports = { Duplicate, judge };
