@@ -1,0 +1,120 @@
+'use strict';
+
+// Functions in the short form, or in the released one. Each line of standard input has an event and the setup of the function that
+// takes it. The field `does` of a message's body says what its handler does.
+
+const { createInterface } = require('node:readline');
+const { setTimeout: sleep } = require('node:timers/promises');
+const { createInbox, exactlyOnce, Permanent } = require('lambda-inbox');
+const clients = require('./short-clients');
+
+const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
+const ignore = () => {};
+
+/** Each of them lets code go on that an earlier handler has left behind. */
+const sleepers = [];
+
+/** Runs `work` when a later handler is in its transaction. */
+function whenWoken(work) {
+  let wake;
+  const done = new Promise((resolve) => (wake = resolve)).then(work);
+  sleepers.push(() => {
+    wake();
+    return Promise.race([done.catch(ignore), sleep(300)]);
+  });
+  return done;
+}
+
+function handlerFor({ db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
+  return async (message, tx) => {
+    const write = async (on = tx, id = message.id) => run(on, `INSERT INTO effect VALUES ('${id}')`);
+    const sql = async (text) => run(tx, text);
+    const fail = async () => Promise.reject(new Error('the card was declined'));
+    const late = () => write(tx, 'late');
+    const acts = {
+      fails: fail,
+      'is poison': () => Promise.reject(new Permanent('there is no such currency')),
+      'swallows an error': () => sql('SELECT 1 / 0').catch(ignore),
+      commits: () => sql('COMMIT'),
+      'commits and swallows the error': () => sql('COMMIT').catch(ignore),
+      'commits by its client': () => commit(tx),
+      'rolls back': () => sql('ROLLBACK'),
+      'begins anew': () => sql('ROLLBACK').then(() => sql('BEGIN')).then(() => write()),
+      'undoes a savepoint': () => nest(tx, (inner) => write(inner, 'undone').then(() => run(inner, 'SELECT 1 / 0'))).catch(ignore),
+      'fails after a savepoint': () => nest(tx, (inner) => write(inner, 'undone')).then(fail),
+      'loses its connection': () => sql('SELECT pg_terminate_backend(pg_backend_pid())'),
+      'loses its connection and goes on': () => acts['loses its connection']().catch(() => sleep(100)).then(late),
+      hangs: () => whenWoken(late),
+      'hangs in a query': () => sql('SELECT pg_sleep(60)').catch(ignore).then(() => whenWoken(late)),
+      'leaves a sibling': () => Promise.all([whenWoken(late), fail()]),
+      wakes: () => Promise.all(sleepers.splice(0).map((wake) => wake())),
+      'breaks a deferred constraint': () => sql('INSERT INTO deferred VALUES (1), (1)'),
+      'takes long': () => sleep(5500),
+      meets: () => sql('SELECT meet()'),
+      tells: () => {
+        const { body, key, group, attributes, receiveCount: count, idempotencyKey: idempotency, context } = message;
+        print({ told: { body, key: [key.source, key.id], group: group ?? null, attributes, count, idempotency, request: context.awsRequestId } });
+      },
+    };
+    const { does } = message.body;
+    await write(does === 'writes through db' ? db : tx);
+    if (does && does !== 'writes through db') await acts[does]();
+  };
+}
+
+function released(consumer, { db }, options) {
+  const book = async (record, claim) => {
+    const client = await db.connect();
+    try {
+      await client.query('BEGIN');
+      await claim((sql) => client.query(sql));
+      await client.query('INSERT INTO effect VALUES ($1)', [record.messageId]);
+      await client.query('COMMIT');
+    } catch (error) {
+      await client.query('ROLLBACK');
+      throw error;
+    } finally {
+      client.release();
+    }
+    print({ told: { idempotency: claim.idempotencyKey, request: claim.context.awsRequestId } });
+  };
+  return exactlyOnce(consumer, (sql) => db.query(sql), book, options);
+}
+
+/** What cannot be a `db`. */
+const unsafe = {
+  'one connection': (url) => ({ db: new (require('pg').Client)(url) }),
+  'an open transaction': async (url) => ({ db: await clients.knex(url, 1).db.transaction() }),
+  'a url': (url) => ({ db: url }),
+};
+
+async function create({ client: name, url, pool, consumer, form, options: { schema, logger, ...options } }) {
+  const client = await (clients[name] ?? unsafe[name])(url, pool);
+  if (schema) {
+    const { z } = require('zod');
+    options.schema = z.object({ amount: z.number(), currency: z.enum(['EUR']), does: z.string().optional() });
+  }
+  if (logger) {
+    const method = (level) => [level, (message, fields) => print({ own: { level, message, ...fields } })];
+    options.logger = Object.fromEntries(['debug', 'info', 'warn', 'error'].map(method));
+  }
+  if (form === 'released') return released(consumer, client, options);
+  return createInbox(consumer, client.db, options).handler(handlerFor(client));
+}
+
+async function main() {
+  const functions = {};
+  for await (const line of createInterface({ input: process.stdin })) {
+    const { setup, event, seconds } = JSON.parse(line);
+    try {
+      const handler = (functions[JSON.stringify(setup)] ??= await create(setup));
+      const ends = Date.now() + 1000 * seconds;
+      print({ answer: event ? await handler(event, { awsRequestId: 'request-1', getRemainingTimeInMillis: () => ends - Date.now() }) : {} });
+    } catch (error) {
+      print({ answer: { error: `${error}` } });
+    }
+  }
+  process.exit();
+}
+
+main();

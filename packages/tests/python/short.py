@@ -1,0 +1,216 @@
+"""Functions in the short form, or in the released one. Each line of standard input has an event and the setup of the function that
+takes it. The field `does` of a message's body says what its handler does."""
+
+import asyncio
+import inspect
+import json
+import logging
+import sys
+import time
+from contextlib import asynccontextmanager, suppress
+from typing import Literal
+
+import lambda_inbox
+import psycopg
+from lambda_inbox import Permanent, create_inbox, exactly_once
+from short_clients import CLIENTS
+
+# Each pair lets a task go on that an earlier handler has left behind.
+sleepers = []
+
+
+def show(**line):
+    print(json.dumps(line), flush=True)
+
+
+async def result(value):
+    return await value if inspect.isawaitable(value) else value
+
+
+class Handler:
+    """Each method is one thing that a handler does after its write. With a synchronous client none of them really waits."""
+
+    def __init__(self, client, url, message, tx):
+        self.client, self.url, self.message, self.tx = client, url, message, tx
+
+    async def handle(self):
+        body = self.message.body
+        does = body.get("does") if isinstance(body, dict) else body.does
+        if does == "writes through db":
+            with psycopg.connect(self.url) as other:
+                other.execute("INSERT INTO effect VALUES (%s)", [self.message.id])
+            return
+        await self.write(self.message.id)
+        if does:
+            await getattr(self, does.replace(" ", "_"))()
+
+    async def write(self, id):
+        await result(self.client.write(self.tx, id))
+
+    async def sql(self, text):
+        await result(self.client.run(self.tx, text))
+
+    async def sleep(self, seconds):
+        await result((asyncio if self.client.is_async else time).sleep(seconds))
+
+    @asynccontextmanager
+    async def nested(self):
+        if self.client.is_async:
+            async with self.client.nest(self.tx):
+                yield
+        else:
+            with self.client.nest(self.tx):
+                yield
+
+    async def write_when_woken(self):
+        """Writes when a later handler is in its transaction. A synchronous handler cannot wait for that."""
+        if self.client.is_async:
+            woken = asyncio.Event()
+            sleepers.append((woken, asyncio.current_task()))
+            await woken.wait()
+        await self.write("late")
+
+    async def wakes(self):
+        while sleepers:
+            woken, task = sleepers.pop()
+            woken.set()
+            await asyncio.wait([task], timeout=0.3)
+
+    async def fails(self):
+        raise ValueError("the card was declined")
+
+    async def is_poison(self):
+        raise Permanent("there is no such currency")
+
+    async def swallows_an_error(self):
+        with suppress(Exception):
+            await self.sql("SELECT 1 / 0")
+
+    async def commits(self):
+        await self.sql("COMMIT")
+
+    async def commits_and_swallows_the_error(self):
+        with suppress(Exception):
+            await self.commits()
+
+    async def commits_by_its_client(self):
+        await result(self.client.commit(self.tx))
+
+    async def rolls_back(self):
+        await self.sql("ROLLBACK")
+
+    async def begins_anew(self):
+        await self.sql("ROLLBACK")
+        await self.sql("BEGIN")
+        await self.write("late")
+
+    async def undoes_a_savepoint(self):
+        with suppress(Exception):
+            async with self.nested():
+                await self.write("undone")
+                await self.sql("SELECT 1 / 0")
+
+    async def fails_after_a_savepoint(self):
+        async with self.nested():
+            await self.write("undone")
+        await self.fails()
+
+    async def loses_its_connection(self):
+        await self.sql("SELECT pg_terminate_backend(pg_backend_pid())")
+
+    async def loses_its_connection_and_goes_on(self):
+        with suppress(Exception):
+            await self.loses_its_connection()
+        await self.write("late")
+
+    async def hangs(self):
+        with suppress(BaseException):
+            await self.sleep(60)
+        await self.write_when_woken()
+
+    async def hangs_in_a_query(self):
+        with suppress(BaseException):
+            await self.sql("SELECT pg_sleep(60)")
+        await self.write_when_woken()
+
+    async def leaves_a_sibling(self):
+        await asyncio.gather(self.write_when_woken(), self.fails())
+
+    async def breaks_a_deferred_constraint(self):
+        await self.sql("INSERT INTO deferred VALUES (1), (1)")
+
+    async def meets(self):
+        await self.sql("SELECT meet()")
+
+    async def tells(self):
+        it = self.message
+        told = {"body": it.body, "key": [it.key.source, it.key.id], "group": it.group, "attributes": dict(it.attributes)}
+        show(told=told | {"count": it.receive_count, "idempotency": it.idempotency_key, "request": it.context.aws_request_id})
+
+
+def short(consumer, client, url, options):
+    async def handle(message, tx):
+        await Handler(client, url, message, tx).handle()
+
+    def handle_at_once(message, tx):
+        with suppress(StopIteration):
+            handle(message, tx).send(None)
+
+    return create_inbox(consumer, client.db, **options).handler(handle if client.is_async else handle_at_once)
+
+
+def released(consumer, url, options):
+    connection = psycopg.connect(url, autocommit=True)
+
+    def book(record, claim):
+        with connection.transaction():
+            claim(connection.execute)
+            connection.execute("INSERT INTO effect VALUES (%s)", [record["messageId"]])
+        show(told={"idempotency": claim.idempotency_key, "request": claim.context.aws_request_id})
+
+    return exactly_once(consumer, connection.execute, **options)(book)
+
+
+class Printer(logging.Handler):
+    def emit(self, record):
+        fields = {name: getattr(record, name, None) for name in ("consumer", "message_id", "key", "outcome", "reason")}
+        show(own=fields | {"level": record.levelname.lower().removesuffix("ing"), "message": record.getMessage()})
+
+
+def create(client, url, pool, consumer, form, options):
+    """The options are written as for Node."""
+    options = {"".join(f"_{it.lower()}" if it.isupper() else it for it in name): value for name, value in options.items()}
+    if isinstance(options.get("key"), dict):
+        options["key"] = lambda_inbox.JsonPointer(options["key"]["pointer"], scope_at=options["key"]["scopeAt"])
+    if "schema" in options:
+        from pydantic import create_model
+
+        options["schema"] = create_model("Payment", amount=(int, ...), currency=(Literal["EUR"], ...), does=(str, ""))
+    if "logger" in options:
+        options["logger"] = logging.getLogger("own")
+        options["logger"].setLevel(logging.DEBUG)
+        options["logger"].handlers, options["logger"].propagate = [Printer()], False
+    return released(consumer, url, options) if form == "released" else short(consumer, CLIENTS[client](url, pool), url, options)
+
+
+class Context:
+    aws_request_id = "request-1"
+
+    def __init__(self, seconds):
+        self.ends = time.monotonic() + seconds
+
+    def get_remaining_time_in_millis(self):
+        return 1000 * (self.ends - time.monotonic())
+
+
+logging.basicConfig(format="%(message)s")
+functions = {}
+for line in sys.stdin:
+    delivery = json.loads(line)
+    name = json.dumps(delivery["setup"])
+    try:
+        if name not in functions:
+            functions[name] = create(**delivery["setup"])
+        show(answer=functions[name](delivery["event"], Context(delivery["seconds"])) if delivery["event"] else {})
+    except Exception as error:  # noqa: BLE001 - Lambda reports any error
+        show(answer={"error": f"{type(error).__name__}: {error}"})

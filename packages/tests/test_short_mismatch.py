@@ -1,0 +1,85 @@
+"""A known key with another body, in both forms and between the languages."""
+
+import itertools
+import json
+import os
+import subprocess
+import tempfile
+
+from commands import INBOXCTL
+from short_support import SideBySide, for_each, message
+from support import ROOT
+
+BY_ID = {"key": "/id"}
+# As examples/first-consumer has them.
+AS_IN_RUST = {"consumer": "orders", "options": {"key": {"pointer": "/order/id", "scopeAt": "/type"}, "mayDiffer": ["/sentAt"]}}
+
+
+class Mismatch(SideBySide):
+    @for_each
+    def test_it_is_reported_in_the_same_batch_and_in_a_later_one(self, function):
+        first, other, resent = message(id="o-1", amount=5), message(id="o-1", amount=6), message(id="o-1", amount=5)
+        for batch in [first, other, resent], [other, resent]:
+            function.printed.clear()
+            self.assert_back(function, batch, [other], options=BY_ID)
+            self.assert_booked(function, first)
+            self.assertEqual([function.report(it)["outcome"] for it in (other, resent)], ["mismatch", "duplicate"])
+
+    @for_each
+    def test_a_field_that_may_differ_makes_none(self, function):
+        first, later, other = (message(id="o-1", amount=amount, at=at) for amount, at in ((5, 1), (5, 2), (6, 1)))
+        for _ in range(2):
+            self.assert_back(function, [first, later, other], [other], options=BY_ID | {"mayDiffer": ["/at"]})
+        self.assert_booked(function, first)
+
+    @for_each
+    def test_it_is_acknowledged_with_a_warning_if_the_option_says_skip(self, function):
+        first, other = message(id="o-1", amount=5), message(id="o-1", amount=6)
+        self.assert_back(function, [first, other], [], options=BY_ID | {"mismatch": "skip"})
+        self.assert_booked(function, first)
+        self.assertEqual([(it["message"], it["outcome"]) for it in function.warnings()], [("record skipped", "mismatch")])
+
+    @for_each
+    def test_a_row_without_a_hash_makes_any_body_a_duplicate(self, function):
+        known = message(amount=5)
+        with function.database.connection.transaction():
+            function.sql("SELECT lambda_inbox.claim('payments', %s)", known["messageId"])
+            function.sql("INSERT INTO effect VALUES (%s)", known["messageId"])
+        self.assert_back(function, [known], [])
+        self.assert_booked(function, known)
+
+    @for_each
+    def test_the_released_form_only_warns_on_sqs_unless_it_is_told_to_report(self, function):
+        first, other = message(id="o-1", amount=5), message(id="o-1", amount=6)
+        for batch in [first, other], [other]:
+            function.log_begins = len(function.consumer.logged())
+            self.assert_back(function, batch, [], form="released", options=BY_ID)
+            self.assertRegex(function.logged(), f"{other['messageId']}.*(mismatch|another body)")
+        self.assert_back(function, [other, first], [other], form="released", options=BY_ID | {"mismatch": "report"})
+        self.assert_booked(function, first)
+
+    def test_both_forms_and_all_languages_agree(self):
+        database = self.new_database()
+        database.connection.execute((ROOT / "examples/first-consumer/schema.sql").read_text())
+        setup = AS_IN_RUST | {"url": database.url, "options": AS_IN_RUST["options"] | {"mismatch": "report"}}
+
+        def package(function, form):
+            return lambda *records: function.deliver(*records, form=form, **setup)
+
+        def rust(*records):
+            with tempfile.NamedTemporaryFile("w") as event:
+                json.dump({"Records": records}, event)
+                event.flush()
+                variables = {"DATABASE_URL": database.url, "LAMBDA_INBOX_EVENT_FILE": event.name, "CARD_SERVICE": "http://127.0.0.1:9"}
+                ran = subprocess.run([INBOXCTL.with_name("orders")], env=os.environ | variables, capture_output=True, text=True, check=False)
+            return [it["messageId"] for it in records if f"{it['messageId']}: mismatch" in ran.stdout]
+
+        ways = {f"{it.language} {form}": package(it, form) for it in self.functions for form in ("short", "released")} | {"rust": rust}
+        for number, (writer, reader) in enumerate(itertools.product(ways, ways), 1):
+            with self.subTest(writer=writer, reader=reader):
+                database.connection.execute("INSERT INTO orders VALUES (%s, 1)", [f"\xe4-{number}"])
+                first, later, other = (
+                    message(type="order.cancelled", order={"id": f"\xe4-{number}", "fee": fee}, sentAt=at) for fee, at in ((5, 1), (5, 2), (6, 1))
+                )
+                self.assertEqual((ways[writer](first), ways[reader](later, other)), ([], [other["messageId"]]))
+                self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.inbox"), number)

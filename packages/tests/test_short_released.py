@@ -1,0 +1,49 @@
+"""What the released form has gained, and that it needs no migration."""
+
+import psycopg
+from events import kinesis
+from short_support import SideBySide, for_each, message
+from support import ROOT
+
+
+class ReleasedForm(SideBySide):
+    def at_version_10(self, function):
+        database = self.new_database()
+        dump = (ROOT / "crates/lambda-inbox/tests/formats/10.sql").read_text()
+        database.connection.execute(f"DROP SCHEMA lambda_inbox CASCADE; {dump}; RESET ALL; DELETE FROM lambda_inbox.inbox")
+        return self.start(function, database)
+
+    @for_each
+    def test_a_race_is_busy(self, function):
+        held, free = message(), message()
+        with psycopg.connect(function.database.url) as other:
+            other.execute("SELECT lambda_inbox.claim('payments', %s)", [held["messageId"]])
+            self.assert_back(function, [held, free], [held], form="released", options={"logger": True})
+            self.assert_back(function, [held, free], [held], form="released")
+            other.rollback()
+        self.assert_booked(function, free)
+        self.assertIn("busy", [line["own"].get("outcome") for line in function.lines("own")])
+        self.assertNotIn("HAPPENS AGAIN", function.logged())
+
+    @for_each
+    def test_it_works_on_tables_that_were_not_migrated_and_warns_once(self, function):
+        old = self.at_version_10(function)
+        first, second = message(), message()
+        for batch in [first], [first | {"body": "another"}, second], [second]:
+            self.assert_back(old, batch, [], form="released")
+        self.assert_booked(old, first, second)
+        self.assertEqual(len([line for line in old.logged().splitlines() if "migrat" in line]), 1, old.logged())
+        for setup in {"form": "released", "options": {"mismatch": "report"}}, {"form": "short"}:
+            self.assertIn("migrat", old.invoke({"Records": [message()]}, **setup).get("error", ""), old.logged())
+        self.assert_booked(old, first, second)
+
+    @for_each
+    def test_a_mismatch_from_a_stream_is_parked_at_once_in_both_forms(self, function):
+        for form in "released", "short":
+            function.forget()
+            function.sql("DELETE FROM lambda_inbox.inbox_parked")
+            event = kinesis(("k1", "a", '{"id": 1, "amount": 5}'), ("k2", "a", '{"id": 1, "amount": 6}'), ("k3", "a", '{"id": 2}'))
+            for _ in range(2):
+                self.assertEqual(function.invoke(event, form=form, options={"key": "/id"}), {"batchItemFailures": []}, function.logged())
+            self.assertEqual(function.sql("SELECT id FROM effect ORDER BY id").fetchall(), [("k1",), ("k3",)])
+            self.assertEqual(function.sql("SELECT status FROM lambda_inbox.inbox_parked").fetchall(), [("parked",)])
