@@ -36,7 +36,7 @@ test-localstack: ## The real binaries on LocalStack: queues, mappings, the templ
 	@scripts/with-postgres scripts/dev/localstack test $(ARGS)
 
 test-packages: ## The packages for Node and Python with each database client, and consumers that are killed (needs npm)
-	@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl
+	@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl --bin orders --bin payments
 	@scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/test-packages $(ARGS)
 
 test-ui: ## `inboxctl ui` in Chromium, in front of a real consumer (needs npm)
