@@ -110,6 +110,8 @@ class SideBySide(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
+        # CLIENT=knex runs only the clients with this word in their name or language.
+        cls.clients = [it for it in cls.clients if os.environ.get("CLIENT", "") in " ".join(it)]
         cls.functions = []
         for language, client in cls.clients:
             database = with_tables(Database())

@@ -1,7 +1,5 @@
 """The short form with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
 
-import os
-
 from short_support import SideBySide, for_each, message
 
 NODE = ["pg", "postgres", "drizzle on pg", "drizzle on postgres", "prisma", "kysely", "knex", "typeorm", "sequelize", "own"]
@@ -26,13 +24,7 @@ def is_async(function):
 
 
 class EachClient(SideBySide):
-    # CLIENT=knex runs only the clients with this word in their name or language.
-    clients = tuple(
-        (language, client)
-        for language, clients in (("node", NODE), ("python", PYTHON))
-        for client in clients
-        if os.environ.get("CLIENT", "") in f"{language} {client}"
-    )
+    clients = (*(("node", client) for client in NODE), *(("python", client) for client in PYTHON))
 
     def fails_alone(self, function, does):
         """The message fails first in a batch, between others, and last. Returns what the log says of the one between others."""

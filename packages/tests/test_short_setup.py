@@ -1,5 +1,7 @@
 """A variable either works or is named in one warning, and a setup that cannot be safe is refused at the start."""
 
+from contextlib import closing
+
 import psycopg
 from commands import command
 from short_support import SideBySide, for_each, message
@@ -36,7 +38,7 @@ class Setup(SideBySide):
         patient = self.start(function, LAMBDA_INBOX_CLAIM_WAIT_MS="20000")
         held = message()
         self.assert_back(patient, [], [])
-        with psycopg.connect(function.database.url, autocommit=True) as other:
+        with closing(psycopg.connect(function.database.url, autocommit=True)) as other:
             # The server ends this transaction long after the usual wait.
             other.execute("BEGIN; SET idle_in_transaction_session_timeout = 1500")
             other.execute("SELECT lambda_inbox.claim('payments', %s)", [held["messageId"]])
@@ -69,5 +71,5 @@ class Setup(SideBySide):
     def test_what_cannot_give_each_message_a_transaction_is_refused_at_the_start(self, function):
         for client in "one connection", "an open transaction", "a url":
             error = function.invoke(None, client=client).get("error", "")
-            self.assertRegex(error, "(?i)pool|engine|instance", client)
+            self.assertRegex(error, "(?i)pool|engine|give it the client", client)
             self.assertNotIn(function.database.url, error)

@@ -35,7 +35,8 @@ def run(*program, **options):
 
 def install_typescript(folder):
     """Returns the command that runs the function."""
-    shutil.copy(ROOT / "examples/orders-typescript/orders.ts", folder)
+    for name in "orders.ts", "schema.ts":
+        shutil.copy(ROOT / "examples/orders-typescript" / name, folder)
     (folder / "package.json").write_text("{}")
     packed = run("npm", "pack", "--silent", ROOT / "packages/node", cwd=folder).strip()
     run("npm", "install", "--offline", "--no-audit", f"./{packed}", cwd=folder)
@@ -48,7 +49,8 @@ def install_typescript(folder):
 
 def install_python(folder):
     """Returns the command that runs the function."""
-    shutil.copy(ROOT / "examples/orders-python/orders.py", folder)
+    for name in "orders.py", "schema.py":
+        shutil.copy(ROOT / "examples/orders-python" / name, folder)
     # A build leaves files beside its source.
     source = shutil.copytree(ROOT / "packages/python", folder / "source")
     run(sys.executable, "-m", "pip", "install", "--disable-pip-version-check", "--no-deps", "--target", folder, source)

@@ -8,6 +8,9 @@ const { Pool } = require('pg');
 /** It has no listeners for errors, as a user's first pool has none. */
 const pool = (url, max) => new Pool({ connectionString: url, max });
 
+/** For a pool that the package cannot reach. Without the listeners, a connection that dies ends the process. */
+const listeningPool = (url, max) => pool(url, max).on('error', () => {}).on('connect', (client) => client.on('error', () => {}));
+
 const postgres = (url, max) => require('postgres').default(url, { max, onnotice: () => {} });
 
 /** For a client that has no nested transactions of its own. */
@@ -44,7 +47,7 @@ module.exports = {
 
   async kysely(url, max) {
     const { Kysely, PostgresDialect, sql } = await import(require.resolve('kysely'));
-    const db = new Kysely({ dialect: new PostgresDialect({ pool: pool(url, max) }) });
+    const db = new Kysely({ dialect: new PostgresDialect({ pool: listeningPool(url, max) }) });
     return withSavepoint({ db, run: (on, text) => sql.raw(text).execute(on) });
   },
 
@@ -78,16 +81,16 @@ module.exports = {
 
   /** A user's own adapter, without `discard`. */
   own(url, max) {
-    const connections = pool(url, max);
-    connections.on('error', () => {});
-    connections.on('connect', (client) => client.on('error', () => {}));
+    const connections = listeningPool(url, max);
     const db = {
       query: (sql, tx) => (tx ?? connections).query(sql),
       async transaction(work) {
         const client = await connections.connect();
+        let isOpen = true;
+        const tx = { query: (sql) => (isOpen ? client.query(sql) : Promise.reject(new Error('the transaction has ended'))) };
         try {
           await client.query('BEGIN');
-          await work(client);
+          await work(tx).finally(() => (isOpen = false));
           await client.query('COMMIT');
         } catch (error) {
           await client.query('ROLLBACK').catch(() => {});
