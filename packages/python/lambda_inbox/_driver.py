@@ -27,7 +27,10 @@ async def _first(result: Any) -> Any:
 async def _roll_back(query: Any) -> None:
     """Ends what a handler may have left open on this connection."""
     try:
-        await _execute(query, "ROLLBACK")
+        connection = getattr(await _execute(query, "ROLLBACK"), "connection", None)
+        # psycopg2 does not notice a ROLLBACK that is sent as text. It would begin no transaction for the next handler.
+        if connection is not None and is_a(connection, "psycopg2", "connection") and not connection.autocommit:
+            connection.rollback()
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
         logging.getLogger("lambda_inbox").debug("the connection cannot be used: %s", type(error).__name__)
 
@@ -56,3 +59,16 @@ def _started(steps: Any) -> Any:
     import asyncio
 
     return asyncio.ensure_future(steps)
+
+
+def is_a(value: Any, package: str, *names: str) -> bool:
+    """Like isinstance, without an import."""
+    return any(kind.__name__ in names and kind.__module__.partition(".")[0] == package for kind in type(value).__mro__)
+
+
+async def _below_session(run: Any) -> Any:
+    """A session of SQLAlchemy takes no plain text, so we take the connection of its transaction."""
+    owner: Any = run.__self__ if getattr(run, "__name__", None) == "execute" and inspect.ismethod(run) else run
+    if is_a(owner, "sqlalchemy", "Session", "AsyncSession", "scoped_session", "async_scoped_session"):
+        return await _value(owner.connection())
+    return run

@@ -27,6 +27,10 @@ class Message:
     error: BaseException | None = None
     done: bool = False
     was_stopped: bool = False
+    # For create_inbox: whether it has sent the COMMIT, whether in one query with other statements, and whether it could not ask since.
+    is_committing: bool = False
+    is_chained: bool = False
+    is_in_doubt: bool = False
     # The following are for sources other than SQS.
     item: Item | None = None
     # Why the database refused its claim.

@@ -3,7 +3,6 @@ failing. Its group then goes on. The rules are in migrations/0010_parked.sql, fo
 
 from __future__ import annotations
 
-import logging
 import math
 import os
 import re
@@ -15,9 +14,10 @@ from typing import Any
 from ._driver import _execute, _first, _roll_back
 from ._item import Item, Permanent, record_of
 from ._key import system_attribute
+from ._log import Log
 from ._messages import Message
-from ._setup import could_not_connect, first_line, is_unstorable, name_the_fix, sqlstate
-from ._sql import _literal, _schema
+from ._setup import could_not_connect, first_line, is_unstorable, name_the_fix, real_error, sqlstate
+from ._sql import _literal, _schema, utf8
 
 # The namespace of the rows' ids. The Rust library has the same.
 ROWS = uuid.UUID("6c616d62-6461-5d69-8e62-6f7800000002")
@@ -37,8 +37,8 @@ FIX = (
 class Parking:
     """The table of parked records, for one invocation."""
 
-    def __init__(self, consumer: str, query: Any):
-        self._consumer, self._query = consumer, query
+    def __init__(self, consumer: str, query: Any, log: Log):
+        self._consumer, self._query, self._log = consumer, query, log
         self._patience = os.environ.get("LAMBDA_INBOX_PARK_AFTER_S", "").strip() or "300"
         if not re.fullmatch(r"[0-9]{1,18}", self._patience):
             raise ValueError("LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds")
@@ -115,13 +115,13 @@ class Parking:
 
     def _note_call(self, message: Message, lacked_time: bool) -> str:
         """Empty unless the record itself has failed, or lack of time counts."""
-        item, key, is_permanent = message.item, message.key, message.outcome == "poison"
+        item, key, is_permanent = message.item, message.key, message.outcome in ("poison", "mismatch")
         if not item or not (is_permanent or lacked_time or _is_at_fault(message)):
             return ""
         without_error = "too little time was left for it" if lacked_time else "the handler returned, but no claim has committed"
         why = first_line(message.error) if message.error is not None else without_error
         texts = [item.source, item.id, key.id if key else None, message.group, why, item.to_json()]
-        values = ["NULL" if text is None else f"decode('{text.encode(errors='replace').hex()}', 'hex')" for text in texts]
+        values = map(utf8, texts)
         patience = self._patience_with(message, lacked_time)
         row = _literal(message.row or str(uuid.uuid4()))
         return f"{_schema()}.note_failure({_literal(self._consumer)}, {row}, {', '.join(values)}, {is_permanent}, {patience})"
@@ -144,7 +144,7 @@ class Parking:
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
             name_the_fix(error, FIX)
             why = first_line(error)
-        logging.getLogger("lambda_inbox").warning("%s: %s: %s", self._consumer, warning, why)
+        self._log("warn", warning, {"reason": why})
         await _roll_back(self._query)
         return ""
 
@@ -161,7 +161,7 @@ def row_id(consumer: str, message: Message) -> str | None:
 
 def is_hopeless(message: Message) -> bool:
     """Whether a record that has run can never succeed: its handler says so, or the database cannot store its key."""
-    return message.error is not None and (isinstance(message.error, Permanent) or is_unstorable(message.claim_error))
+    return message.error is not None and (isinstance(real_error(message.error), Permanent) or is_unstorable(message.claim_error))
 
 
 def _is_given_up_soon(item: Item | None) -> bool:

@@ -1,4 +1,4 @@
-"""Asks the inbox which messages have committed, and ends the process if it gets no answer."""
+"""Asks the inbox which messages have committed, and whether with the same body."""
 
 from __future__ import annotations
 
@@ -9,30 +9,47 @@ from typing import Any
 
 from ._driver import _execute, _first, _roll_back
 from ._former import FormerKey, former_keys
+from ._invocation import Invocation
 from ._key import Key, is_plain
 from ._messages import Message
-from ._reading import Reading
-from ._report import _count, _text, log
-from ._setup import FIX, is_unstorable, name_the_fix
-from ._sql import committed_sql
+from ._report import _count, _text
+from ._setup import FIX, Unusable, first_line, is_unstorable, name_the_fix
+from ._sql import answer_sql, answers_sql, can_compare_sql
+
+MISMATCH = "the same key was committed for another body: the key is too coarse, or its numbers start over (see the mismatch policy)"
 
 
-async def _settle(consumer: str, messages: list[Message], query: Any) -> None:
-    """Asks, outside of any transaction, which messages have committed."""
+class Mismatch(Exception):
+    pass
+
+
+class Outage(Exception):
+    """Fails an invocation of create_inbox, because its database does not answer."""
+
+
+async def _settle(invocation: Invocation, messages: list[Message]) -> None:
+    """Asks, outside of any transaction, about the messages that are not proven to have committed."""
     for message in messages:
         message.done |= message.outcome == "ignored" and message.claimed == "no" and message.error is None
     # If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-    asked = [m for m in messages if m.key and m.is_open and (m.claimed == "yes" or is_plain(m.key.id))]
-    for message, committed in zip(asked, await _have_committed(consumer, [m.key for m in asked if m.key], query)):
-        message.done = committed
+    unproven = [it for it in messages if it.is_open and it.outcome != "mismatch"]
+    asked = [(it, it.key) for it in unproven if it.key and (it.claimed == "yes" or _is_plain(it.key))]
+    try:
+        for message in await _ask(invocation, [*asked], invocation.query):
+            message.done = True
+    except Outage as error:
+        # What is proven stays done.
+        invocation.log("error", "cannot ask the database what has committed", {"reason": str(error)})
+        for message, _ in asked:
+            message.is_in_doubt = True
 
 
-async def find_duplicates(consumer: str, messages: list[Message], reading: Reading, query: Any) -> None:
+async def find_duplicates(invocation: Invocation, messages: list[Message]) -> None:
     """Finds the messages that have committed before this batch, under their key or under one that an earlier release gave them."""
 
     async def tolerant(sql: str) -> Any:
         try:
-            return await _execute(query, sql)
+            return await _execute(invocation.query, sql)
         except Exception as error:
             if not is_unstorable(error):
                 raise
@@ -40,55 +57,81 @@ async def find_duplicates(consumer: str, messages: list[Message], reading: Readi
             # Without autocommit the transaction has failed. It is chained because psycopg2 would not notice its end, and begin
             # no other. With autocommit there is none, and this is refused.
             with suppress(Exception):
-                await _execute(query, "ROLLBACK AND CHAIN")
-            return "0"
+                await _execute(invocation.query, "ROLLBACK AND CHAIN")
+            return "n"
 
-    async def ask(asked: list[tuple[Message, Key | FormerKey]], run: Any) -> None:
-        for (message, _), committed in zip(asked, await _have_committed(consumer, [key for _, key in asked], run)):
-            if committed:
-                message.done, message.outcome, message.error = True, "not_started", None
+    async def skip(asked: list[tuple[Message, Key | FormerKey]], query: Any) -> None:
+        for message in await _ask(invocation, asked, query):
+            message.done, message.outcome, message.error = True, "not_started", None
 
-    together: list[tuple[Message, Key | FormerKey]] = [(m, m.key) for m in messages if m.is_open and m.key and is_plain(m.key.id)]
+    together: list[tuple[Message, Key | FormerKey]] = [(m, m.key) for m in messages if m.is_open and m.key and _is_plain(m.key)]
     singly: list[tuple[Message, Key | FormerKey]] = []
     for message in messages:
-        for key in former_keys(message, reading) if message.is_open else []:
+        for key in former_keys(message, invocation.settings.reading) if message.is_open else []:
             is_ascii = all(it.isascii() for it in (key.source, key.id, *(key.deliveries or [])))
             (together if is_ascii else singly).append((message, key))
-    await ask(together, query)
+    await skip(together, invocation.query)
     for message, former in singly:
         if message.is_open:
-            await ask([(message, former)], tolerant)
+            await skip([(message, former)], tolerant)
 
 
-async def _have_committed(consumer: str, keys: list[Key | FormerKey], query: Any) -> list[bool]:
-    """Asks for all keys in one query."""
-    if not keys:
+def _is_plain(key: Key) -> bool:
+    return is_plain(key.source + key.id)
+
+
+async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | FormerKey]], query: Any) -> list[Message]:
+    """Asks for all keys in one query. Returns the messages that have committed, and marks each mismatch."""
+    if not questions:
         return []
-    digits = str(await _insist(consumer, query, committed_sql(consumer, keys)))
-    if len(digits) != len(keys):
+    sql = answers_sql([answer_sql(invocation.consumer, key, it.fingerprint, invocation.compares_bodies) for it, key in questions])
+    answers = str(await _insist(invocation, sql, query=query))
+    if len(answers) != len(questions) or answers.strip("ndm"):
         raise TypeError("`query` must return the query's result")
-    return [digit == "1" for digit in digits]
+    for (message, _), answer in zip(questions, answers):
+        if answer == "m":
+            _note_mismatch(invocation, message)
+    return [message for (message, _), answer in zip(questions, answers) if answer == "d"]
 
 
-async def _insist(consumer: str, query: Any, sql: str, fix: str = FIX) -> Any:
+def _note_mismatch(invocation: Invocation, message: Message) -> None:
+    """On SQS, exactly_once skips a mismatch by default, so that an upgrade makes no dead letters. It skips none that its handler
+    has rejected."""
+    chosen = invocation.settings.mismatch
+    policy = chosen or ("report" if invocation.runs_transactions or message.item else "skip")
+    was_rejected = not chosen and message.claimed == "no" and message.error is not None
+    message.outcome, message.done, message.error = "mismatch", policy == "skip" and not was_rejected, Mismatch(MISMATCH)
+
+
+async def can_compare_bodies(invocation: Invocation) -> bool:
+    return bool(await _insist(invocation, can_compare_sql()) == "true")
+
+
+async def _insist(invocation: Invocation, sql: str, fix: str = FIX, query: Any = None) -> Any:
     """The first value of a query. Asks twice, because the connection may have died."""
+    query = query or invocation.query
     try:
         return await _first(await _execute(query, sql))
+    except Unusable:
+        raise
     except Exception:  # noqa: BLE001 - each driver has its own errors
         await _roll_back(query)
         try:
             return await _first(await _execute(query, sql))
         except Exception as error:
             name_the_fix(error, fix)
-            _give_up(consumer, error)
+            _give_up(invocation, error)
             raise
 
 
-def _give_up(consumer: str, error: Exception) -> None:
-    """On Lambda the process ends, and the next one has new connections. The messages come back, and what has committed is
-    skipped."""
-    _count(consumer, ["outages"])
+def _give_up(invocation: Invocation, error: Exception) -> None:
+    """The messages come back, and what has committed is skipped. With exactly_once we cannot replace a connection, so on Lambda the
+    process ends."""
+    _count(invocation.consumer, ["outages"])
+    if invocation.runs_transactions:
+        # The driver's error may quote the query.
+        raise Outage(f"consumer {invocation.consumer} cannot use its database: {first_line(error)}") from None
     if "AWS_LAMBDA_FUNCTION_NAME" in os.environ:
-        log.error("%s cannot ask the database what has committed, and ends: %s", consumer, _text(error))
+        invocation.log("error", "cannot ask the database what has committed, and ends", {"reason": _text(error)})
         logging.shutdown()
         os._exit(1)

@@ -14,14 +14,17 @@ from functools import partial, wraps
 from logging import ERROR, INFO
 from typing import Any
 
-from ._batch import OUTSIDE_OF_LAMBDA, Function, _share
-from ._handler import RESERVE, Stopped, _stopped_after
+from ._batch import Function
+from ._deadline import Stopped, _stopped_after
+from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE
 from ._item import Record
 from ._key import check_consumer, idempotency_key
+from ._lanes import _share
+from ._log import log
 from ._messages import Message, _place, read_event
 from ._reading import reading_of
 from ._redis_store import ask, kept_ms, name_of
-from ._report import _count, _text, _warn_of_nil, log
+from ._report import _count, _text, _warn_of_nil
 from ._setup import printable
 
 RedisHandler = Callable[[Record, str], Any]

@@ -7,7 +7,7 @@ import re
 import time
 from typing import Any
 
-from ._handler import RESERVE
+from ._invocation import RESERVE
 from ._key import Key
 from ._setup import first_line
 

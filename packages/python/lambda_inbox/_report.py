@@ -1,74 +1,133 @@
-"""Writes each message's outcome to the log, and counts the outcomes for CloudWatch."""
+"""Tells people about each message: in the log, in the failure log, and by counts for CloudWatch."""
 
 from __future__ import annotations
 
 import json
-import logging
 import os
+import re
 import time
 import traceback
 
-from ._handler import Duplicate
+from ._driver import _execute, _roll_back
+from ._invocation import Invocation
+from ._key import system_attribute
+from ._log import Log, log_of
 from ._messages import Message
-from ._setup import first_line, printable
+from ._setup import first_line, name_the_fix, real_error, sqlstate
+from ._sql import _literal, _schema, utf8
+from ._verdict import Verdict, judge
 
-log = logging.getLogger("lambda_inbox")
+# The other metrics have the names of their outcomes.
+METRICS = {"duplicate": "duplicates", "mismatch": "mismatches"}
+
+REPORTED = "record reported to SQS"
+
+FAILURE_LOG_FIX = "run the migrations (`python -m lambda_inbox migrate`), grant the role INSERT on inbox_failure, or switch the log off"
 
 
-def _explain(consumer: str, message: Message) -> None:
-    """Names the outcome of a message, and logs what a person should know."""
-    id, error, outcome = printable(message.record["messageId"]), message.error, message.outcome
+async def report(invocation: Invocation, messages: list[Message]) -> None:
+    judged = [(message, judge(message, invocation.runs_transactions)) for message in messages]
+    metrics = []
+    for message, verdict in judged:
+        _explain(invocation, message, verdict)
+        message.outcome = verdict.outcome
+        counts = {
+            METRICS.get(verdict.outcome, verdict.outcome): invocation.runs_transactions or not verdict.is_violation,
+            "boundary_violations": verdict.is_violation,
+            "weak_ids": message.key is not None and message.key.is_weak,
+            "parked": message.is_parked and message.is_noted,
+        }
+        metrics += [name for name, applies in counts.items() if applies]
+    _count(invocation.consumer, metrics)
+    if invocation.settings.has_failure_log:
+        await _write_failure_log(invocation, judged)
 
-    def say(text: str) -> None:
-        log.error("%s, message %s %s", consumer, id, text)
 
-    if message.done and (outcome != "ignored" or message.claimed != "no"):
-        is_duplicate = outcome == "not_started" or message.is_duplicate
-        message.outcome = "duplicates" if is_duplicate else "processed"
-        if not is_duplicate:
-            if error is not None:
-                say(f"has committed, and failed afterwards: {_text(error)}")
-        elif outcome == "not_started" or isinstance(error, Duplicate):
-            log.info("%s, message %s was processed before, and is skipped", consumer, id)
-        else:
-            say("was processed before, and is skipped, but the handler went on after claim: do not catch its error")
-    elif outcome == "poison":
-        say(f"can never be processed: {first_line(error) if error is not None and message.key else error}")
-    elif error is not None:
-        message.outcome = "failed"
-        before = " before it was claimed; if the handler had committed anything by then, IT HAPPENS AGAIN"
-        say(f"failed{'' if message.is_parked else ' and comes back'}{before if message.claimed != 'yes' else ''}: {_text(error)}")
-    elif outcome == "processed" or (outcome == "ignored" and not message.done):
-        message.outcome = "boundary_violations"
-        if message.claimed != "yes":
-            say(
-                "comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: call "
-                "it first in the transaction, or call claim.nothing() if there is nothing to do"
-            )
-        else:
-            say(
-                "comes back, because its claim has not committed although the handler returned: is a COMMIT, an await or "
-                "autocommit missing, or was an SQL error ignored? If the work ran on another connection than the claim, IT "
-                "HAPPENS AGAIN"
-            )
+def _explain(invocation: Invocation, message: Message, verdict: Verdict) -> None:
+    id, reason = message.record["messageId"], verdict.reason
+    if verdict.has_frames and message.error is not None:
+        reason = f"{reason}\n{_frames(message.error)}".rstrip()
+    fields = {"message_id": id}
+    if invocation.settings.logs_text:
+        level, text = _sentence(message, verdict._replace(reason=reason))
+    else:
+        level, text = _line(message, verdict)
+        fields.update(key=message.key and message.key.id, outcome=verdict.outcome, reason=reason)
+    # The command `invoke` and the test helper have it, and show the outcomes themselves.
+    print_outcome = getattr(invocation.context, "print_outcome", None)
+    if not (print_outcome and (level == "info" or invocation.runs_transactions)):
+        invocation.log(level, text, fields)
     if message.is_parked and message.is_noted:
-        log.error("%s, %s: record parked: see `inboxctl parked`", consumer, id)
-    elif message.is_parked:
-        say("is skipped, because an earlier delivery has parked it")
+        invocation.log("error", "record parked: see `inboxctl parked`", fields)
+    if print_outcome:
+        print_outcome(id, "parked" if message.is_parked else verdict.outcome, verdict.reason, not invocation.runs_transactions)
 
 
-def _warn_of_nil(consumer: str, messages: list[Message]) -> None:
-    if any(message.key and message.key.is_weak for message in messages):
-        log.warning(
-            "%s: the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the id that AWS "
-            "gave them, so a producer's retry is booked again: let the producer set a new id for each event",
-            consumer,
-        )
+def _line(message: Message, verdict: Verdict) -> tuple[str, str]:
+    """The level and text that Rust logs. Outcome and reason are fields."""
+    if verdict.is_bug:
+        return "error", "the handler has a bug"
+    if (message.done and verdict.outcome == "mismatch") or (message.is_parked and not message.is_noted):
+        return "warn", "record skipped"
+    if message.done:
+        return ("info", "duplicate skipped") if verdict.outcome == "duplicate" else ("debug", "record done")
+    if verdict.outcome in ("busy", "not_started"):
+        return "info", "record waits" if message.item else REPORTED
+    return "warn", "record failed" if message.item else REPORTED
+
+
+def _sentence(message: Message, verdict: Verdict) -> tuple[str, str]:
+    """What exactly_once logs behind the message's id, if it has no logger."""
+    outcome, why, and_then = verdict.outcome, verdict.reason or "", "" if message.is_parked else " and comes back"
+    if outcome == "duplicate":
+        skipped = "was processed before, and is skipped"
+        return ("error", f"{skipped}, but {why}") if verdict.is_bug else ("info", skipped)
+    if verdict.is_bug:
+        return "error", why
+    if outcome == "mismatch" and message.done:
+        return "warn", f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
+    return {
+        "mismatch": ("error", f"is a mismatch{and_then}: {why}"),
+        "busy": ("info", f"is busy{and_then}: {why}"),
+        "poison": ("error", f"can never be processed: {why}"),
+        "failed": ("error", f"failed{and_then}{'' if message.claimed == 'yes' else ' before it was claimed'}: {why}"),
+    }.get(outcome, ("error", f"is skipped, because {why}") if message.is_parked else ("debug", outcome))
+
+
+async def _write_failure_log(invocation: Invocation, judged: list[tuple[Message, Verdict]]) -> None:
+    """Nothing depends on it: if it cannot be written, the response stays the same."""
+    failed = [it for it in judged if it[1].outcome in ("failed", "poison", "mismatch", "unknown")]
+    if not failed:
+        return
+    calls = ", ".join(_log_failure_sql(invocation.consumer, *it) for it in failed)
+    try:
+        await _execute(invocation.query, f"SELECT array_to_string(ARRAY[{calls}], '')")
+    except Exception as error:  # noqa: BLE001 - each driver has its own errors
+        name_the_fix(error, FAILURE_LOG_FIX)
+        invocation.log("warn", "the failure log was not written", {"count": len(failed), "reason": first_line(error)})
+        # If `query` has left a transaction open, the next question would fail in it.
+        await _roll_back(invocation.query)
+
+
+def _log_failure_sql(consumer: str, message: Message, verdict: Verdict) -> str:
+    key, state, receives = message.key, sqlstate(message.error), system_attribute(message.record, "ApproximateReceiveCount")
+    ids = map(utf8, [key.source if key else None, key.id if key else None, str(message.record["messageId"])])
+    values = [_literal(consumer), *ids, _literal(verdict.outcome), _literal(state) if state else "NULL"]
+    values += [utf8((verdict.reason or "").replace("\0", "")[:2000]), receives if re.fullmatch("[0-9]{1,9}", receives) else "1"]
+    return f"CAST({_schema()}.log_failure({', '.join(values)}) AS text)"
+
+
+def _warn_of_nil(consumer: str, messages: list[Message], log: Log | None = None) -> None:
+    for advice in dict.fromkeys(message.key.advice for message in messages if message.key and message.key.is_weak):
+        (log or log_of(consumer))("warn", advice)
 
 
 def _text(error: BaseException) -> str:
-    frames = "".join(traceback.format_tb(error.__traceback__)[-5:])
-    return f"{first_line(error)}\n{frames}"
+    return f"{first_line(error)}\n{_frames(error)}"
+
+
+def _frames(error: BaseException) -> str:
+    return "".join(traceback.format_tb(real_error(error).__traceback__)[-5:])
 
 
 def _count(consumer: str, outcomes: list[str]) -> None:

@@ -10,6 +10,43 @@ FIX = (
 )
 
 
+class BoundaryViolation(Exception):
+    """The handler has broken its transaction. That is a bug in it, and the text names the fix."""
+
+    @classmethod
+    def ended(cls) -> BoundaryViolation:
+        return cls(
+            "the inbox begins the transaction, and commits after the handler returns: remove the handler's own BEGIN, COMMIT or "
+            "ROLLBACK; raise an error to roll back, and use a savepoint to undo a part"
+        )
+
+    @classmethod
+    def swallowed(cls) -> BoundaryViolation:
+        return cls(
+            "the handler has caught an SQL error and gone on, but its transaction had failed: let the error through, or run that "
+            "statement in a savepoint (a nested transaction)"
+        )
+
+
+class Unusable(TypeError):
+    """The client cannot work as it is set up, so no retry helps."""
+
+    @classmethod
+    def by_mode(cls, is_async: bool) -> Unusable:
+        if is_async:
+            return cls("the database client is asynchronous, so the handler must be an `async def`")
+        return cls("the database client is synchronous, so the handler must be a `def` without `async`")
+
+
+def real_error(error: BaseException) -> BaseException:
+    """The first error within an ExceptionGroup, or within the BatchProcessingError of Powertools."""
+    inner = getattr(error, "child_exceptions", None) or getattr(error, "exceptions", None)
+    first = inner[0] if isinstance(inner, (list, tuple)) and inner else None
+    # Powertools keeps what sys.exc_info() returns.
+    first = first[1] if isinstance(first, tuple) and len(first) == 3 else first
+    return real_error(first) if isinstance(first, BaseException) and first is not error else error
+
+
 def sqlstate(error: BaseException | None) -> str:
     states = (getattr(it, "sqlstate", None) or getattr(it, "pgcode", None) for it in _chain(error))
     return str(next(filter(None, states), ""))
@@ -26,13 +63,31 @@ def could_not_connect(error: BaseException | None) -> bool:
     return not sqlstate(error) and any(it.__name__ == "OperationalError" and it.__module__.startswith("psycopg") for it in kinds)
 
 
+def is_disconnect(error: BaseException | None) -> bool:
+    """Whether the connection is lost. If the server could not say so any more, there is no SQLSTATE."""
+    if state := sqlstate(error):
+        return state.startswith(("08", "57P", "25P03"))
+    return could_not_connect(error) or any(isinstance(it, OSError) for it in _chain(error))
+
+
 def first_line(error: BaseException) -> str:
-    """Databases quote values in the other lines."""
+    """Databases and pydantic quote values in the other lines. If a value itself is refused, the first line quotes it too."""
+    error = real_error(error)
+    is_sqlalchemy = type(error).__module__.startswith("sqlalchemy.")
+    state = sqlstate(error)
+    quotes = state.startswith("22") or (is_sqlalchemy and type(error).__name__ == "StatementError")
+    if quotes:
+        error = next((it for it in reversed(_chain(error)) if sqlstate(it)), getattr(error, "orig", None) or error)
     try:
         text = str(error)
     except Exception:  # noqa: BLE001 - a handler can raise anything, and its record must still be parked
         text = "it has no text"
-    return f"{type(error).__name__}: {(text.splitlines() or [''])[0]}"
+    text = (text.splitlines() or [""])[0]
+    # After a failed flush, SQLAlchemy repeats the first error.
+    text = re.sub(r"(?i)(original exception was|due to an exception):.*", r"\1 ...", text) if is_sqlalchemy else text
+    # The outbox's refusals have this SQLSTATE. They name the fix, and quote no body.
+    text = re.sub("""[:"'].*""", "...", text) if quotes and state != "22023" else text
+    return f"{type(error).__name__}: {text}"
 
 
 def printable(id: object) -> str:
@@ -40,7 +95,7 @@ def printable(id: object) -> str:
     return re.sub("[\0-\x1f\x7f-\x9f\u2028\u2029]", "\ufffd", str(id))
 
 
-def name_the_fix(error: Exception, fix: str = FIX) -> None:
+def name_the_fix(error: BaseException, fix: str = FIX) -> None:
     """For the errors of our own queries. The error keeps its type, because callers may catch it."""
     # No such schema, table, function or column; no right.
     if sqlstate(error) in ("3F000", "42P01", "42883", "42703", "42501") and error.args:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import logging
 import os
 import time
 from contextlib import suppress
-from typing import Any
 
 from ._driver import _execute, _first
+from ._invocation import Invocation
 from ._sql import _literal, _schema
 
 # How often a process asks, for each consumer and queue, in seconds.
@@ -17,8 +16,8 @@ EVERY = 600
 _due: dict[str, float] = {}
 
 
-async def check_name(consumer: str, queue: str | None, query: Any) -> None:
-    name = os.environ.get("AWS_LAMBDA_FUNCTION_NAME")
+async def check_name(invocation: Invocation, queue: str | None) -> None:
+    consumer, query, name = invocation.consumer, invocation.query, os.environ.get("AWS_LAMBDA_FUNCTION_NAME")
     # The wall clock goes on while the environment is frozen.
     if not name or not queue or time.time() < _due.get(f"{consumer} {queue}", 0):
         return
@@ -31,4 +30,4 @@ async def check_name(consumer: str, queue: str | None, query: Any) -> None:
         if began := await _first(await _execute(query, sql)):
             sql = f"SELECT {note}({', '.join(map(_literal, [consumer, name, queue]))}) WHERE {now} <> {_literal(began)}"
             if warning := await _first(await _execute(query, sql)):
-                logging.getLogger("lambda_inbox").warning("%s", warning)
+                invocation.log("warn", warning)

@@ -7,29 +7,73 @@ import re
 
 from ._former import FormerKey
 from ._key import Key, is_storable
+from ._messages import Message
 
 
 def claim_sql(consumer: str, key: Key, delivery: str, seconds_left: float) -> str:
-    values = ", ".join(map(_literal, [consumer, key.id, key.source]))
-    sent_at = f"to_timestamp({key.sent_at} / 1000.0)" if re.fullmatch(r"[0-9]{1,14}", key.sent_at) else "NULL"
-    by = _literal(delivery) if is_storable(delivery) else "NULL"
-    left = f"'{round(1000 * seconds_left)} ms'"
-    return f"SELECT CAST({_schema()}.claim({values}, {sent_at}, {by}, {left}) AS text)"
+    """For tables that cannot compare bodies yet."""
+    return f"SELECT CAST({_schema()}.claim({_key_values(consumer, key)}, {_delivery_values(key, delivery, seconds_left)}) AS text)"
+
+
+def claim_message_sql(consumer: str, message: Message, seconds_left: float, wait_ms: int, caller_commits: bool) -> str:
+    """A call that answers with the transaction's id, or with NULL for a duplicate."""
+    assert message.key, "a message without a key is never claimed"
+    delivery = _delivery_values(message.key, str(message.record["messageId"]), seconds_left)
+    rest = f"'{wait_ms} ms', '{'ignored' if message.is_ignored else 'processed'}', {caller_commits}"
+    return f"{_schema()}.claim_message({_key_values(consumer, message.key)}, {from_hex(message.fingerprint)}, {delivery}, {rest})"
+
+
+def prove_sql(transaction_id: str, looks_for_writes: bool) -> str:
+    """The id is SQL."""
+    return f"SELECT {_schema()}.prove({transaction_id}, {looks_for_writes})"
+
+
+def can_compare_sql() -> str:
+    names = (_literal(f"{_schema()}.{name}") for name in ("look_up", "claim_message"))
+    may_run = " AND ".join(f"has_function_privilege(to_regproc({name}), 'EXECUTE')" for name in names)
+    return f"SELECT CAST({may_run} AS text)"
+
+
+def answer_sql(consumer: str, key: Key | FormerKey, fingerprint: str | None, compares_bodies: bool) -> str:
+    """SQL that answers "new", "duplicate" or "mismatch". A former key has no fingerprint that we could compare."""
+    if compares_bodies and isinstance(key, Key):
+        return f"{_schema()}.look_up({_key_values(consumer, key)}, {from_hex(fingerprint)})"
+    return f"CASE WHEN {_has_committed(consumer, key)} THEN 'duplicate' ELSE 'new' END"
+
+
+def answers_sql(answers: list[str]) -> str:
+    """Answers with the first letter of each."""
+    rows = ", ".join(f"({position}, {answer})" for position, answer in enumerate(answers))
+    return f"SELECT string_agg(left(answer, 1), '' ORDER BY position) FROM (VALUES {rows}) AS message (position, answer)"
 
 
 def committed_sql(consumer: str, keys: list[Key | FormerKey]) -> str:
-    """Answers with a digit for each key: 1 if it has committed."""
-    rows = ", ".join(f"({position}, {_has_committed(consumer, key)})" for position, key in enumerate(keys))
-    return (
-        "SELECT string_agg(CAST(CAST(done AS int) AS text), '' ORDER BY position) "
-        f"FROM (VALUES {rows}) AS message (position, done)"
-    )
+    """Answers with a digit for each key: 1 if it has committed. Only programs of users still import it."""
+    return answers_sql([f"CAST(CAST({_has_committed(consumer, key)} AS int) AS text)" for key in keys])
+
+
+def from_hex(digits: str | None) -> str:
+    return "CAST(NULL AS bytea)" if digits is None else f"decode('{digits}', 'hex')"
+
+
+def utf8(text: str | None) -> str:
+    """The UTF-8 of a text, for a database whose encoding may lack its characters."""
+    return from_hex(None if text is None else text.encode(errors="replace").hex())
+
+
+def _key_values(consumer: str, key: Key | FormerKey) -> str:
+    return ", ".join(map(_literal, [consumer, key.id, key.source]))
+
+
+def _delivery_values(key: Key, delivery: str, seconds_left: float) -> str:
+    sent_at = f"to_timestamp({key.sent_at} / 1000.0)" if re.fullmatch(r"[0-9]{1,14}", key.sent_at) else "NULL"
+    return f"{sent_at}, {_literal(delivery) if is_storable(delivery) else 'NULL'}, '{round(1000 * seconds_left)} ms'"
 
 
 def _has_committed(consumer: str, key: Key | FormerKey) -> str:
     """SQL for whether a key has committed, and if it has `deliveries`, by one of them."""
     if isinstance(key, Key) or key.deliveries is None:
-        return f"{_schema()}.has_committed({_literal(consumer)}, {_literal(key.id)}, {_literal(key.source)})"
+        return f"{_schema()}.has_committed({_key_values(consumer, key)})"
     # The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
     return (
         f"EXISTS (SELECT FROM {_schema()}.inbox WHERE consumer = (SELECT {_literal(consumer)}) "

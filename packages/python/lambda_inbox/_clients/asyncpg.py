@@ -1,0 +1,65 @@
+"""asyncpg."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from .._driver import _value
+from .base import Client, Link, PlainLink
+
+# The time for the server to cancel the query of a connection that we close, in seconds.
+CLOSE = 0.2
+
+
+class AsyncpgPool(Client):
+    is_async = True
+
+    def __init__(self, pool: Any):
+        self._pool, self.loop = pool, pool._loop
+
+    async def open(self) -> Link:
+        pool = self._pool
+        try:
+            # A pool that was made outside of a loop has not connected yet.
+            await pool
+        except BaseException:
+            # Otherwise one outage would close it for the life of the process.
+            pool._initialized = pool._closed = False
+            pool._holders.clear()
+            raise
+        return AsyncpgLink(await pool.acquire(), lambda it, _: pool.release(it))
+
+
+class AsyncpgLink(PlainLink):
+    def __init__(self, connection: Any, give_back: Callable[[Any, bool], Any]):
+        # A pool wraps its connections.
+        self.tx, self._connection, self._give_back = connection, getattr(connection, "_con", connection), give_back
+
+    async def query(self, sql: str) -> Any:
+        return await self._connection.fetchval(sql)
+
+    run = query
+
+    async def script(self, sql: str) -> bool:
+        return bool(await self._connection.execute(sql) == "SELECT 1")
+
+    def set_open(self, is_open: bool) -> None:
+        # asyncpg has no public way to adopt a transaction, and its own BEGIN would cost a round trip.
+        self._connection._top_xact = self._connection.transaction() if is_open else None
+
+    async def release(self) -> None:
+        self.set_open(False)
+        if self._connection.is_in_transaction() or self._connection.is_closed():
+            await self._connection.execute("ROLLBACK")
+        await _value(self._give_back(self.tx, True))
+
+    async def discard(self) -> None:
+        try:
+            # Unlike terminate(), this cancels a query that still runs. That query would keep its locks.
+            with suppress(Exception):
+                await self._connection.close(timeout=CLOSE)
+        finally:
+            self._connection.terminate()
+        await _value(self._give_back(self.tx, False))

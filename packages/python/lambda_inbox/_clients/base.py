@@ -1,0 +1,158 @@
+"""What the inbox needs of a database client. The methods are coroutines, which never really wait if the client is synchronous."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from .._driver import _below_session, _execute, _first, _value, is_a
+from .._setup import BoundaryViolation, Unusable
+
+# A plain driver may return only the number of rows of a query's last statement. So the transaction keeps its own id.
+KEPT_ID = "current_setting('inbox.transaction', true)"
+
+
+class Link:
+    """One connection, from the moment that we take it until `release` or `discard`."""
+
+    # What the handler gets.
+    tx: Any = None
+    can_discard = True
+    # Why we have refused a call of the handler. It may have caught that error.
+    violation: BoundaryViolation | None = None
+
+    async def query(self, sql: str) -> Any:
+        """The first value of a query that commits by itself."""
+        raise NotImplementedError
+
+    async def begin(self, claim: str) -> str | None:
+        """Begins a transaction with this call of claim_message. Returns SQL for the transaction's id, or None for a duplicate."""
+        await self.start()
+        id = await self.run(f"SELECT coalesce({claim}, '')")
+        if not isinstance(id, str):
+            raise Unusable("the adapter's `query` must return the query's result")
+        return f"'{int(id)}'" if id else None
+
+    async def start(self) -> None:
+        raise NotImplementedError
+
+    async def run(self, sql: str) -> Any:
+        """The first value of a query in the transaction."""
+        raise NotImplementedError
+
+    async def flush(self) -> None:
+        """Writes what the client has kept back. Raises if the client knows that the transaction cannot commit."""
+
+    async def commit(self) -> None:
+        raise NotImplementedError
+
+    async def release(self) -> None:
+        """Rolls back what is open, and gives the connection back."""
+        raise NotImplementedError
+
+    async def discard(self) -> None:
+        """Closes the connection, whatever its state."""
+        raise NotImplementedError
+
+    def driver(self) -> Any:
+        """The driver's own connection below an ORM."""
+
+    def refusals(self) -> tuple[Any, dict[str, Any]]:
+        """An object, and what replaces its methods while the handler runs."""
+        return None, {}
+
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Keeps the handler from ending the transaction. After a rollback of its own, its writes could commit without the key."""
+        owner, methods = self.refusals()
+        try:
+            for name, method in methods.items():
+                setattr(owner, name, method)
+            yield
+        finally:
+            for name in methods:
+                vars(owner).pop(name, None)
+
+    def refuse(self, *_: Any, **__: Any) -> Any:
+        self.violation = BoundaryViolation.ended()
+        raise self.violation
+
+
+class PlainLink(Link):
+    """A driver that takes several statements in one query. BEGIN goes with the claim, and COMMIT with the next claim."""
+
+    async def script(self, sql: str) -> bool:
+        """Whether the last statement has returned a row."""
+        raise NotImplementedError
+
+    def begin_sql(self) -> str:
+        return "BEGIN"
+
+    def set_open(self, is_open: bool) -> None:
+        """Tells the driver whether a transaction is open, so that its own transactions become savepoints."""
+        raise NotImplementedError
+
+    async def begin(self, claim: str, before: str = "") -> str | None:
+        self.set_open(False)
+        kept = f"SELECT 1 WHERE set_config('inbox.transaction', coalesce({claim}, ''), true) <> ''"
+        is_new = await self.script(f"{before}{self.begin_sql()}; {kept}")
+        self.set_open(True)
+        return KEPT_ID if is_new else None
+
+    async def start(self) -> None:
+        await self.script(self.begin_sql())
+
+    async def commit(self, before: str = "", after: str = "") -> None:
+        self.set_open(False)
+        await self.script(f"{before}COMMIT{after}")
+
+
+class Client:
+    # None until we know.
+    is_async: bool | None = None
+    # The event loop to which the client is tied, if any.
+    loop: Any = None
+
+    def find_mode(self) -> bool:
+        """Whether it is asynchronous."""
+        return bool(self.is_async)
+
+    async def open(self) -> Link:
+        raise NotImplementedError
+
+    def runner(self, tx: Any) -> Callable[[str], Awaitable[Any]]:
+        """Runs SQL in a transaction of the user's, and returns its first value."""
+        if is_a(tx, "django", "ConnectionProxy", "BaseDatabaseWrapper"):
+            return lambda sql: query_django(tx, sql)
+        if is_a(tx, "asyncpg", "Connection", "PoolConnectionProxy"):
+            return lambda sql: tx.fetchval(sql)
+        if is_a(tx, "asyncpg", "Pool") or not hasattr(tx, "execute"):
+            raise TypeError("publish takes the handler's `tx` first, or another connection or session with an open transaction")
+
+        async def run(sql: str) -> Any:
+            return await _first(await _execute(await _below_session(tx), sql))
+
+        return run
+
+
+def is_asynchronous(value: Any) -> bool:
+    """For a connection, a session or a pool, or what will give one."""
+    names = (f"{kind.__module__}.{kind.__name__}" for kind in type(value).__mro__)
+    return inspect.isawaitable(value) or any(name.startswith("asyncpg.") or ".Async" in name for name in names)
+
+
+async def query_django(connection: Any, sql: str) -> Any:
+    with connection.cursor() as cursor:
+        cursor.execute(sql)
+        return await _first(cursor) if cursor.description else None
+
+
+async def enter(manager: Any) -> Any:
+    return await manager.__aenter__() if hasattr(manager, "__aenter__") else manager.__enter__()
+
+
+async def leave(manager: Any, rolls_back: bool = False) -> None:
+    error = RuntimeError("the inbox rolls this transaction back") if rolls_back else None
+    await _value((getattr(manager, "__aexit__", None) or manager.__exit__)(error and type(error), error, None))

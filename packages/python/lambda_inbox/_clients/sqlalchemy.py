@@ -1,0 +1,87 @@
+"""SQLAlchemy 2, with or without asyncio. The handler gets a session."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from .._driver import _value, is_a
+from .._setup import BoundaryViolation, Unusable
+from .base import Client, Link, enter, leave
+
+
+class SqlAlchemy(Client):
+    def __init__(self, db: Any):
+        is_maker = is_a(db, "sqlalchemy", "sessionmaker", "async_sessionmaker")
+        self._engine = db.kw.get("bind") if is_maker else db
+        if not is_a(self._engine, "sqlalchemy", "Engine", "AsyncEngine"):
+            raise Unusable("the sessionmaker must be bound to an engine: write sessionmaker(engine)")
+        if self._engine.dialect.name != "postgresql":
+            raise Unusable(f"the inbox needs Postgres, and this engine is for {self._engine.dialect.name}")
+        self.is_async = is_a(self._engine, "sqlalchemy", "AsyncEngine")
+        self._new_session = db if is_maker else _session_class(self.is_async)
+
+    async def open(self) -> Link:
+        return SqlAlchemyLink(await _value(self._engine.connect()), self._new_session)
+
+
+class SqlAlchemyLink(Link):
+    """The session is bound to a connection that we close, so it cannot be used after its handler."""
+
+    def __init__(self, connection: Any, new_session: Any):
+        self._connection, self._new_session = connection, new_session
+        self._transaction: Any = None
+
+    async def query(self, sql: str) -> Any:
+        # The pool restores the level.
+        await _value(self._connection.execution_options(isolation_level="AUTOCOMMIT"))
+        return (await self._execute(self._connection, sql)).scalar()
+
+    async def start(self) -> None:
+        self.tx = self._new_session(bind=self._connection)
+        # Within this block SQLAlchemy lets no other transaction begin.
+        self._transaction = self.tx.begin()
+        await enter(self._transaction)
+
+    async def run(self, sql: str) -> Any:
+        return (await self._execute(await _value(self.tx.connection()), sql)).scalar()
+
+    async def flush(self) -> None:
+        if not self._transaction.is_active:
+            raise BoundaryViolation.swallowed() if self.tx.in_transaction() else BoundaryViolation.ended()
+        await _value(self.tx.flush())
+
+    async def commit(self) -> None:
+        await leave(self._transaction)
+
+    async def release(self) -> None:
+        if self.tx is not None:
+            await _value(self.tx.close())
+        await _value(self._connection.close())
+
+    async def discard(self) -> None:
+        await _value(self._connection.invalidate())
+        await _value(self._connection.close())
+
+    def driver(self) -> Any:
+        return getattr(self._connection, "sync_connection", self._connection).connection.dbapi_connection
+
+    def refusals(self) -> tuple[Any, dict[str, Any]]:
+        session = getattr(self.tx, "sync_session", self.tx)
+
+        def begin(nested: bool = False) -> Any:
+            return type(session).begin(session, nested=True) if nested else self.refuse()
+
+        return session, {"commit": self.refuse, "rollback": self.refuse, "begin": begin}
+
+    async def _execute(self, connection: Any, sql: str) -> Any:
+        return await _value(connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))
+
+
+def _session_class(is_async: bool) -> Any:
+    if is_async:
+        from sqlalchemy.ext.asyncio import AsyncSession
+
+        return AsyncSession
+    from sqlalchemy.orm import Session
+
+    return Session

@@ -1,0 +1,118 @@
+"""Stops work that takes too long: by a signal, or with asyncio by cancelling it."""
+
+from __future__ import annotations
+
+import signal
+import threading
+import time
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+# The time for a task to end after it was cancelled, in seconds.
+GRACE = 0.25
+
+
+class Stopped(KeyboardInterrupt):
+    """Ends a handler that takes too long. Drivers know a KeyboardInterrupt, and cancel their query."""
+
+
+class Deadline:
+    def __init__(self, seconds: float, is_async: bool):
+        self._began, self._is_async = time.monotonic(), is_async
+        self.until = self._began + seconds
+        self._stops: list[Stopped] = []
+
+    @property
+    def has_stopped(self) -> bool:
+        """It is also true if the work has caught the exception that stopped it."""
+        return bool(self._stops)
+
+    def extend(self, until: float) -> None:
+        if until > self.until and not self._stops:
+            self.until = until
+            if not self._is_async and _can_signal():
+                signal.setitimer(signal.ITIMER_REAL, max(until - time.monotonic(), 0.001))
+
+    async def run(self, work: Coroutine[Any, Any, Any]) -> Any:
+        """Raises a TimeoutError if the work was stopped. A task that ignores this may still run then."""
+        try:
+            result = await (self._in_a_task(work) if self._is_async else self._under_a_timer(work))
+        except BaseException as error:
+            if isinstance(error, Stopped):
+                self._stops.append(error)
+            if not self._stops:
+                raise
+            # The frames show where it hung.
+            raise self._late().with_traceback(error.__traceback__) from None
+        if self._stops:
+            raise self._late()
+        return result
+
+    def _late(self) -> TimeoutError:
+        return TimeoutError(f"it was stopped after {self.until - self._began:.1f} s")
+
+    async def _under_a_timer(self, work: Coroutine[Any, Any, Any]) -> Any:
+        with _stopped_after(max(self.until - time.monotonic(), 0.001)) as self._stops:
+            return await work
+
+    async def _in_a_task(self, work: Coroutine[Any, Any, Any]) -> Any:
+        import asyncio
+
+        task = asyncio.ensure_future(work)
+        try:
+            while not task.done() and (left := self.until - time.monotonic()) > 0:
+                await asyncio.wait([task], timeout=left)
+        finally:
+            if task.cancel():
+                self._stops.append(Stopped())
+                # Otherwise asyncio would log its error, which may quote a body.
+                task.add_done_callback(lambda it: it.cancelled() or it.exception())
+        if not task.done():
+            await asyncio.wait([task], timeout=GRACE)
+        return task.result() if task.done() else None
+
+
+@contextmanager
+def called_after(seconds: float, function: Callable[[], None]) -> Iterator[None]:
+    """For a query of psycopg2, which no signal stops: another thread must cancel it."""
+    timer = threading.Timer(seconds, function)
+    timer.start()
+    try:
+        yield
+    finally:
+        # It must not cancel a query of the next message.
+        timer.cancel()
+        timer.join()
+
+
+def _can_signal() -> bool:
+    """Only the main thread can be stopped. There Lambda calls the function."""
+    return threading.current_thread() is threading.main_thread() and hasattr(signal, "SIGALRM")
+
+
+@contextmanager
+def _stopped_after(seconds: float, grace: float = 0) -> Iterator[list[Stopped]]:
+    """Yields the stops that were raised. `grace` begins when Python sees the signal, which is only after a call into C has ended."""
+    stops: list[Stopped] = []
+    if not _can_signal():
+        yield stops
+        return
+
+    def stop(*_: object) -> None:
+        nonlocal grace
+        if not grace:
+            stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
+            raise stops[-1]
+        signal.setitimer(signal.ITIMER_REAL, grace)
+        grace = 0
+
+    before = signal.signal(signal.SIGALRM, stop)
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        yield stops
+    finally:
+        # A signal that is on its way must not set the timer again.
+        signal.signal(signal.SIGALRM, lambda *_: None)
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, before)

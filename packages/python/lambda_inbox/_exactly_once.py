@@ -1,0 +1,99 @@
+"""The form in which the handler runs its own transaction, and calls `claim` in it."""
+
+from __future__ import annotations
+
+import inspect
+import time
+from collections.abc import Callable
+from functools import wraps
+from typing import TYPE_CHECKING, Any
+
+from ._batch import Function, _run
+from ._driver import _check, _finish
+from ._handler import Handler, HandlerWorker
+from ._invocation import Invocation
+from ._options import Settings
+from ._postgres import can_compare_bodies
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ._types import Options
+
+# How often we ask whether old tables have been migrated, in seconds.
+ASK_EVERY = 600
+
+OLD_TABLES = (
+    "the tables cannot compare bodies: run the migrations (`python -m lambda_inbox migrate`), and grant the role EXECUTE on the "
+    "functions claim_message and look_up"
+)
+
+
+def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Callable[[Handler], Function]:
+    """Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
+
+    The handler gets the record and `claim`. In a transaction of its own it calls `claim(run)` first, then does its work.
+    `run` runs a text of SQL in that transaction and returns the result; a cursor or a session of SQLAlchemy will do too.
+    For a message with nothing to do, the handler calls `claim.nothing()` instead.
+
+    `query` is like `run`, but outside of any transaction. By it we ask the inbox which messages have committed. Those are
+    done, whatever the handler says, and the others go back to the queue. Other sources than SQS take no single record back, so
+    there the function raises `Incomplete` unless each record has committed or is parked.
+
+    `attribute` names a message attribute that the producer sets, and that is the same if it sends a message twice. Without
+    it, the SQS MessageId tells messages apart, as it does if the value is an all-zero UUID. If two different events have one
+    value, the second is skipped with a warning; with mismatch="report" it is retried until it is a dead letter.
+
+    A record of another source has the fields of SQS, its headers as `messageAttributes`, and its body also as `bytes`. Raise
+    `Permanent` to park it at once. The query that notes a failure contains the body, so do not let your client log queries.
+
+    The function stops a second before Lambda would. A handler that takes too long is stopped, and its message is retried. If
+    `query` fails twice, the process ends on purpose, so that the next one has new connections.
+
+    If the handler is an `async def`, what `run` and `query` return is awaited, and so must be `claim`. _types.py explains the other
+    options.
+    """
+    settings, tables = Settings(consumer, dict(options), is_short=False), _Tables()
+    _check(query, "query")
+
+    def decorate(handler: Handler) -> Function:
+        loop, is_async = None, inspect.iscoroutinefunction(handler)
+        settings.check_concurrency(is_async)
+
+        @wraps(handler)
+        def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
+            nonlocal loop
+            invocation = Invocation(settings, context, is_async)
+            invocation.query, invocation.new_worker = query, lambda: HandlerWorker(invocation, handler)
+            answer = _run(invocation, event, tables.prepare)
+            if not is_async:
+                response: dict[str, Any] = _finish(answer)
+                return response
+            import asyncio
+
+            # The same one each time, because connections belong to a loop.
+            loop = loop or asyncio.new_event_loop()
+            return loop.run_until_complete(answer)
+
+        return function
+
+    return decorate
+
+
+class _Tables:
+    """The function must go on working if the package is upgraded before the tables."""
+
+    def __init__(self) -> None:
+        self._compare_bodies, self._ask_at = False, 0.0
+
+    async def prepare(self, invocation: Invocation) -> None:
+        # The wall clock goes on while the environment is frozen.
+        if not self._compare_bodies and time.time() >= self._ask_at:
+            self._compare_bodies = await can_compare_bodies(invocation)
+            if not self._compare_bodies:
+                if invocation.settings.mismatch == "report":
+                    raise RuntimeError(OLD_TABLES)
+                if not self._ask_at:
+                    invocation.log("warn", f"{OLD_TABLES}. Until then, a known key with another body is skipped without a warning")
+                self._ask_at = time.time() + ASK_EVERY
+        invocation.compares_bodies = self._compare_bodies

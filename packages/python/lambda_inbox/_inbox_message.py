@@ -1,0 +1,61 @@
+"""A message as a handler of create_inbox sees it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any, Generic, TypeVar
+
+from ._body import attributes_of
+from ._envelope import EventBridgeEnvelope, SnsEnvelope
+from ._invocation import Invocation
+from ._item import Record
+from ._key import Key, idempotency_key, system_attribute
+from ._messages import Message
+
+Body_co = TypeVar("Body_co", covariant=True)
+
+
+@dataclass(frozen=True, repr=False)
+class InboxMessage(Generic[Body_co]):
+    # The decoded JSON, after the schema.
+    body: Body_co
+    # The MessageId.
+    id: str
+    key: Key
+    # A UUID for the services that the handler calls. It is the same for each delivery, and in each language.
+    idempotency_key: str
+    # The attributes that are text, also those of SNS.
+    attributes: dict[str, str]
+    group: str | None
+    receive_count: int
+    sent_at: datetime | None
+    # The envelopes that `unwrap` has removed.
+    sns: SnsEnvelope | None
+    event_bridge: EventBridgeEnvelope | None
+    # As Lambda gave it, in the words of SQS. On other sources it also has "bytes".
+    record: Record
+    context: Any
+    # The body without its envelopes.
+    text: str
+
+
+def message_for(message: Message, body: Any, invocation: Invocation) -> InboxMessage[Any]:
+    record, key = message.record, message.key
+    assert key, "no handler runs for a message without a key"
+    receives, sent = system_attribute(record, "ApproximateReceiveCount"), system_attribute(record, "SentTimestamp")
+    return InboxMessage(
+        body=body,
+        id=record["messageId"],
+        key=key,
+        idempotency_key=idempotency_key(invocation.consumer, key),
+        attributes=attributes_of(record),
+        group=system_attribute(record, "MessageGroupId") or None,
+        receive_count=int(receives) if receives.isdecimal() else 1,
+        sent_at=datetime.fromtimestamp(int(sent) / 1000, timezone.utc) if sent.isdecimal() and len(sent) <= 14 else None,
+        sns=message.sns,
+        event_bridge=message.event_bridge,
+        record=message.raw,
+        context=invocation.context,
+        text=record["body"],
+    )

@@ -1,0 +1,93 @@
+"""Names what has happened to a message, in the words that Rust has for it."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ._handler import Duplicate
+from ._messages import Message
+from ._setup import BoundaryViolation, first_line, is_disconnect, real_error, sqlstate
+
+BUSY = "another delivery of the same message is at work on it, or another transaction locks the inbox's table"
+NOT_STARTED = "too little time was left to start it, or an earlier message of its group did not finish"
+
+UNCOMMITTED = "BoundaryViolation: the transaction has ended without an error, but has not committed; does the adapter commit?"
+UNCLAIMED = (
+    "comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: call it first in the "
+    "transaction, or call claim.nothing() if there is nothing to do"
+)
+CLAIM_UNCOMMITTED = (
+    "comes back, because its claim has not committed although the handler returned: is a COMMIT, an await or autocommit missing, or "
+    "was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN"
+)
+
+
+class Verdict(NamedTuple):
+    # processed, ignored, duplicate, mismatch, busy, not_started, failed, poison or unknown.
+    outcome: str
+    reason: str | None = None
+    # Whether somebody must mend the handler.
+    is_bug: bool = False
+    # Whether the handler has ended or broken its transaction.
+    is_violation: bool = False
+    # Whether the log should show where the error was raised.
+    has_frames: bool = False
+
+
+DUPLICATE = Verdict("duplicate", "committed by an earlier delivery")
+
+
+def judge(message: Message, runs_transactions: bool) -> Verdict:
+    outcome, error = message.outcome, message.error
+    if outcome == "mismatch":
+        return Verdict(outcome, str(error))
+    if message.done:
+        return _committed_by_us(message) if runs_transactions else _committed_by_handler(message)
+    if outcome == "poison":
+        return Verdict(outcome, first_line(error).removeprefix("Permanent: ") if error is not None and message.key else str(error))
+    if outcome == "not_started":
+        without_error = "an earlier delivery has parked it" if message.is_parked else NOT_STARTED
+        return Verdict(outcome, without_error if error is None else f"the database or its pool gave no claim: {first_line(error)}")
+    if error is not None and sqlstate(message.claim_error) == "55P03":
+        return Verdict("busy", BUSY)
+    if runs_transactions:
+        return _rolled_back(message)
+    if error is not None:
+        return Verdict("failed", first_line(error), has_frames=True)
+    return Verdict("failed", CLAIM_UNCOMMITTED if message.claimed == "yes" else UNCLAIMED, is_bug=True, is_violation=True)
+
+
+def _committed_by_us(message: Message) -> Verdict:
+    if not message.is_committing:
+        return DUPLICATE
+    if message.is_ignored:
+        return Verdict("ignored", "S3's test message: there is nothing to do")
+    # The error of a plain driver is that of the next claim. Below an ORM it may be from a hook of the user's.
+    error = None if message.is_chained or is_disconnect(message.error) else message.error
+    return _processed(error)
+
+
+def _committed_by_handler(message: Message) -> Verdict:
+    if message.outcome == "ignored" and message.claimed == "no":
+        return Verdict("ignored")
+    if message.is_duplicate and (message.error is None or not isinstance(real_error(message.error), Duplicate)):
+        return Verdict("duplicate", "the handler went on after claim: do not catch its error", is_bug=True)
+    return DUPLICATE if message.is_duplicate or message.claimed != "yes" else _processed(message.error)
+
+
+def _processed(error: BaseException | None) -> Verdict:
+    if error is None:
+        return Verdict("processed")
+    return Verdict("processed", f"has committed, and failed afterwards: {first_line(error)}", is_bug=True, has_frames=True)
+
+
+def _rolled_back(message: Message) -> Verdict:
+    error = message.error
+    if isinstance(error, BoundaryViolation):
+        return Verdict("failed", first_line(error), is_bug=True, is_violation=True)
+    if message.is_duplicate or (message.is_committing and (message.is_in_doubt or message.was_stopped or is_disconnect(error))):
+        why = "the database could not say what has committed" if error is None else first_line(error)
+        return Verdict("unknown", f"{why}; the next delivery finds out")
+    if error is None:
+        return Verdict("failed", UNCOMMITTED, is_bug=True, is_violation=True)
+    return Verdict("failed", first_line(error), has_frames=message.claimed == "yes" and not message.is_committing)
