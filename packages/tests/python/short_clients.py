@@ -2,7 +2,6 @@
 
 `size` is the size of the pool. The methods of an asynchronous client return awaitables."""
 
-from contextlib import contextmanager
 from functools import partial
 
 
@@ -122,21 +121,13 @@ class Own(Client):
     def __init__(self, url, size):
         self.url, self.db = url, self
 
-    def connect(self):
+    def transaction(self):
         import psycopg
 
         return psycopg.connect(self.url)
 
-    @contextmanager
-    def transaction(self):
-        with self.connect() as connection:
-            yield connection
-
-    def query(self, sql, tx=None):
-        if tx is not None:
-            return tx.execute(sql).fetchone()
-        with self.connect() as connection:
-            return connection.execute(sql).fetchone()
+    def query(self, sql, tx):
+        return tx.execute(sql).fetchone()
 
 
 class Unsafe(Client):
