@@ -52,7 +52,7 @@ def observe(message):
         body = {"base64": base64.b64encode(record["bytes"]).decode()} if item and "body" not in record else record.get("body")
     try:
         seen["json"] = json.loads(body)
-    except (TypeError, ValueError):
+    except (TypeError, ValueError, RecursionError):
         seen["json"] = None
     attributes = (message.raw.get("messageAttributes") or {}).items()
     sent_at = str((record.get("attributes") or {}).get("SentTimestamp"))
