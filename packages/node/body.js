@@ -11,12 +11,13 @@ const { withoutBom } = require('./json');
 
 /**
  * `schema` is a Standard Schema (https://standardschema.dev), or a function that returns the body or throws. Without `json`, the body is
- * the text.
+ * the text, and undefined if it is binary.
  * @type {(message: Message, options: { schema?: any, json?: boolean }) => Promise<any>}
  */
 async function decode({ record }, { schema, json = true }) {
   try {
     const text = textOf(record);
+    if (text === undefined && record.bytes && !json && schema == null) return undefined;
     if (text === undefined) throw new Permanent('the message has no text');
     const body = json ? parse(text) : text;
     return schema == null ? body : await validated(body, schema);
@@ -63,7 +64,7 @@ async function validated(body, schema) {
 function withAdvice(reason, record) {
   const text = textOf(record);
   if (record.bytes && text === undefined) {
-    return `${reason}; the body is not UTF-8 text, so read record.bytes with exactlyOnce, and take a key that is not in the body`;
+    return `${reason}; the body is not UTF-8 text, so read record.bytes, with json: false and a key that is not in the body`;
   }
   if (record.bytes === null) return `${reason}; the record is a tombstone, whose body is null`;
   if (isOffloaded(text, record)) return `${reason}; the body is only a pointer to S3, which this package does not fetch`;

@@ -5,6 +5,7 @@
 const { run } = require('./batch');
 const { attributesOf, checkSchema, decode } = require('./body');
 const { begin } = require('./invocation');
+const { textOf } = require('./item');
 const { idempotencyKey } = require('./key');
 const { settingsOf } = require('./options');
 const { first } = require('./sql');
@@ -84,9 +85,9 @@ const isDriver = (client) => !('transaction' in client);
 function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body, context) {
   const { source, id } = /** @type {Key} */ (key);
   const { SentTimestamp, ApproximateReceiveCount, MessageGroupId } = record.attributes ?? {};
-  return {
+  const message = {
     body,
-    text: record.body,
+    text: textOf(record),
     id: record.messageId,
     key: { source, id },
     idempotencyKey: idempotencyKey(consumer, { source, id }),
@@ -99,6 +100,9 @@ function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body
     record: raw,
     context,
   };
+  // If the body is no text, the handler must read record.bytes. The record's getter throws an error that says so.
+  const asText = { get: () => record.body, enumerable: false };
+  return Object.defineProperties(/** @type {any} */ (message), message.text === undefined ? { body: asText, text: asText } : {});
 }
 
 /**

@@ -66,7 +66,7 @@ async function ask(client, steps, kept, ends) {
     await within(Promise.all(steps.map(send)), Math.min(ANSWER_MS, Math.max((ends - Date.now()) / 3, 50)));
     const open = steps.filter((_, position) => answers[position] === undefined);
     if (!open.length) return { answers };
-    if (Date.now() >= until || (tries > 1 && !open.some(([, , value]) => value === 'done:'))) return { answers, problem };
+    if (Date.now() >= until || (tries > 1 && !open.some(([, , value]) => value.startsWith('done:')))) return { answers, problem };
     if (tries > 1) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
 }

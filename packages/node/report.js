@@ -100,13 +100,7 @@ async function writeFailureLog({ consumer, query, rollBack, log, ends }, judged)
 
 /** @type {(consumer: string, messages: Message[], log?: Log) => void} */
 function warnOfNil(consumer, messages, log = textLog(consumer)) {
-  if (messages.some(({ key }) => key?.isWeak)) {
-    log(
-      'warn',
-      'the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the ' +
-        "id that AWS gave them, so a producer's retry is booked again: let the producer set a new id for each event",
-    );
-  }
+  for (const advice of new Set(messages.flatMap(({ key }) => key?.advice ?? []))) log('warn', advice);
 }
 
 /**

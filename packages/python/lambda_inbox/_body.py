@@ -19,9 +19,12 @@ class _HasRecord(Protocol):
 
 
 def decode(message: _HasRecord, schema: Any = None, json: bool = True) -> Any:
-    """`schema` is a pydantic model, a TypeAdapter, or a function that returns the body or raises. Without `json`, the body is the text."""
+    """`schema` is a pydantic model, a TypeAdapter, or a function that returns the body or raises. Without `json`, the body is the text,
+    and None if it is binary."""
     try:
         if (text := text_of(message.record)) is None:
+            if message.record.get("bytes") and not json and schema is None:
+                return None
             raise Permanent("the message has no text")
         body = parse(text) if json else text
         return body if schema is None else _validated(body, without_bom(text) if json else None, schema)
@@ -50,7 +53,7 @@ def with_advice(reason: str, record: Record) -> str:
     """Adds the likely cause to the reason why a body is not what the key or the handler needs."""
     text = text_of(record)
     if record.get("bytes") and text is None:
-        return f'{reason}; the body is not UTF-8 text, so read record["bytes"] with exactly_once, and take a key that is not in the body'
+        return f'{reason}; the body is not UTF-8 text, so read record["bytes"], with json=False and a key that is not in the body'
     if record.get("bytes", b"") is None:
         return f"{reason}; the record is a tombstone, whose body is null"
     if is_offloaded(text, record):

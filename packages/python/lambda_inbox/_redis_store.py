@@ -54,7 +54,7 @@ def ask(client: Any, call: Any, steps: list[tuple[str, str, str]], kept: int, en
 
     answers: list[str | None] = [None] * len(steps)
     missing, problem, tries, until = steps, None, 0, min(time.monotonic() + INSIST, ends - RESERVE / 2)
-    while missing and (tries == 0 or (time.monotonic() < until and (tries == 1 or any(step[2] == "done:" for step in missing)))):
+    while missing and (tries == 0 or (time.monotonic() < until and (tries == 1 or any(step[2].startswith("done:") for step in missing)))):
         time.sleep(PAUSE if tries > 1 else 0)
         results, error = call(send, min(ANSWER, max((ends - time.monotonic()) / 4, 0.05)))
         for position, result in enumerate(results or [error]):
