@@ -1,71 +1,30 @@
 """The inbox on Redis, with real clients on a real server."""
 
 import json
-import os
-import pathlib
-import re
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from redis_mailer import Mailer
+from redis_mailer import ASYNCIO, NODE, PYTHON, WithRedis, ids, key, states
 from redis_support import Proxy, Server, free_port, wait_until
-from support import MODULES, ROOT, record, sqs_cases
+from support import ROOT, record
 
-NODE, PYTHON, ASYNCIO = ("node", "ioredis"), ("python", "redis"), ("python", "redis.asyncio")
 CLIENTS = [NODE, ("node", "redis"), PYTHON, ASYNCIO]
 MORE_CLIENTS = [("node", "iovalkey"), ("node", "redis with bytes"), ("python", "valkey with texts"), ("python", "redis and async def")]
 CLUSTER_CLIENTS = [("node", "redis cluster"), ("node", "ioredis cluster")] + [
     ("python", f"{module} cluster") for module in ("redis", "redis.asyncio", "valkey")
 ]
-RUST = pathlib.Path(MODULES).parents[2] / "debug/examples/redis_mailer"
 HOUR_MS = 3_600_000
-
-
-def key(message):
-    return f"lambda-inbox|mail|sqs|{message['messageId']}"
-
-
-def ids(*messages):
-    return [message["messageId"] for message in messages]
 
 
 def mended(*messages):
     return [message | {"body": ""} for message in messages]
 
 
-def tearDownModule():
-    for idle in Mailer.idle.values():
-        while idle:
-            idle.pop().stop()
-
-
-class OnRedis(unittest.TestCase):
-    def setUp(self):
-        self.server = self.keep(Server())
-        self.redis = self.server.client
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = pathlib.Path(folder.name)
-
-    def keep(self, it):
-        self.addCleanup(it.stop)
-        return it
-
-    def start(self, package, url=None, **options):
-        return self.keep(Mailer(package, url or self.server.url, self.folder / os.urandom(8).hex(), **options))
-
-    def each(self, cases, check):
-        """Runs the cases side by side, because most of their time is spent waiting."""
-        with ThreadPoolExecutor(len(cases)) as pool:
-            for case, result in [(case, pool.submit(check, case)) for case in cases]:
-                with self.subTest(case):
-                    result.result()
-
+class OnRedis(WithRedis):
     def check_the_usual(self, mailer):
         good, bad = [record() for _ in range(8)], record("fails")
         self.assertEqual(mailer.deliver([bad, *good]), ids(bad), mailer.logged())
@@ -108,7 +67,7 @@ class OnRedis(unittest.TestCase):
             self.redis.set(key(batch[4]), "claim:another")
             self.assertEqual(mailer.deliver(batch), ids(batch[1], *batch[3:]))
             self.assertEqual(mailer.outcomes(), ["processed", "failed", "processed", "not_started", "busy", "not_started"])
-            self.assertEqual(self.redis.mget(map(key, batch)), ["done:", None, "done:", None, "claim:another", None])
+            self.assertEqual(states(self.redis, batch), ["done:", None, "done:", None, "claim:another", None])
             self.assertCountEqual(mailer.sent(), ids(*batch[:3]))
 
         self.each([NODE, PYTHON], check)
@@ -185,7 +144,7 @@ class OnRedis(unittest.TestCase):
 
         mailer, batch = self.start(NODE, self.keep(Proxy(self.server, decide)).url), [record("waits", "a"), record("", "a")]
         self.assertEqual(mailer.deliver(batch, seconds=2), ids(batch[1]), mailer.logged())
-        self.assertEqual(self.redis.mget(map(key, batch)), ["done:", None])
+        self.assertEqual(states(self.redis, batch), ["done:", None])
 
     def test_a_handler_that_returns_after_its_share_of_the_time_is_marked(self):
         def check(package):
@@ -218,7 +177,7 @@ class OnRedis(unittest.TestCase):
             batch = [record("dies" if kill_at is None and position == 1 else "", "a") for position in range(3)]
             self.assertIsNone(first.deliver(batch, seconds=4))
             # The claims end by themselves.
-            wait_until(lambda: set(self.redis.mget(map(key, batch))) <= {None, "done:"})
+            wait_until(lambda: set(states(self.redis, batch)) <= {None, "done:"})
             self.assertEqual(second.deliver(mended(*batch)), [])
             self.assertEqual(first.sent() + second.sent(), ids(*batch[: runs_again + 1], *batch[max(runs_again, 0) :]))
 
@@ -260,7 +219,7 @@ class OnRedis(unittest.TestCase):
         def check(case):
             mailer, message = self.start(case[0]), record("not awaited")
             self.assertEqual(mailer.deliver([message, record()]), ids(message))
-            self.assertNotEqual(self.redis.get(key(message)), "done:")
+            self.assertNotEqual(states(self.redis, [message]), ["done:"])
             self.assertIn(case[1], mailer.logged())
 
         self.each([(NODE, "returned no promise"), (PYTHON, "has not run"), (ASYNCIO, "has not run")], check)
@@ -319,17 +278,6 @@ class OnRedis(unittest.TestCase):
 
         self.each(CLIENTS, check)
 
-    def test_odd_ids_have_the_keys_that_postgres_would_store(self):
-        for package in NODE, PYTHON:
-            for attribute, cases in sqs_cases(package[0]).items():
-                mailer = self.start(package, attribute=attribute)
-                for name, records, keys, poison in cases:
-                    with self.subTest(name, language=mailer.language):
-                        self.redis.flushall()
-                        self.assertEqual(mailer.deliver([it | {"body": ""} for it in records]), poison, mailer.logged())
-                        names = [f"lambda-inbox|mail|{source.replace('%', '%25').replace('|', '%7C')}|{id}" for source, id in keys]
-                        self.assertCountEqual(self.redis.keys(), names)
-
     def test_retention(self):
         def check(case):
             package, variable, options, hours = case
@@ -354,34 +302,6 @@ class OnRedis(unittest.TestCase):
         for command in node, python:
             script = subprocess.check_output(command, cwd=ROOT / "packages", text=True)
             self.assertEqual(script, (ROOT / "crates/lambda-inbox/src/redis/step.lua").read_text())
-
-    def test_what_one_language_has_done_is_a_duplicate_for_the_others(self):
-        uuid = "0194F3A2-5B7C-7D10-9E44-C2A81F6B03D"
-        odd = ["é😀|%{a}", f" {uuid}1\n", f"\ufeff{uuid}2", f"\x85{uuid}3", f"\x1c{uuid}4"]
-        batch = [record(attributes={"inbox-redrive": f"v1;{id};1"}) for id in odd] + [record(), record(attributes={"inbox-id": f"{uuid}5"})]
-        batch = [message | {"eventSource": "aws:sqs", "receiptHandle": "r", "awsRegion": "eu-central-1"} for message in batch]
-        event = self.folder / "event.json"
-        event.write_text(json.dumps({"Records": batch}))
-
-        def rust():
-            variables = {"LAMBDA_INBOX_EVENT_FILE": str(event), "LAMBDA_INBOX_REDIS_URL": self.server.url}
-            result = subprocess.run([RUST], env=variables, capture_output=True, text=True, timeout=30, check=False)
-            self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
-            return dict(re.findall(r"^sent (\S+) as (\S+)$", result.stdout, re.MULTILINE))
-
-        def package(mailer):
-            mailer.file.write_text("")
-            self.assertEqual(mailer.deliver(batch), [])
-            return dict(mailer.idempotency_keys())
-
-        node, python = self.start(NODE), self.start(PYTHON)
-        languages, firsts = [rust, lambda: package(node), lambda: package(python)], []
-        for first in languages:
-            self.redis.flushall()
-            firsts.append(first())
-            self.assertEqual([language() for language in languages], [{}, {}, {}])
-        self.assertCountEqual(firsts[0], ids(*batch))
-        self.assertEqual(firsts, 3 * [firsts[0]])
 
 
 if __name__ == "__main__":
