@@ -2,7 +2,6 @@
 
 // Decodes a message's body, and checks it with the user's schema. No error quotes a value of the body, because errors are logged.
 
-const { envelopeAround, isOffloaded } = require('./envelope');
 const { Permanent, textOf } = require('./item');
 const { withoutBom } = require('./json');
 
@@ -62,6 +61,7 @@ async function validated(body, schema) {
  * @type {(reason: string, record: SqsRecord) => string}
  */
 function withAdvice(reason, record) {
+  const { envelopeAround, isOffloaded } = require('./envelope');
   const text = textOf(record);
   if (record.bytes && text === undefined) {
     return `${reason}; the body is not UTF-8 text, so read record.bytes, with json: false and a key that is not in the body`;

@@ -95,8 +95,7 @@ function openClassic(json, outerId) {
  * Whether a body is the message that S3 sends when notifications are set up, bare or inside an SNS notification.
  * @type {(text?: string) => boolean}
  */
-function isS3TestEvent(text) {
-  if (!text?.includes('s3:TestEvent')) return false;
+function isS3TestEvent(text = '') {
   /** @param {string} json */
   const fieldsIn = (json) => (isJson(json) && orNothing(() => read(json, ['Service', 'Event', 'Type', 'Message']))) || {};
   const outer = fieldsIn(text);

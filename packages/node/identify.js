@@ -1,10 +1,8 @@
 'use strict';
 
-// Gives a record its key and its fingerprint, or the reason why it can never run.
+// Gives a record its key and its fingerprint, or the reason why it can never run. What few records need is loaded at its first use.
 
-const { withAdvice } = require('./body');
-const { hasDecodedBody } = require('./decoded');
-const { isS3TestEvent, unwrap } = require('./envelope');
+const { createHash } = require('./builtin').crypto;
 const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
 const { decode, textOf } = require('./item');
 const { byMessageId, idOf, keyOf } = require('./key');
@@ -20,15 +18,16 @@ const { byMessageId, idOf, keyOf } = require('./key');
  * @type {(raw: SqsRecord, reading: Reading, item?: Item) => Message}
  */
 function identify(raw, reading, item) {
+  const text = textOf(raw);
   /** @type {Subject} */
-  const subject = { raw, record: raw, item, text: textOf(raw) };
+  const subject = { raw, record: raw, item, text };
   /** @type {Message} */
   const message = { raw, record: raw, item, outcome: 'not_started' };
   try {
     // S3's test message lacks the key's field. Each queue may get a copy, so its key is the MessageId.
-    message.isIgnored = reading.ignoresS3TestEvents && isS3TestEvent(subject.text);
+    message.isIgnored = reading.ignoresS3TestEvents && Boolean(text?.includes('s3:TestEvent')) && require('./envelope').isS3TestEvent(text);
     if (reading.envelopes.length && !message.isIgnored) {
-      unwrap(subject, reading.envelopes);
+      require('./envelope').unwrap(subject, reading.envelopes);
       subject.record = unwrapped(subject);
       Object.assign(message, { record: subject.record, sns: subject.sns, eventBridge: subject.eventBridge });
     }
@@ -37,7 +36,7 @@ function identify(raw, reading, item) {
     message.key = keyOf(message.found, subject);
     message.fingerprint = fingerprint(subject, message.found, reading);
   } catch (/** @type {any} */ error) {
-    Object.assign(message, { outcome: 'poison', error: new Error(withAdvice(error.message, subject.record)) });
+    Object.assign(message, { outcome: 'poison', error: new Error(require('./body').withAdvice(error.message, subject.record)) });
   }
   return message;
 }
@@ -67,4 +66,14 @@ function fingerprint({ raw, item, text }, found, { mayDiffer }) {
   return !item && hasDecodedBody(raw) ? undefined : fingerprintOf(text ?? '', mayDiffer);
 }
 
-module.exports = { identify };
+/**
+ * Whether a middleware has decoded the body of a record of SQS. A body that was a JSON string is still a string, and only SQS's
+ * checksum shows that it has lost its quotes.
+ * @type {(record: SqsRecord & { md5OfBody?: string }) => boolean}
+ */
+function hasDecodedBody({ body, md5OfBody }) {
+  if (typeof body !== 'string') return body != null;
+  return Boolean(md5OfBody) && !/^[[{"]/.test(body) && createHash('md5').update(JSON.stringify(body)).digest('hex') === md5OfBody;
+}
+
+module.exports = { hasDecodedBody, identify };

@@ -2,11 +2,9 @@
 
 // The messages of a batch: their order, and their share of the time. It is the same on Postgres and on Redis.
 
-const { checkItems, checkRecords } = require('./decoded');
-const { identify } = require('./identify');
+const { hasDecodedBody, identify } = require('./identify');
 const { recordOf } = require('./item');
 const { READING_OPTIONS, readingOf } = require('./reading');
-const { itemsOf } = require('./source');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Item } from './item.js' */
@@ -55,9 +53,11 @@ const OUTSIDE_OF_LAMBDA_MS = 30_000;
  * @type {(event: any, reading: Reading) => { messages: Message[], isWhole: boolean }}
  */
 function read(event, reading) {
-  const items = itemsOf(event);
+  // Most functions read only SQS, and need not load the other sources.
+  const isFromSqs = event?.Records?.[0]?.eventSource === 'aws:sqs';
+  const items = isFromSqs ? undefined : require('./source').itemsOf(event);
   if (items) {
-    checkItems(items, reading);
+    require('./decoded').checkItems(items, reading);
     return { messages: items.map((item, position) => readItem(item, position, reading)), isWhole: true };
   }
   if (!Array.isArray(event?.Records) || !event.Records.every((record) => record?.messageId)) {
@@ -65,7 +65,7 @@ function read(event, reading) {
       'this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or Amazon MQ',
     );
   }
-  checkRecords(event.Records, reading);
+  if (reading.needsText && event.Records.some(hasDecodedBody)) require('./decoded').refuseDecoded();
   const messages = event.Records.map((record) => identify(record, reading));
   if (messages.some(({ record }) => String(record.eventSourceARN).endsWith('.fifo'))) {
     // If one record does not name its group, all are one group, because it might belong to any.

@@ -2,9 +2,6 @@
 
 // Reads the option `key`. Each strategy finds the same id as the one of its name in Rust's key/.
 
-const { attributesOf, parse } = require('./body');
-const { hashLike, isHashOf, isHashOfMessage } = require('./body-hash');
-const { isOffloaded } = require('./envelope');
 const { Permanent } = require('./item');
 const { namesOf, stringOf, valuesAt } = require('./json');
 const { PART_RULE, byAttribute, byMessageId, fits } = require('./key');
@@ -85,6 +82,7 @@ function readerOf(pointer) {
 function byFunction({ from, scope }) {
   if (typeof from !== 'function' || from[Symbol.toStringTag]) throw new TypeError('key.from must be a function, and not an async one');
   checkScope(scope);
+  const { attributesOf, parse } = require('./body');
   /** @param {Subject} subject */
   const call = (subject) => {
     const { record, text, sns, eventBridge } = subject;
@@ -128,6 +126,7 @@ function byEventBridge(replaysRunAgain) {
 
 /** @type {(assertedUnique: boolean) => Strategy} */
 function byDeduplicationId(assertedUnique) {
+  const { hashLike, isHashOf, isHashOfMessage } = require('./body-hash');
   const fix = 'let the producer set a new id for each event, or set assertedUnique';
   let hasWarned = false;
   /** @type {Find} */
@@ -156,7 +155,8 @@ function byDeduplicationId(assertedUnique) {
 
 /** @type {(subject: Subject) => string} */
 function textIn({ text, raw }) {
-  if (text === undefined || isOffloaded(text, raw)) throw new Permanent('the key cannot be read from the body');
+  const isInS3 = text?.includes('s3BucketName') && require('./envelope').isOffloaded(text, raw);
+  if (text === undefined || isInS3) throw new Permanent('the key cannot be read from the body');
   return text;
 }
 

@@ -4,7 +4,6 @@ refuse the whole event, because the fault is the function's and no record should
 from __future__ import annotations
 
 import json
-import re
 from typing import Any, NoReturn
 
 from ._item import Item, Record, _decode, _utf8
@@ -37,7 +36,7 @@ def check_items(items: list[Item], needs_text: bool) -> None:
     # AWS always sends base64. A decoded text can be base64 by chance, but then it hardly stands for a text itself.
     bodies = [item.data for item in items if item.data]
     broken = [data for data in bodies if _decode(data) is None]
-    if broken and (re.search("[^A-Za-z0-9+/=]", "".join(broken)) or not any(_utf8(_decode(data)) for data in bodies)):
+    if broken and (any(data[0] in "[{" for data in broken) or not any(_utf8(_decode(data)) for data in bodies)):
         refuse_decoded()
 
 

@@ -126,7 +126,7 @@ test("behind Middy's event-normalizer a record is used or refused, and never poi
   const dynamodb = (field) => ({ Records: [stream('dynamodb', { Keys: { id: { S: '7' } }, NewImage: { field } })] });
   const activemq = { eventSource: 'aws:amq', messages: [{ messageID: 'm', data: base64('{}') }] };
 
-  const lost = [kinesis('{"id":7}'), kinesis('1234', 'hello'), kinesis('YWJj', 'a b'), kinesis([0xff]), kafka('[1]'), activemq];
+  const lost = [kinesis('{"id":7}'), kinesis('1234', 'hello'), kinesis('YWJj', '{}'), kinesis([0xff]), kafka('[1]'), activemq];
   for (const event of [...lost, dynamodb({ N: '9007199254740993' })]) await assert.rejects(behind(event), /remove that middleware/);
   for (const event of [sqs('{"id":7}'), sqs('"text"'), dynamodb({ S: '' })]) {
     await assert.rejects(behind(event, { needsText: true }), /remove that middleware/);
