@@ -4,28 +4,34 @@ from __future__ import annotations
 
 import inspect
 import os
+import re
 import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial, wraps
-from logging import ERROR, INFO
-from typing import Any
+from logging import ERROR, INFO, WARNING
+from typing import TYPE_CHECKING, Any, Literal
 
 from ._batch import Function
 from ._deadline import Stopped, _stopped_after
+from ._fingerprint import agrees
 from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE
 from ._item import Record
 from ._key import check_consumer, idempotency_key
 from ._lanes import _share
-from ._log import log
+from ._log import log, log_of
 from ._messages import Message, _place, read_event
-from ._reading import reading_of
+from ._options import mismatch_of, warn_of_variables
+from ._reading import Envelope, reading_of
 from ._redis_store import ask, kept_ms, name_of
 from ._report import _count, _text, _warn_of_nil
 from ._setup import printable
+
+if TYPE_CHECKING:
+    from ._strategy import KeyOption
 
 RedisHandler = Callable[[Record, str], Any]
 
@@ -47,10 +53,35 @@ class _Claim:
     state: str = "asked"
     # The message whose handler was started.
     runner: Message | None = None
+    # That of the body for which the key is done, or will be. Earlier releases have stored none.
+    fingerprint: str = ""
+
+    def learn(self, answer: str | None, if_ok: str, if_none: str) -> None:
+        if answer is None or answer == "ok":
+            self.state = if_ok if answer else if_none
+        elif re.fullmatch("done:[0-9a-fA-F]*", answer):
+            self.state, self.fingerprint = "done", answer.removeprefix("done:")
+        else:
+            self.state = "busy" if answer.startswith("claim:") else "foreign"
+
+    def is_for_another_body(self, message: Message) -> bool:
+        return self.runner is not message and not agrees(message.fingerprint or "", self.fingerprint)
+
+
+_Batch = list[tuple[Message, "_Claim | None"]]
 
 
 def once_on_redis(
-    consumer: str, client: Any, *, attribute: str | None = None, retention: str | None = None
+    consumer: str,
+    client: Any,
+    *,
+    key: KeyOption | None = None,
+    attribute: str | None = None,
+    unwrap: Sequence[Envelope] = (),
+    may_differ: Sequence[str] = (),
+    handles_s3_test_events: bool | None = None,
+    mismatch: Literal["report", "skip"] | None = None,
+    retention: str | None = None,
 ) -> Callable[[RedisHandler], Function]:
     """Turns a handler of one message into a Lambda function for SQS, with the inbox on Redis or Valkey.
 
@@ -65,13 +96,20 @@ def once_on_redis(
     with its work in a later invocation. So if there is one, on Lambda the process ends. It also ends if Redis cannot be used. The
     whole batch then comes again, and what is done is skipped.
 
-    `client` is from redis-py or valkey-py, also for a cluster or for asyncio. `attribute` is as in `exactly_once`. `retention` says how
-    long a key is kept, such as "14d" or "1d 12h"; we add 12 hours. The default is LAMBDA_INBOX_RETENTION, or else "14d".
+    `client` is from redis-py or valkey-py, also for a cluster or for asyncio. `retention` says how long a key is kept, such as "14d" or
+    "1d 12h"; we add 12 hours. The default is LAMBDA_INBOX_RETENTION, or else "14d". The other options are as in `exactly_once`. So by
+    default a known key with another body is acknowledged with a warning.
     """
     check_consumer(consumer)
     if not hasattr(client, "pipeline"):
         raise TypeError("once_on_redis takes a name, and a client of redis-py or valkey-py")
-    reading, kept = reading_of(attribute=attribute), kept_ms(retention)
+    policy = mismatch_of(mismatch)
+    reports, kept = policy == "report", kept_ms(retention)
+    reading = reading_of(
+        key=key, attribute=attribute, unwrap=unwrap, may_differ=may_differ, handles_s3_test_events=handles_s3_test_events, mismatch=policy
+    )
+    # The user's own code makes the client from REDIS_URL.
+    warn_of_variables(["RETENTION", "MISMATCH_POLICY", "REDIS_URL"], log_of(consumer))
 
     def decorate(handler: RedisHandler) -> Function:
         @wraps(handler)
@@ -83,10 +121,10 @@ def once_on_redis(
             _warn_of_nil(consumer, messages)
             claims: dict[str, _Claim] = {}
             batch = [(message, _claim_of(consumer, message, claims)) for message in messages]
-            problem = _run(client, handler, batch, list(claims.values()), kept, total)
+            problem = _run(client, handler, batch, list(claims.values()), kept, total, reports)
 
             for message, claim in batch:
-                message.done = claim is not None and claim.state == "done"
+                message.done = _has_passed(message, claim, ("done",), reports)
                 message.outcome, level, text = _explain(message, claim)
                 if text:
                     log.log(level, "%s, message %s %s", consumer, printable(message.record["messageId"]), text)
@@ -96,7 +134,8 @@ def once_on_redis(
             if problem:
                 log.error("%s cannot use Redis: %s", consumer, problem)
             weak = ["weak_ids" for message in messages if message.key and message.key.is_weak]
-            _count(consumer, [message.outcome for message in messages] + weak + (["outages"] if problem else []))
+            outcomes = ["mismatches" if message.outcome == "mismatch" else message.outcome for message in messages]
+            _count(consumer, outcomes + weak + (["outages"] if problem else []))
             # Lambda would freeze such work, and thaw it after its claim has expired. A new process also has a new connection.
             if os.environ.get("AWS_LAMBDA_FUNCTION_NAME") and (problem or _may_go_on(messages)):
                 log.error("%s ends, and the whole batch comes again; what is done will be skipped", consumer)
@@ -117,38 +156,46 @@ def _claim_of(consumer: str, message: Message, claims: dict[str, _Claim]) -> _Cl
     return claims.setdefault(name, _Claim(name, idempotency_key(consumer, message.key), f"claim:{uuid.uuid4()}"))
 
 
-def _run(
-    client: Any, handler: RedisHandler, batch: list[tuple[Message, _Claim | None]], claims: list[_Claim], kept: int, total: float
-) -> str | None:
+def _has_passed(message: Message, claim: _Claim | None, states: tuple[str, ...], reports: bool) -> bool:
+    """A mismatch that we report goes back to the queue, and holds up its group."""
+    return claim is not None and claim.state in states and not (reports and claim.is_for_another_body(message))
+
+
+def _run(client: Any, handler: RedisHandler, batch: _Batch, claims: list[_Claim], kept: int, total: float, reports: bool) -> str | None:
     """Returns why Redis has left a step without an answer, if it has."""
     ends = time.monotonic() + total
 
     def step(ending: list[_Claim], starting: list[_Claim]) -> str | None:
         """One pipeline: marks or releases the claims that end, and makes or renews the others."""
-        steps = [(it.name, it.token, "done:" if it.state == "succeeded" else "") for it in ending]
+        steps = [(it.name, it.token, f"done:{it.fingerprint}" if it.state == "succeeded" else "") for it in ending]
         answers, problem = ask(client, _call, steps + [(it.name, it.token, it.token) for it in starting], kept, ends)
         for it, answer in zip(ending, answers):
-            it.state = _state_of(answer, "done", "unconfirmed") if it.state == "succeeded" else "released"
+            if it.state == "succeeded":
+                it.learn(answer, "done", "unconfirmed")
+            else:
+                it.state = "released"
         for it, answer in zip(starting, answers[len(ending) :]):
-            it.state = _state_of(answer, "ours", "asked")
+            it.learn(answer, "ours", "asked")
         return problem
 
     problem = step([], claims)
     waiting, last = sum(it.state == "ours" for it in claims), None
-    groups: dict[str | None, list[_Claim | None]] = {}
+    groups: dict[str | None, _Batch] = {}
     for message, claim in sorted(batch, key=lambda pair: _place(pair[0]) if pair[0].group is None else 0):
         ahead = groups.get(message.group, []) if message.group is not None else []
-        groups[message.group] = [*ahead, claim]
-        if not claim or claim.state != "ours" or not all(it and it.state in ("done", "succeeded") for it in ahead):
+        groups[message.group] = [*ahead, (message, claim)]
+        if not claim or claim.state != "ours" or not all(_has_passed(*it, ("done", "succeeded"), reports) for it in ahead):
             continue
         ending = [last] if last and last.state in ("succeeded", "failed") else []
         # A failover may have lost the claim while other handlers ran. If Redis fails, each further success could run again.
         if last and time.monotonic() < ends - RESERVE and (why := step(ending, [claim])):
             problem = why
             break
-        if claim.state == "ours" and all(it and it.state == "done" for it in ahead) and (left := ends - RESERVE - time.monotonic()) > 0:
-            claim.runner, waiting, last = message, waiting - 1, claim
-            _, message.error = _call(partial(handler, message.record, claim.idempotency_key), _share(left, waiting, total))
+        is_its_turn = claim.state == "ours" and all(_has_passed(*it, ("done",), reports) for it in ahead)
+        if is_its_turn and (left := ends - RESERVE - time.monotonic()) > 0:
+            claim.runner, claim.fingerprint, waiting, last = message, message.fingerprint or "", waiting - 1, claim
+            if not message.is_ignored:
+                _, message.error = _call(partial(handler, message.record, claim.idempotency_key), _share(left, waiting, total))
             claim.state = "abandoned" if isinstance(message.error, Stopped) else "succeeded" if message.error is None else "failed"
     return step([it for it in claims if it.state in ("succeeded", "failed", "ours", "asked")], []) or problem
 
@@ -190,20 +237,21 @@ def _may_go_on(messages: list[Message]) -> bool:
     return any(isinstance(message.error, Stopped) for message in messages) and (has_tasks or threading.active_count() > 1)
 
 
-def _state_of(answer: str | None, if_ok: str, if_none: str) -> str:
-    if answer is None or answer == "ok":
-        return if_ok if answer else if_none
-    return "done" if answer.startswith("done:") else "busy" if answer.startswith("claim:") else "foreign"
-
-
 def _explain(message: Message, claim: _Claim | None) -> tuple[str, int, str]:
     """The outcome of a message, and the level and text of what we log about it."""
     if not claim:
         return "poison", ERROR, f"can never be processed: {message.error}"
     if message.error is not None:
         return "failed", ERROR, f"failed and comes back: {_text(message.error)}"
+    if message.done and claim.runner is message:
+        return "ignored" if message.is_ignored else "processed", INFO, ""
+    if claim.state == "done" and claim.is_for_another_body(message):
+        why = "the same key was marked for another body; the key is too coarse, or its numbers start over"
+        if message.done:
+            return "mismatch", WARNING, f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
+        return "mismatch", ERROR, f"is a mismatch and comes back: {why}"
     if message.done:
-        return ("processed", INFO, "") if claim.runner is message else ("duplicates", INFO, "was processed before, and is skipped")
+        return "duplicates", INFO, "was processed before, and is skipped"
     if claim.runner is message:
         return "unknown", ERROR, "has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN"
     if claim.state == "foreign":
