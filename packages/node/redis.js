@@ -31,6 +31,9 @@ const { printable, reason } = require('./setup');
 /** The longest that a handler that has ended waits for the others, so that one pipeline marks them all. */
 const GATHER_MS = 250;
 
+/** The other metrics have the names of their outcomes. */
+const METRICS = { mismatch: 'mismatches' };
+
 const OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'retention'];
 
 /** @type {typeof import('./index.js').onceOnRedis} */
@@ -68,7 +71,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
       printOutcome?.(message.record.messageId, message.outcome);
     }
     if (problem) console.error(`lambda-inbox: ${consumer} cannot use Redis: ${problem}`);
-    const outcomes = messages.flatMap(({ outcome, key }) => [outcome === 'mismatch' ? 'mismatches' : outcome, ...(key?.isWeak ? ['weak_ids'] : [])]);
+    const outcomes = messages.flatMap(({ outcome, key }) => [METRICS[outcome] ?? outcome, ...(key?.isWeak ? ['weak_ids'] : [])]);
     count(consumer, problem ? [...outcomes, 'outages'] : outcomes);
     // Lambda would freeze a handler that still runs, and thaw it after its claim has expired. A new process also has a new connection.
     if (process.env.AWS_LAMBDA_FUNCTION_NAME && (problem || [...claimOf.values()].some(isIn('running', 'abandoned')))) {
@@ -105,9 +108,9 @@ async function run({ client, handler, concurrency, kept, ends, reports }, messag
   const left = () => ends - RESERVE_MS - Date.now();
   const all = (...states) => claims.filter(isIn(...states));
   /** A mismatch that goes back to the queue holds up its group. */
-  const hasPassed = (message, states) => states.includes(claimOf.get(message)?.state) && !(reports && isMismatch(message, claimOf.get(message)));
-  /** The first message of each lane that is in none of the states `passed`. */
-  const heads = (...passed) => lanes.map((lane) => lane.find((message) => !hasPassed(message, passed)));
+  const isReported = (message) => reports && isMismatch(message, claimOf.get(message));
+  /** The first message of each lane that is in none of the states `passed`, or is such a mismatch. */
+  const heads = (...passed) => lanes.map((lane) => lane.find((message) => !passed.includes(claimOf.get(message)?.state) || isReported(message)));
 
   let [ending, next, problem, places] = [all('succeeded', 'failed'), claims, '', concurrency];
   while (ending.length || next.length || (left() > 0 && all('running').length)) {

@@ -103,11 +103,12 @@ function byFunction({ from, scope }) {
 function asId(result) {
   if (typeof result === 'string' || typeof result === 'bigint' || Number.isSafeInteger(result)) return String(result);
   if (typeof result === 'number') {
-    throw new Error('the key function returned a number that is no safe integer, and may have been rounded; a JSON pointer keeps all digits');
+    throw new Error('the key function returned a number that is no safe integer, and may be rounded; a JSON pointer keeps all digits');
   }
   // A rejection that nobody handles would end the process.
   if (result instanceof Promise) result.catch(() => {});
-  throw new Error(`the key function returned ${result == null ? 'nothing' : `a value of type ${typeof result}`}; return a text or a whole number`);
+  const what = result == null ? 'nothing' : `a value of type ${typeof result}`;
+  throw new Error(`the key function returned ${what}; return a text or a whole number`);
 }
 
 /** @type {Find} */
@@ -136,7 +137,8 @@ function byDeduplicationId(assertedUnique) {
     const found = { source: `${(raw.eventSourceARN ?? 'unknown').split(':').pop()}/${group}`, id, field: 'MessageDeduplicationId' };
     const hash = assertedUnique ? undefined : hashLike(id);
     if (hash === 'sha256' && isHashOf(id, raw.body ?? '')) {
-      throw new Error(`its MessageDeduplicationId is the SHA-256 of the body, so equal bodies would be one message; ${fix} if bodies never repeat`);
+      const problem = 'its MessageDeduplicationId is the SHA-256 of the body, so equal bodies would be one message';
+      throw new Error(`${problem}; ${fix} if bodies never repeat`);
     }
     if (hash && isHashOfMessage(id, raw, text)) {
       const advice =
@@ -147,8 +149,8 @@ function byDeduplicationId(assertedUnique) {
     // 32 digits are usually a UUID without hyphens.
     if (!hash || hash === 'md5' || hasWarned) return found;
     hasWarned = true;
-    const advice = `MessageDeduplicationId looks like a hash; if it is made from the content, the second of two equal events is skipped: ${fix} if it does`;
-    return { ...found, advice };
+    const advice = 'MessageDeduplicationId looks like a hash; if it is made from the content, the second of two equal events is skipped';
+    return { ...found, advice: `${advice}: ${fix} if it does` };
   };
   return { find };
 }

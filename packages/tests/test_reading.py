@@ -12,15 +12,16 @@ import traceback
 import unittest
 import uuid
 
+import psycopg
 from aws_lambda_powertools.utilities.data_classes import KinesisStreamEvent, SQSEvent, event_source
 from aws_lambda_powertools.utilities.parser import envelopes, event_parser, models
 from events import encode, kafka, kinesis
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, field_validator
-from support import HERE, MODULES, ROOT
+from support import HERE, MODULES, ROOT, Database
 
 sys.path.insert(0, str(ROOT / "packages/python"))
 
-from lambda_inbox import Permanent
+from lambda_inbox import Permanent, create_inbox
 from lambda_inbox._body import check_schema, decode
 from lambda_inbox._former import FormerKey, former_keys
 from lambda_inbox._may_differ import RANGES
@@ -59,8 +60,14 @@ class Order(BaseModel):
 
 
 class Reading(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.database = Database()
+        cls.addClassCleanup(cls.database.drop)
+
     def test_node(self):
-        command, variables = ["node", "--test", HERE / "node/reading.test.js"], os.environ | {"NODE_PATH": MODULES}
+        command = ["node", "--test", HERE / "node/reading.test.js"]
+        variables = os.environ | {"NODE_PATH": MODULES, "DATABASE_URL": self.database.url}
         result = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 
@@ -162,7 +169,17 @@ class Reading(unittest.TestCase):
         self.assertIsNone(decode(tombstone))
         self.assertIn("tombstone", self.refusal(tombstone, Order))
         self.assertIn('read record["bytes"], with json=False', self.refusal(binary))
-        self.assertIsNone(decode(binary, None, False))
+
+    def test_without_json_the_handler_can_read_the_bytes_of_a_binary_body(self):
+        seen = []
+
+        def handle(message, tx):
+            self.assertRaisesRegex(Permanent, "not UTF-8", lambda: message.body)
+            seen.append(message.record["bytes"])
+
+        with psycopg.connect(self.database.url, autocommit=True) as connection:
+            create_inbox("python", lambda: connection, json=False).handler(handle)(kafka({"value": encode(b"\xff")}), None)
+        self.assertEqual(seen, [b"\xff"])
 
     def test_behind_powertools_an_event_is_used_or_refused_and_never_poison(self):
         def function(event, context=None):

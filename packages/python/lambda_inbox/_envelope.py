@@ -109,7 +109,7 @@ def is_offloaded(text: str | None, record: Record) -> bool:
     try:
         body = json.loads(text)
         is_marked = any(mark in (record.get("messageAttributes") or ()) for mark in MARKS)
-        pointer = body[0] in TAGS and body[1] if isinstance(body, list) else is_marked and body
+        pointer: Any = body[0] in TAGS and body[1] if isinstance(body, list) else is_marked and body
         return isinstance(pointer["s3BucketName"], str) and isinstance(pointer["s3Key"], str)
     except (ValueError, TypeError, LookupError, RecursionError):
         return False

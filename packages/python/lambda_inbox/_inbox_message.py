@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 from ._body import attributes_of
 from ._envelope import EventBridgeEnvelope, SnsEnvelope
 from ._invocation import Invocation
-from ._item import Record
+from ._item import Record, text_of
 from ._key import Key, idempotency_key, system_attribute
 from ._messages import Message
 
@@ -40,11 +40,19 @@ class InboxMessage(Generic[Body_co]):
     text: str
 
 
+class _BinaryMessage(InboxMessage[Any]):
+    """Its body is no text, so the handler must read record["bytes"]. The record raises an error that says so."""
+
+    def __getattribute__(self, name: str) -> Any:
+        return self.record["body"] if name in ("body", "text") else super().__getattribute__(name)
+
+
 def message_for(message: Message, body: Any, invocation: Invocation) -> InboxMessage[Any]:
     record, key = message.record, message.key
     assert key, "no handler runs for a message without a key"
     receives, sent = system_attribute(record, "ApproximateReceiveCount"), system_attribute(record, "SentTimestamp")
-    return InboxMessage(
+    text = text_of(record)
+    return (_BinaryMessage if text is None else InboxMessage)(
         body=body,
         id=record["messageId"],
         key=key,
@@ -57,5 +65,5 @@ def message_for(message: Message, body: Any, invocation: Invocation) -> InboxMes
         event_bridge=message.event_bridge,
         record=message.raw,
         context=invocation.context,
-        text=record["body"],
+        text=text or "",
     )

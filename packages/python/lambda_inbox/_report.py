@@ -118,7 +118,7 @@ def _log_failure_sql(consumer: str, message: Message, verdict: Verdict) -> str:
 
 
 def _warn_of_nil(consumer: str, messages: list[Message], log: Log | None = None) -> None:
-    for advice in dict.fromkeys(message.key.advice for message in messages if message.key and message.key.is_weak):
+    for advice in dict.fromkeys(message.key.advice for message in messages if message.key and message.key.advice):
         (log or log_of(consumer))("warn", advice)
 
 

@@ -6,8 +6,10 @@ const assert = require('node:assert/strict');
 const { createHash } = require('node:crypto');
 const { test } = require('node:test');
 const { pathToFileURL } = require('node:url');
+const { Pool } = require('pg');
 const { z } = require('zod');
 const { z: z3 } = require('zod/v3');
+const { createInbox } = require('../../node');
 const { checkSchema, decode } = require('../../node/body');
 const { formerKeys } = require('../../node/former');
 const { Permanent } = require('../../node/item');
@@ -114,7 +116,16 @@ test('a tombstone is null, and a binary body is no JSON', async () => {
   assert.equal(await decode(first(kafka(null)), {}), null);
   await assert.rejects(decode(first(kafka(null)), { schema: z.object({}) }), /tombstone/);
   await assert.rejects(decode(first(kafka([0xff])), {}), /read record.bytes, with json: false/);
-  assert.equal(await decode(first(kafka([0xff])), { json: false }), undefined);
+});
+
+test('without json, the handler can read the bytes of a binary body', async () => {
+  const [pool, seen] = [new Pool({ connectionString: process.env.DATABASE_URL }), []];
+  const handler = createInbox('node', pool, { json: false }).handler(async (message) => {
+    assert.throws(() => message.body, /not UTF-8/);
+    seen.push(...message.record.bytes);
+  });
+  await handler(kafka([0xff]), {}).finally(() => pool.end());
+  assert.deepEqual(seen, [0xff]);
 });
 
 test("behind Middy's event-normalizer a record is used or refused, and never poison", async () => {
