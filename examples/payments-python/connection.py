@@ -4,17 +4,11 @@ import os
 from pathlib import Path
 
 import psycopg
-from psycopg.pq import TransactionStatus
-
-connection = None
 
 
 def connect():
-    """The connection of this environment; a new one if it has died, or if a handler was stopped in the middle of a query."""
-    global connection
-    if connection is None or connection.closed or connection.info.transaction_status == TransactionStatus.ACTIVE:
-        connection = psycopg.connect(**settings(), autocommit=True)
-    return connection
+    """The inbox calls this for each new connection. A token is valid for 15 minutes, so each connection gets its own."""
+    return psycopg.connect(**settings())
 
 
 def settings():

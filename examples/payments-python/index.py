@@ -4,37 +4,33 @@ once."""
 import json
 
 from connection import connect
-from lambda_inbox import exactly_once
+from lambda_inbox import create_inbox
+
+inbox = create_inbox("payments", connect)
 
 
-@exactly_once("payments", lambda sql: connect().execute(sql))
-def handler(record, claim):
-    payment = json.loads(record["body"])
+@inbox.handler
+def handler(message, tx):
+    """All that it writes through `tx` commits once or not at all."""
+    payment = message.body
     # A DynamoDB stream sends a change of an item. Our items have the payment's JSON in the attribute `body`.
     if "dynamodb" in payment:
         if payment["eventName"] == "REMOVE":
-            claim.nothing()
             return
         payment = json.loads(payment["dynamodb"]["NewImage"]["body"]["S"])
     if payment["amount"] <= 0:
         raise ValueError("the amount is not positive")
 
-    connection = connect()
-    with connection.transaction():
-        # With this line, all of it commits once or not at all.
-        claim(connection)
-
-        # Everyone locks in the same order, so that payments in opposite directions cannot deadlock.
-        changes = sorted([(payment["from"], -payment["amount"]), (payment["to"], payment["amount"])])
-        for account, change in changes:
-            changed = connection.execute(
-                "UPDATE account SET balance = balance + %(change)s WHERE id = %(id)s AND balance + %(change)s >= 0",
-                {"change": change, "id": account},
-            )
-            if changed.rowcount == 0:
-                raise ValueError("an account is not open or does not hold enough")
-        connection.execute(
-            "INSERT INTO payment (payment_id, from_account, to_account, amount) "
-            "VALUES (%(payment_id)s, %(from)s, %(to)s, %(amount)s)",
-            payment,
+    # Everyone locks in the same order, so that payments in opposite directions cannot deadlock.
+    changes = sorted([(payment["from"], -payment["amount"]), (payment["to"], payment["amount"])])
+    for account, change in changes:
+        changed = tx.execute(
+            "UPDATE account SET balance = balance + %(change)s WHERE id = %(id)s AND balance + %(change)s >= 0",
+            {"change": change, "id": account},
         )
+        if changed.rowcount == 0:
+            raise ValueError("an account is not open or does not hold enough")
+    tx.execute(
+        "INSERT INTO payment (payment_id, from_account, to_account, amount) VALUES (%(payment_id)s, %(from)s, %(to)s, %(amount)s)",
+        payment,
+    )

@@ -54,10 +54,26 @@ class EachLanguage:
         (self.folder / self.sample).rename(self.folder / "src" / self.sample)
         self.assertIn("--handler", self.type("invoke", "event.json", code=3).stderr)
         self.assertEqual(self.type("invoke", "event.json", "--handler", "src/index.handler").stdout, "m-1: processed\n")
+        self.a_failure_has_its_reason()
+
+    def a_failure_has_its_reason(self):
+        """exactlyOnce has it in the log instead. This is part of another test, because each sandbox takes seconds."""
+        event = self.folder / "event.json"
+        event.write_text(event.read_text().replace("7", "8").replace("m-1", "m-2"))
+        ran = self.type("invoke", "event.json", "--handler", "src/index.handler", code=1)
+        self.assertRegex(ran.stdout, r"\Am-2: failed: \w+: there is no such account\n\Z")
+        (self.folder / self.sample).write_text(self.released)
+        ran = self.type("invoke", "event.json", code=1)
+        self.assertEqual(ran.stdout, "m-2: failed\n")
+        self.assertIn("the reason", ran.stderr)
 
 
 class Node(EachLanguage, unittest.TestCase):
     driver, sample = "pg", "index.js"
+    released = """
+const pool = new (require('pg').Pool)({ connectionString: process.env.DATABASE_URL });
+exports.handler = require('lambda-inbox').exactlyOnce('payments', (sql) => pool.query(sql), () => Promise.reject(Error('the reason')));
+"""
 
     def test_the_sample_runs_among_es_modules(self):
         (self.folder / self.sample).unlink()
@@ -68,3 +84,9 @@ class Node(EachLanguage, unittest.TestCase):
 
 class Python(EachLanguage, unittest.TestCase):
     driver, sample = "psycopg", "index.py"
+    released = """
+import os, lambda_inbox, psycopg
+@lambda_inbox.exactly_once("payments", psycopg.connect(os.environ["DATABASE_URL"], autocommit=True).execute)
+def handler(record, claim):
+    raise LookupError("the reason")
+"""

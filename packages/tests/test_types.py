@@ -46,9 +46,12 @@ class Types(unittest.TestCase):
             result = subprocess.run(arguments, cwd=folder, capture_output=True, text=True, check=False)
         self.assertEqual(result.returncode, 0, result.stdout)
 
-    def test_mypy_accepts_a_handler(self):
+    def test_mypy_accepts_handlers_and_refuses_wrong_calls(self):
+        programs = [*(HERE / "types").glob("*.py"), ROOT / "examples/orders-python/orders.py"]
+        # boto3 has no types.
+        options = ["--strict", "--disable-error-code=import-untyped", "--follow-imports=silent", f"--cache-dir={MODULES}/../../mypy"]
         result = subprocess.run(
-            [sys.executable, "-m", "mypy", "--strict", "--cache-dir", os.devnull, "--follow-imports=silent", "types/sample.py"],
+            [sys.executable, "-m", "mypy", *options, *programs],
             cwd=HERE,
             env=os.environ | {"MYPYPATH": str(ROOT / "packages/python")},
             capture_output=True,

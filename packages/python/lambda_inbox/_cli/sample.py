@@ -1,29 +1,15 @@
-import json
 import os
 from typing import Any
 
 import psycopg
-from psycopg.pq import TransactionStatus
 
-from lambda_inbox import Claim, exactly_once
+from lambda_inbox import InboxMessage, create_inbox
 
-kept = None
-
-
-def connect() -> psycopg.Connection:
-    """Connects again if the connection has died, or if a handler was stopped in the middle of a query."""
-    global kept
-    if kept is None or kept.closed or kept.info.transaction_status == TransactionStatus.ACTIVE:
-        kept = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
-    return kept
+inbox = create_inbox("payments", lambda: psycopg.connect(os.environ["DATABASE_URL"]))
 
 
-@exactly_once("payments", lambda sql: connect().execute(sql))
-def handler(record: dict[str, Any], claim: Claim) -> None:
-    connection = connect()
-    with connection.transaction():
-        claim(connection)  # the added line
-        payment = json.loads(record["body"])
-        charged = connection.execute("UPDATE account SET balance = balance - %(amount)s WHERE id = %(account)s", payment)
-        if charged.rowcount == 0:
-            raise LookupError("there is no such account")  # or the payment would count as done
+@inbox.handler
+def handler(message: InboxMessage[Any], tx: psycopg.Connection) -> None:
+    charged = tx.execute("UPDATE account SET balance = balance - %(amount)s WHERE id = %(account)s", message.body)
+    if charged.rowcount == 0:
+        raise LookupError("there is no such account")  # or the payment would count as done
