@@ -15,8 +15,17 @@ PYTHON = [
     "django",
     "own",
 ]
+# If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
+UNFENCED = {
+    "node": ["postgres", "drizzle on postgres", "prisma", "kysely", "knex", "sequelize", "own"],
+    "python": ["asyncpg", "sqlalchemy on psycopg2", "async sqlalchemy on asyncpg"],
+}
 # With a second in reserve, a handler that hangs gets about half of the rest.
 SECONDS_FOR_A_HANG = 5
+
+
+def is_fenced(function):
+    return function.client not in UNFENCED[function.language]
 
 
 def is_async(function):
@@ -77,6 +86,14 @@ class EachClient(SideBySide):
     @for_each
     def test_a_handler_that_rolls_back_has_failed(self, function):
         self.assertIn("ROLLBACK", self.fails_alone(function, "rolls back")["reason"])
+
+    @for_each(only=is_fenced)
+    def test_a_handler_cannot_write_after_its_own_rollback(self, function):
+        self.fails_alone(function, "rolls back and goes on")
+
+    @for_each(only=is_fenced)
+    def test_a_handler_cannot_write_after_its_own_commit(self, function):
+        self.fails_alone(function, "commits and goes on")
 
     @for_each
     def test_a_transaction_that_the_handler_begins_does_not_commit(self, function):

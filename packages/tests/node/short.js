@@ -39,6 +39,8 @@ function handlerFor({ db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
       'commits and swallows the error': () => sql('COMMIT').catch(ignore),
       'commits by its client': () => commit(tx),
       'rolls back': () => sql('ROLLBACK'),
+      'rolls back and goes on': () => sql('ROLLBACK').then(late),
+      'commits and goes on': () => sql('COMMIT').catch(ignore).then(late),
       'begins anew': () => sql('ROLLBACK').then(() => sql('BEGIN')).then(() => write()),
       'undoes a savepoint': () => nest(tx, (inner) => write(inner, 'undone').then(() => run(inner, 'SELECT 1 / 0'))).catch(ignore),
       'fails after a savepoint': () => nest(tx, (inner) => write(inner, 'undone')).then(fail),

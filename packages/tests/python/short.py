@@ -99,6 +99,14 @@ class Handler:
     async def rolls_back(self):
         await self.sql("ROLLBACK")
 
+    async def rolls_back_and_goes_on(self):
+        await self.rolls_back()
+        await self.write("late")
+
+    async def commits_and_goes_on(self):
+        await self.commits_and_swallows_the_error()
+        await self.write("late")
+
     async def begins_anew(self):
         await self.sql("ROLLBACK")
         await self.sql("BEGIN")
