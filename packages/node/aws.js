@@ -2,6 +2,8 @@
 
 // Calls SQS and SNS through the user's clients of AWS's SDK, and stops waiting at a deadline.
 
+const { Late, within } = require('./within');
+
 /** @import { Address } from './address.js' */
 
 /** How many entries SQS and SNS take in one request. */
@@ -28,41 +30,30 @@ function deadline(ends = Infinity, reserve = 0) {
 }
 
 /**
- * Rejects at `until`, also if the work ignores its signal.
- * @type {<T>(until: number, reason: string, work: (signal: AbortSignal) => Promise<T>) => Promise<T>}
- */
-async function within(until, reason, work) {
-  if (until <= Date.now()) throw new Error("the function's time was up");
-  const controller = new AbortController();
-  let timer;
-  /** @type {Promise<never>} */
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(() => {
-      reject(new Error(reason));
-      controller.abort();
-    }, until - Date.now());
-  });
-  try {
-    return await Promise.race([work(controller.signal), late]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
-/**
  * Calls an operation, such as `SendMessageBatch`, on a queue or a topic.
  * @type {(client: any, address: Address, operation: string, input: object, until: number) => Promise<any>}
  */
-function call(client, address, operation, input, until) {
-  return within(until, NO_WAY, async (abortSignal) => {
-    const isQueue = address.service === 'sqs';
-    const whole = { ...input, ...(isQueue ? { QueueUrl: await urlOf(client, address) } : { TopicArn: address.arn }) };
-    // The classes SQS and SNS have a method for each operation. SQSClient and SNSClient take commands.
-    const method = operation[0].toLowerCase() + operation.slice(1);
-    if (client[method]) return client[method](whole, { abortSignal });
-    const Command = (await (isQueue ? loadSqs() : loadSns()))[`${operation}Command`];
-    return client.send(new Command(whole), { abortSignal });
-  });
+async function call(client, address, operation, input, until) {
+  const left = Math.floor(until - Date.now());
+  if (left <= 0) throw new Error('the time was up');
+  const abortSignal = AbortSignal.timeout(left);
+  try {
+    // The signal ends a request, but not the SDK's search for credentials, nor its pauses between attempts.
+    return await within(left, request(client, address, operation, input, { abortSignal }));
+  } catch (error) {
+    throw error instanceof Late || abortSignal.aborted ? new Error(NO_WAY) : error;
+  }
+}
+
+/** @type {(client: any, address: Address, operation: string, input: object, options: object) => Promise<any>} */
+async function request(client, address, operation, input, options) {
+  const isQueue = address.service === 'sqs';
+  const whole = { ...input, ...(isQueue ? { QueueUrl: await urlOf(client, address) } : { TopicArn: address.arn }) };
+  // The classes SQS and SNS have a method for each operation. SQSClient and SNSClient take commands.
+  const method = operation[0].toLowerCase() + operation.slice(1);
+  if (client[method]) return client[method](whole, options);
+  const Command = (await (isQueue ? loadSqs() : loadSns()))[`${operation}Command`];
+  return client.send(new Command(whole), options);
 }
 
 /**
@@ -129,4 +120,4 @@ function textOf(error) {
   return error?.$fault ? `${error.name}: ${text}` : text;
 }
 
-module.exports = { ENTRIES_MAX, call, deadline, mapAFewAtOnce, textOf, within };
+module.exports = { ENTRIES_MAX, call, deadline, mapAFewAtOnce, textOf };

@@ -35,9 +35,7 @@ async function pauseFailed({ sqs, maxSeconds, log }, messages, ends) {
     /** @type {Failed[]} */
     const all = messages.filter(({ done }) => !done).map((it) => ({ record: it.record, group: it.group, wish: wishOf(it) }));
     const failed = all.filter(({ record }) => record.receiptHandle);
-    // Most often there is nothing to do: the first pause is the queue's own timeout.
-    const isNeeded = failed.some(({ record, wish }) => (wish === 'later' ? record.attributes?.ApproximateReceiveCount > 1 : wish !== undefined));
-    if (!isNeeded) return;
+    if (!failed.some(needsPause)) return;
     if (sqs && maxSeconds) return await require('./hide').hide(sqs, failed, maxSeconds, ends);
     if (hasSaidThatItIsOff) return;
     hasSaidThatItIsOff = true;
@@ -47,6 +45,14 @@ async function pauseFailed({ sqs, maxSeconds, log }, messages, ends) {
     const reason = require('./aws').textOf(error);
     log('warn', "some failed messages come back after the queue's visibility timeout, not when they should", { reason });
   }
+}
+
+/**
+ * Most often it does not: the first pause is the queue's own timeout.
+ * @type {(message: Failed) => boolean}
+ */
+function needsPause({ record, wish }) {
+  return wish === 'later' ? Number(record.attributes?.ApproximateReceiveCount) > 1 : wish !== undefined;
 }
 
 /** @type {(message: Message) => Wish} */

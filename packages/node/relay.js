@@ -3,10 +3,11 @@
 // Sends rows of the outbox. A sender locks the rows, sends them, notes the result and commits. If it dies in between, its locks go
 // with its connection, and the rows are sent again with the same ids.
 
-const { deadline, within } = require('./aws');
+const { deadline } = require('./aws');
 const { withoutStatement } = require('./publish');
 const { send } = require('./send');
 const { schema } = require('./sql');
+const { within } = require('./within');
 
 /** @import { First, Log, Published, Transaction } from './outbox.js' */
 /** @import { Answer, Clients, Row } from './send.js' */
@@ -34,11 +35,13 @@ async function relay(sender, published, ends) {
     let page = { hasMore: false, open: /** @type {string[]} */ ([]) };
     /** @param {First} run */
     const work = async (run) => {
-      const { groups, ...rest } = await lock(run, some, until + NOTE_MS);
-      await note(run, await sendInOrder(sender.clients, groups, beginUntil, until), sender.log);
-      page = rest;
+      const { groups, hasMore, open } = await lock(run, some, until + NOTE_MS);
+      const answers = await sendInOrder(sender.clients, groups, beginUntil, until);
+      await note(run, answers, sender.log);
+      const wasCutOff = Date.now() >= beginUntil && answers.length < groups.flat().length;
+      page = { hasMore: hasMore || wasCutOff, open };
     };
-    await within(until + NOTE_MS, 'the database did not answer in time', async () => sender.transaction(work)).catch((error) => {
+    await within(until + NOTE_MS - Date.now(), sender.transaction(work)).catch((error) => {
       throw withoutStatement('the outbox cannot be used', error);
     });
     if (page.hasMore) continue;

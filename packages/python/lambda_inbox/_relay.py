@@ -57,7 +57,10 @@ class Relay:
 
         async def work(run: Run) -> None:
             page.update(json.loads(await run(f"SELECT {_schema()}.lock_unsent({ids}, {transactions}, '{round(1000 * left)} ms')")))
-            await self._note(run, await self._send_in_order(page["groups"]))
+            answers = await self._send_in_order(page["groups"])
+            await self._note(run, answers)
+            was_cut_off = time.monotonic() >= self._begin_until and len(answers) < sum(map(len, page["groups"]))
+            page["has_more"] |= was_cut_off
 
         try:
             steps = self._transaction(work)
@@ -67,6 +70,8 @@ class Relay:
                 steps = asyncio.wait_for(steps, left)
             await steps
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
+            if time.monotonic() >= self._until + NOTE:
+                raise TimeoutError("the database did not answer in time") from None
             raise without_statement("the outbox cannot be used", error) from None
         return page
 
