@@ -5,7 +5,7 @@ import os
 import unittest
 
 import psycopg
-from support import Database
+from support import ROOT, Database
 
 QUEUE = "arn:aws:sqs:eu-central-1:111122223333:parcels"
 FIFO = f"{QUEUE}.fifo"
@@ -58,6 +58,15 @@ class SendingSql(unittest.TestCase):
         seen = [(self.note(self.database.connection, id, it), self.database.one(state)) for it in ["failed", *5 * ["refused"]]]
         waiting = [("", f"waiting {refusals} {max(refusals, 1)} why") for refusals in range(5)]
         self.assertEqual(seen, [*waiting, (str(id), "parked 5 5 why")])
+
+    def test_the_rights_of_a_consumer_are_enough(self):
+        id, sender, role = self.publish("a1", "a"), self.sender(), self.database.name
+        # The role goes with the transaction, which never commits.
+        sender.execute((ROOT / "crates/lambda-inbox-store/roles/consumer.sql").read_text().replace("lambda_inbox_consumer", role))
+        sender.execute(f"SET ROLE {role}")
+        self.assertEqual(self.lock(sender, id), ([["a1"]], False))
+        self.note(sender, id, "failed")
+        self.assertEqual(self.lock(sender, id), ([], False))
 
     def test_large_bodies_come_in_several_pages(self):
         groups, has_more = self.lock(self.sender(), *[self.publish("x" * 900_000) for _ in range(6)])

@@ -1,0 +1,33 @@
+'use strict';
+
+// Publishes with each client where that must fail, and prints all that a logger could find in each error.
+
+const { inspect } = require('node:util');
+const { Outbox } = require('../../node/outbox');
+const { first } = require('../../node/sql');
+const clients = require('./clients');
+
+async function errorOf(client, before, destination) {
+  let found;
+  const work = async (run) => {
+    await run(before);
+    await new Outbox({ log() {} }).publish(async (sql) => first(await run(sql)), destination, 'secret').catch((error) => {
+      found = error;
+      throw error;
+    });
+  };
+  await client.transaction(work).catch(() => {});
+  return [found.code, inspect(found, { showHidden: true, depth: null })];
+}
+
+async function main() {
+  const errors = {};
+  for (const name of ['pg', 'postgres', 'prisma', 'knex', 'drizzle', 'typeorm', 'sequelize']) {
+    const client = await clients[name](process.env.DATABASE_URL);
+    errors[name] = [];
+    for (const [before, destination] of JSON.parse(process.argv[2])) errors[name].push(await errorOf(client, before, destination));
+  }
+  process.stdout.write(JSON.stringify(errors), () => process.exit());
+}
+
+main();

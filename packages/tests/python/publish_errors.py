@@ -1,0 +1,40 @@
+"""Publishes with each client where that must fail, and prints all that a logger could find in each error."""
+
+import asyncio
+import json
+import os
+import sys
+import traceback
+from contextlib import AsyncExitStack
+
+from clients import CLIENTS
+from lambda_inbox._driver import _execute, _finish, _first
+from lambda_inbox._outbox import Outbox
+from lambda_inbox._publish import OutboxError
+
+BODY = "secret"
+
+
+async def error_of(client, before, destination):
+    try:
+        async with AsyncExitStack() as stack:
+            transaction = client.transaction()
+            is_async = hasattr(transaction, "__aenter__")
+            tx = await stack.enter_async_context(transaction) if is_async else stack.enter_context(transaction)
+
+            async def run(sql):
+                return await _first(await _execute(tx, sql))
+
+            await run(before)
+            await Outbox(log=print).publish(run, destination, BODY)
+    except OutboxError as error:
+        return error.sqlstate, "".join(traceback.format_exception(error)) + repr([error.__context__, vars(error)])
+
+
+async def errors_of(name):
+    client = CLIENTS[name](os.environ["DATABASE_URL"])
+    return [await error_of(client, *case) for case in json.loads(sys.argv[1])]
+
+
+errors = {name: _finish(errors_of(name)) for name in ("psycopg", "psycopg2", "sqlalchemy", "django")}
+print(json.dumps(errors | {"asyncpg": asyncio.run(errors_of("asyncpg"))}))
