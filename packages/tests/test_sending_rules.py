@@ -48,7 +48,7 @@ def all_pauses(cases):
     for case in cases:
         failed = []
         for place, it in enumerate(case["failed"]):
-            sent = round(1000 * (time.time() - it.get("age", 0)))
+            sent = int(1000 * (time.time() - it.get("age", 0)))
             attributes = {"ApproximateReceiveCount": str(it["receives"]), "SentTimestamp": str(sent)}
             failed.append(it | {"record": {"receiptHandle": place, "attributes": attributes}})
         inputs.append((failed, PAUSES["queue"] | case.get("queue", {}), PAUSES["maxSeconds"]))
