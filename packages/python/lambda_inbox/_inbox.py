@@ -27,7 +27,7 @@ from ._transaction import Handling, TransactionWorker
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._types import AsyncFunction, PublishOptions, SyncFunction
+    from ._types import InboxFunction, PublishOptions
 
 # The longest that we wait for the answer to one of our own questions, in seconds. A connection may have died without a sign.
 ANSWER_MAX = 10.0
@@ -40,7 +40,8 @@ _trace: ContextVar[str | None] = ContextVar("trace", default=None)
 
 Body = TypeVar("Body")
 Tx = TypeVar("Tx")
-IsAsync = TypeVar("IsAsync", Literal[True], Literal[False])
+# Only a client without types, such as asyncpg, fits the overloads with None.
+IsAsync = TypeVar("IsAsync", Literal[True], Literal[False], None)
 
 
 class Inbox(Generic[Body, Tx, IsAsync]):
@@ -55,11 +56,11 @@ class Inbox(Generic[Body, Tx, IsAsync]):
             self._settings.check_concurrency(is_async=False)
 
     @overload
-    def handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[InboxMessage[Body], Tx], None]) -> SyncFunction: ...
+    def handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[InboxMessage[Body], Tx], None]) -> InboxFunction: ...
     @overload
     def handler(
         self: Inbox[Body, Tx, Literal[True]], handler: Callable[[InboxMessage[Body], Tx], Awaitable[object]]
-    ) -> AsyncFunction: ...
+    ) -> InboxFunction: ...
     def handler(self, handler: Any) -> Any:
         """Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
 
@@ -102,10 +103,11 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
         # Otherwise a middleware would see the signature of the handler, and take the function for asynchronous.
         del function.__wrapped__
-        if is_async:
-            vars(function)["run_async"] = run_async
+        vars(function)["run_async"] = run_async
         return function
 
+    @overload
+    def publish(self: Inbox[Body, Tx, None], tx: Tx, destination: str, body: object, **options: Unpack[PublishOptions]) -> Any: ...
     @overload
     def publish(
         self: Inbox[Body, Tx, Literal[False]], tx: Tx, destination: str, body: object, **options: Unpack[PublishOptions]
@@ -127,6 +129,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         note(stored)
         return stored
 
+    @overload
+    def send(self: Inbox[Body, Tx, None]) -> Any: ...
     @overload
     def send(self: Inbox[Body, Tx, Literal[False]]) -> None: ...
     @overload

@@ -34,6 +34,10 @@ class Settings:
         known = [*READING_OPTIONS, *(["schema", "json", "sns"] if is_short else []), *OPTIONS]
         for name in options.keys() - known:
             raise TypeError(f'{"create_inbox" if is_short else "exactly_once"} has no option "{name}"; it has {", ".join(known)}')
+        # exactly_once has always taken any schema.
+        if is_short:
+            _check_schema_name()
+            _whole(f"{PREFIX}PARK_AFTER_S", _variable("PARK_AFTER_S") or 0, 0, 10**18 - 1)
         self.consumer, self.is_short, self.mismatch = consumer, is_short, mismatch_of(options.get("mismatch"))
         reading = {name: options[name] for name in READING_OPTIONS if name in options}
         self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text=is_short)
@@ -51,6 +55,7 @@ class Settings:
             "RETRY_PAUSE_MAX_S": self.sqs is not None,
             "SEND_OUTBOX": not sends or (is_short and bool(self.senders)),
             "LAYOUT": _variable("LAYOUT").lower() == "keyed",
+            "OUTBOX_IDS": _variable("OUTBOX_IDS").lower() == "lasting",
         }
         warn_of_variables([*VARIABLES, *(name for name, works in may_work.items() if works)], self.log)
 
@@ -78,6 +83,11 @@ def warn_of_variables(working: Iterable[str], log: Log) -> None:
             f"these variables have no effect unless your own code reads them: {', '.join(PREFIX + name for name in idle)}.{hint} The "
             'guide "Configuration" says which ones work in Python',
         )
+
+
+def _check_schema_name() -> None:
+    if not re.fullmatch(r"(?!pg_)[A-Za-z_][A-Za-z0-9_$]{0,62}|", os.environ.get(f"{PREFIX}SCHEMA", "")):
+        raise ValueError(f"{PREFIX}SCHEMA must be up to 63 letters, digits, _ and $, and begin with neither a digit nor pg_")
 
 
 def _pause_of(option: object, sqs: object) -> int | None:

@@ -85,10 +85,8 @@ class PublishOptions(TypedDict, total=False):
     fresh_id: bool
 
 
-class SyncFunction(Protocol):
+class InboxFunction(Protocol):
     def __call__(self, event: Any, context: Any = None) -> dict[str, Any]: ...
 
-
-class AsyncFunction(SyncFunction, Protocol):
     def run_async(self, event: Any, context: Any = None) -> Awaitable[dict[str, Any]]:
         """Runs the function in the caller's event loop."""
