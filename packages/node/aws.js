@@ -94,7 +94,7 @@ async function loadSns() {
 
 /** @param {string} service */
 function notFound(service) {
-  return new Error(`lambda-inbox cannot load the commands of AWS's SDK: give it \`new ${service}()\` in place of \`new ${service}Client()\``);
+  return new Error(`lambda-inbox cannot load AWS's SDK: give it \`new ${service}()\` in place of \`new ${service}Client()\``);
 }
 
 /**
