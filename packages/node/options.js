@@ -6,6 +6,7 @@ const { checkConsumer } = require('./key');
 const { jsonLog, textLog, usersLog } = require('./log');
 const { READING_OPTIONS, readingOf } = require('./messages');
 const { Outbox } = require('./outbox');
+const { schemaName } = require('./sql');
 
 /** @import { Log } from './log.js' */
 
@@ -32,6 +33,7 @@ function settingsOf(form, consumer, options) {
   for (const name in options) {
     if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; it has ${known.join(', ')}`);
   }
+  if (isShort) schemaName();
   const { sqs, sns, logger, concurrency = 1 } = options;
   const log = logger ? usersLog(consumer, logger) : (isShort ? jsonLog : textLog)(consumer);
   if (options.retryPauseMaxSeconds !== undefined && !sqs) throw new TypeError('retryPauseMaxSeconds needs the option sqs: give it an SQSClient');
@@ -54,6 +56,7 @@ function settingsOf(form, consumer, options) {
   if (sqs) working.push('RETRY_PAUSE_MAX_S');
   if (!sendsOutbox || (isShort && (sqs || sns))) working.push('SEND_OUTBOX');
   if (variable('LAYOUT')?.toLowerCase() === 'keyed') working.push('LAYOUT');
+  if (variable('OUTBOX_IDS')?.toLowerCase() === 'lasting') working.push('OUTBOX_IDS');
   warnOfVariables(working, log);
   return settings;
 }

@@ -77,10 +77,10 @@ function unlisted(error) {
 function reason(thrown, depth = 5) {
   try {
     const error = unlisted(thrown);
-    let cause = error;
-    for (const seen = new Set(); cause.cause instanceof Error && !seen.has(cause); cause = cause.cause) seen.add(cause);
+    const errors = chain(error);
+    const cause = errors.filter((it) => it instanceof Error).at(-1) ?? error;
     // JSON.parse quotes the body.
-    const text = cause instanceof SyntaxError ? 'a text is not valid JSON' : (cause.message ?? cause);
+    const text = cause instanceof SyntaxError ? 'a text is not valid JSON' : (errors.at(-1).originalMessage ?? cause.message ?? cause);
     const frames = String(error.stack).match(/^ +at .*$/gm) ?? [];
     return [`${cause.name ?? 'Error'}: ${text}`, ...frames.slice(0, depth)].join('\n');
   } catch {

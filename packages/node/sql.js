@@ -62,6 +62,16 @@ function claimValues(consumer, { key, record }, leftMs) {
   return [[consumer, id, source].map(literal).join(', '), `${time}, ${delivery}, '${Math.round(leftMs)} ms'`];
 }
 
+/** Throws if the migrator would refuse the name. */
+function schemaName() {
+  const name = process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox';
+  if (/^(?!pg_)[a-z_][\w$]{0,62}$/i.test(name)) return name;
+  throw new Error(
+    `LAMBDA_INBOX_SCHEMA: ${JSON.stringify(name)} is not usable: take a letter or underscore, then letters, digits, underscores or ` +
+      'dollar signs, at most 63 bytes, not beginning with pg_',
+  );
+}
+
 function schema() {
   return `"${(process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox').replaceAll('"', '""')}"`;
 }
@@ -78,4 +88,4 @@ async function rollBack(query) {
   }
 }
 
-module.exports = { bytes, claimMessageSql, claimSql, first, fromHex, literal, rollBack, schema };
+module.exports = { bytes, claimMessageSql, claimSql, first, fromHex, literal, rollBack, schema, schemaName };

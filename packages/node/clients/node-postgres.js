@@ -1,6 +1,6 @@
 'use strict';
 
-// node-postgres, by itself and below Drizzle and TypeORM.
+// node-postgres, by itself and below the ORMs.
 
 const { hasEnded, isOurs } = require('./driver');
 
@@ -51,28 +51,37 @@ function listen(emitter) {
 }
 
 /**
- * A view of a client that refuses queries outside of the transaction. If one part of a Promise.all fails, the others go on after
- * our ROLLBACK, and their writes would commit without the key.
+ * A view of a client that refuses queries outside of the transaction, whose writes would commit without the key. A handler may have
+ * sent ROLLBACK; or one part of a Promise.all has failed, and the others go on after our ROLLBACK.
  * @param {any} client
- * @param {boolean} [endsItself] Whether an ORM sends the COMMIT or ROLLBACK through it, after `close`.
+ * @param {boolean} [ormEnds] Whether an ORM sends the COMMIT or ROLLBACK through it, after `close`.
  */
-function fence(client, endsItself = false) {
-  let [isClosed, hasFailed] = [false, false];
+function fence(client, ormEnds = false) {
+  const send = client.query.bind(client);
+  let [isClosed, hasFailed, hasSentTheEnd] = [false, false, false];
+  /** @param {any[]} args */
+  const ask = async (args) => {
+    if (isClosed && ormEnds && /^(commit|rollback)$/i.test(args[0]?.text ?? args[0])) {
+      // A ROLLBACK behind a COMMIT that has failed has nothing to do.
+      if (hasSentTheEnd) return { rows: [] };
+      hasSentTheEnd = true;
+      return send(...args);
+    }
+    // The driver reports an error before it knows whether that has ended the transaction, as a refused COMMIT does.
+    if (hasFailed && !isClosed) await send('').then(() => (hasFailed = false));
+    if (isClosed || client.getTransactionStatus?.() === 'I') throw hasEnded();
+    return Promise.resolve(send(...args)).catch((error) => {
+      hasFailed = true;
+      throw error;
+    });
+  };
   /** @param {any[]} args */
   const query = (...args) => {
-    if (isClosed && endsItself && /^(commit|rollback)$/i.test(args[0]?.text ?? args[0])) {
-      endsItself = false;
-      return client.query(...args);
-    }
-    if (isClosed || client.getTransactionStatus?.() === 'I') return Promise.reject(hasEnded());
-    if (hasFailed && !args[0]?.submit) {
-      // The driver reports an error before it knows whether that has ended the transaction, as a refused COMMIT does.
-      hasFailed = false;
-      return client.query('').then(() => query(...args));
-    }
-    const result = client.query(...args);
-    result?.catch?.(() => (hasFailed = true));
-    return result;
+    // A cursor or a stream.
+    if (args[0]?.submit && !isClosed) return send(...args);
+    if (typeof args.at(-1) !== 'function') return ask(args);
+    const callback = args.pop();
+    return void ask(args).then((result) => callback(null, result), callback);
   };
   const close = () => {
     isClosed = true;

@@ -71,6 +71,17 @@ async function fenced(holder, name, work) {
   }
 }
 
+/**
+ * Knex and Sequelize refuse queries after their own ROLLBACK, but not after one in a handler's SQL. Their pools know a client by its
+ * identity, so we fence the client itself.
+ * @type {(client: any, work: () => Promise<unknown>) => Promise<void>}
+ */
+async function fencedInPlace(client, work) {
+  const { query } = client;
+  client.query = fence(client).tx.query;
+  await work().finally(() => (client.query = query));
+}
+
 /** @type {(db: any) => Adapter<any>} */
 function prisma(db) {
   return {
@@ -106,7 +117,7 @@ function knex(db) {
     async transaction(work) {
       // If a handler ends it by tx.rollback(), Knex resolves at once. We must still wait for the handler.
       let working;
-      await db.transaction((tx) => (working = work(tx))).finally(() => working);
+      await db.transaction((tx) => (working = tx.client.acquireConnection().then((client) => fencedInPlace(client, () => work(tx))))).finally(() => working);
     },
     query: (sql, tx = db) => tx.raw(sql),
     discard: async (tx) => !tx.isCompleted() && (await tx.client.acquireConnection()).end(),
@@ -116,7 +127,7 @@ function knex(db) {
 /** @type {(db: any) => Adapter<any>} */
 function sequelize(db) {
   return {
-    transaction: (work) => db.transaction(work),
+    transaction: (work) => db.transaction((tx) => fencedInPlace(tx.connection, () => work(tx))),
     // It logs each query by default, and ours can have a message's body.
     query: (sql, transaction = null) => db.query(sql, { transaction, logging: false }),
     discard: (tx) => !tx.finished && tx.connection.end(),

@@ -3,19 +3,11 @@
 // The migrations as SQL: a script for psql, and one statement for migration tools.
 
 /** @type {string} */
+const { schemaName } = require('../sql');
 const SCRIPT = require('./migrations.json');
 
 /** These are longer than any schema's name, which may contain dollar signs. */
 const [OUTER_QUOTE, INNER_QUOTE] = ['statement', 'migrations'].map((name) => `$${name.padEnd(63, '_')}$`);
-
-function schemaName() {
-  const name = process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox';
-  if (/^(?!pg_)[a-z_][\w$]{0,62}$/i.test(name)) return name;
-  throw new Error(
-    `LAMBDA_INBOX_SCHEMA: ${JSON.stringify(name)} is not usable: take a letter or underscore, then letters, digits, underscores or ` +
-      'dollar signs, at most 63 bytes, not beginning with pg_',
-  );
-}
 
 /** The schema's name stands in double quotes, and in the name of the lock. */
 function migrationScript() {
