@@ -33,7 +33,10 @@ function settingsOf(form, consumer, options) {
   for (const name in options) {
     if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; it has ${known.join(', ')}`);
   }
-  if (isShort) schemaName();
+  if (isShort) {
+    schemaName();
+    parkAfterSeconds();
+  }
   const { sqs, sns, logger, concurrency = 1 } = options;
   const log = logger ? usersLog(consumer, logger) : (isShort ? jsonLog : textLog)(consumer);
   if (options.retryPauseMaxSeconds !== undefined && !sqs) throw new TypeError('retryPauseMaxSeconds needs the option sqs: give it an SQSClient');
@@ -77,6 +80,13 @@ function pauseOf(option) {
   return seconds === undefined ? undefined : whole(seconds, `retryPauseMaxSeconds (or ${PREFIX}RETRY_PAUSE_MAX_S)`, 1, PAUSE_MAX_SECONDS);
 }
 
+/** It stays a text, because it may have more digits than a number holds. */
+function parkAfterSeconds() {
+  const seconds = variable('PARK_AFTER_S') ?? '300';
+  if (!/^\d{1,18}$/.test(seconds)) throw new TypeError(`${PREFIX}PARK_AFTER_S must be a whole number of seconds`);
+  return seconds;
+}
+
 /** @type {(name: string) => string | undefined} */
 const variable = (name) => process.env[PREFIX + name]?.trim() || undefined;
 
@@ -109,4 +119,4 @@ function warnOfVariables(working, log) {
   log('warn', `these variables have no effect unless your own code reads them: ${names}.${hint} The guide "Configuration" says which ones work in Node`);
 }
 
-module.exports = { mismatchOf, settingsOf, warnOfVariables };
+module.exports = { mismatchOf, parkAfterSeconds, settingsOf, warnOfVariables };

@@ -7,6 +7,7 @@ const { randomUUID } = require('./builtin').crypto;
 const { hasATrueTime, recordOf } = require('./item');
 const { uuid5 } = require('./key');
 const { isOpen } = require('./messages');
+const { parkAfterSeconds } = require('./options');
 const { hasState, reason, withFix } = require('./setup');
 const { bytes, first, literal, schema } = require('./sql');
 
@@ -35,8 +36,7 @@ class Parking {
     this.query = query;
     this.rollBack = rollBack;
     this.log = log;
-    this.patience = process.env.LAMBDA_INBOX_PARK_AFTER_S?.trim() || '300';
-    if (!/^\d{1,18}$/.test(this.patience)) throw new TypeError('LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds');
+    this.patience = parkAfterSeconds();
   }
 
   /**

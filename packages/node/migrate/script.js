@@ -2,8 +2,9 @@
 
 // The migrations as SQL: a script for psql, and one statement for migration tools.
 
-/** @type {string} */
 const { schemaName } = require('../sql');
+
+/** @type {string} */
 const SCRIPT = require('./migrations.json');
 
 /** These are longer than any schema's name, which may contain dollar signs. */

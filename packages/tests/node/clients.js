@@ -1,6 +1,6 @@
 'use strict';
 
-// For each client: how to run SQL outside of a transaction, and within one. The package's README has the same lines.
+// For each client: how to run SQL outside of a transaction, and within one. The guide has the same lines.
 
 function pool(url) {
   const { Pool } = require('pg');

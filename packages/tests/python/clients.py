@@ -1,4 +1,4 @@
-"""For each client: how to run SQL outside of a transaction, and within one. The package's README has the same lines."""
+"""For each client: how to run SQL outside of a transaction, and within one. The guide has the same lines."""
 
 from contextlib import asynccontextmanager, contextmanager
 
