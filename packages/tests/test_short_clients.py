@@ -18,7 +18,7 @@ PYTHON = [
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
 UNFENCED = {
     "node": ["postgres", "drizzle on postgres", "prisma", "kysely", "own"],
-    "python": ["asyncpg", "sqlalchemy on psycopg2", "async sqlalchemy on asyncpg"],
+    "python": [],
 }
 # With a second in reserve, a handler that hangs gets about half of the rest.
 SECONDS_FOR_A_HANG = 5

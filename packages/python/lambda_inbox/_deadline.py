@@ -12,6 +12,9 @@ from typing import Any
 # The time for a task to end after it was cancelled, in seconds.
 GRACE = 0.25
 
+# The least time for any work, in seconds. A stop that came at once would land in the book-keeping of a pool.
+LEAST = 0.05
+
 
 class Stopped(KeyboardInterrupt):
     """Ends a handler that takes too long. Drivers know a KeyboardInterrupt, and cancel their query."""
@@ -20,7 +23,7 @@ class Stopped(KeyboardInterrupt):
 class Deadline:
     def __init__(self, seconds: float, is_async: bool):
         self._began, self._is_async = time.monotonic(), is_async
-        self.until = self._began + seconds
+        self.until = self._began + max(seconds, LEAST)
         self._stops: list[Stopped] = []
 
     @property

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import cache
 from typing import Any
 
 from .._driver import _value
+from .._setup import BoundaryViolation
 from .base import Client, Link, PlainLink
 
 # The time for the server to cancel the query of a connection that we close, in seconds.
@@ -49,6 +51,16 @@ class AsyncpgLink(PlainLink):
         # asyncpg has no public way to adopt a transaction, and its own BEGIN would cost a round trip.
         self._connection._top_xact = self._connection.transaction() if is_open else None
 
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        # Its methods cannot be replaced, because it has slots.
+        kind = type(self._connection)
+        self._connection.__class__ = _fenced(kind)
+        try:
+            yield
+        finally:
+            self._connection.__class__ = kind
+
     async def release(self) -> None:
         self.set_open(False)
         if self._connection.is_in_transaction() or self._connection.is_closed():
@@ -63,3 +75,15 @@ class AsyncpgLink(PlainLink):
         finally:
             self._connection.terminate()
         await _value(self._give_back(self.tx, False))
+
+
+@cache
+def _fenced(kind: Any) -> type:
+    """A class of connections that run no query outside of a transaction."""
+
+    def check_open(connection: Any) -> None:
+        kind._check_open(connection)
+        if not connection.is_in_transaction():
+            raise BoundaryViolation.ended()
+
+    return type(kind.__name__, (kind,), {"__slots__": (), "__module__": kind.__module__, "_check_open": check_open})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 from .._driver import _below_session, _execute, _first, _value, is_a
@@ -12,6 +12,8 @@ from .._setup import BoundaryViolation, Unusable
 
 # A plain driver may return only the number of rows of a query's last statement. So the transaction keeps its own id.
 KEPT_ID = "current_setting('inbox.transaction', true)"
+
+PSYCOPG2_IDLE = 0
 
 
 class Link:
@@ -57,23 +59,19 @@ class Link:
         raise NotImplementedError
 
     def driver(self) -> Any:
-        """The driver's own connection below an ORM."""
+        """The driver's own connection, if we must watch it."""
 
-    def refusals(self) -> tuple[Any, dict[str, Any]]:
-        """An object, and what replaces its methods while the handler runs."""
-        return None, {}
+    def guarded(self) -> AbstractContextManager[None]:
+        """Keeps the handler from ending the transaction. If it does so by SQL, its further writes must not commit without the key."""
+        return nullcontext()
 
-    @contextmanager
-    def guarded(self) -> Iterator[None]:
-        """Keeps the handler from ending the transaction. After a rollback of its own, its writes could commit without the key."""
-        owner, methods = self.refusals()
-        try:
-            for name, method in methods.items():
-                setattr(owner, name, method)
-            yield
-        finally:
-            for name in methods:
-                vars(owner).pop(name, None)
+    def refuse_if_ended(self) -> None:
+        """psycopg2 and asyncpg do not notice a ROLLBACK that is sent as text, and then commit each query by itself."""
+        driver = self.driver()
+        if is_a(driver, "psycopg2", "connection") and driver.get_transaction_status() == PSYCOPG2_IDLE:
+            self.refuse()
+        if is_a(driver, "asyncpg", "Connection") and not driver.is_closed() and not driver.is_in_transaction():
+            self.refuse()
 
     def refuse(self, *_: Any, **__: Any) -> Any:
         self.violation = BoundaryViolation.ended()
@@ -147,6 +145,17 @@ async def query_django(connection: Any, sql: str) -> Any:
     with connection.cursor() as cursor:
         cursor.execute(sql)
         return await _first(cursor) if cursor.description else None
+
+
+@contextmanager
+def replaced(owner: Any, **methods: Any) -> Iterator[None]:
+    """Replaces methods of one object for a while."""
+    try:
+        vars(owner).update(methods)
+        yield
+    finally:
+        for name in methods:
+            vars(owner).pop(name, None)
 
 
 async def enter(manager: Any) -> Any:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from django.db import connections, transaction
 
 from .._driver import is_a
 from .._setup import BoundaryViolation, Unusable
-from .base import Client, Link, leave, query_django
+from .base import Client, Link, leave, query_django, replaced
 
 
 class Django(Client):
@@ -22,6 +24,12 @@ class Django(Client):
         connection = connections[self._alias]
         if connection.vendor != "postgresql":
             raise Unusable(f"the inbox needs Postgres, and the database {self._alias!r} is {connection.vendor}")
+        try:
+            connection.ensure_connection()
+        except BaseException:
+            # If it is stopped while it sets a new connection up, Django keeps that one without autocommit.
+            await DjangoLink(connection).discard()
+            raise
         if connection.in_atomic_block or not connection.get_autocommit():
             raise Unusable(
                 "Django's connection is in a transaction, so the inbox cannot commit: call the function outside of `atomic`, leave "
@@ -68,5 +76,11 @@ class DjangoLink(Link):
     def driver(self) -> Any:
         return self.tx.connection
 
-    def refusals(self) -> tuple[Any, dict[str, Any]]:
-        return self.tx, {"commit": self.refuse, "rollback": self.refuse}
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        def check(execute: Any, *query: Any) -> Any:
+            self.refuse_if_ended()
+            return execute(*query)
+
+        with replaced(self.tx, commit=self.refuse, rollback=self.refuse), self.tx.execute_wrapper(check):
+            yield

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from typing import Any
 
 from psycopg import pq, rows
 
 from .._driver import _first, _value, is_a
-from .base import Client, Link, PlainLink
+from .base import Client, Link, PlainLink, replaced
 
 
 class PsycopgPool(Client):
@@ -58,8 +59,8 @@ class PsycopgLink(PlainLink):
         # If the handler sends ROLLBACK, its further writes must not commit. The public setter refuses within a transaction.
         self.tx._autocommit = not is_open
 
-    def refusals(self) -> tuple[Any, dict[str, Any]]:
-        return self.tx, {"commit": self.refuse, "rollback": self.refuse}
+    def guarded(self) -> AbstractContextManager[None]:
+        return replaced(self.tx, commit=self.refuse, rollback=self.refuse)
 
     async def release(self) -> None:
         await _value(self.tx.rollback())

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from typing import Any
 
+from sqlalchemy import event
+
+from .._deadline import Stopped
 from .._driver import _value, is_a
 from .._setup import BoundaryViolation, Unusable
-from .base import Client, Link, enter, leave
+from .base import Client, Link, enter, leave, replaced
 
 
 class SqlAlchemy(Client):
@@ -21,7 +25,12 @@ class SqlAlchemy(Client):
         self._new_session = db if is_maker else _session_class(self.is_async)
 
     async def open(self) -> Link:
-        return SqlAlchemyLink(await _value(self._engine.connect()), self._new_session)
+        try:
+            return SqlAlchemyLink(await _value(self._engine.connect()), self._new_session)
+        except Stopped:
+            # The signal may have landed in the pool's book-keeping, which would then lack a connection for ever.
+            self._engine.dispose()
+            raise
 
 
 class SqlAlchemyLink(Link):
@@ -29,6 +38,7 @@ class SqlAlchemyLink(Link):
 
     def __init__(self, connection: Any, new_session: Any):
         self._connection, self._new_session = connection, new_session
+        self._sync_connection = getattr(connection, "sync_connection", connection)
         self._transaction: Any = None
 
     async def query(self, sql: str) -> Any:
@@ -63,15 +73,17 @@ class SqlAlchemyLink(Link):
         await _value(self._connection.close())
 
     def driver(self) -> Any:
-        return getattr(self._connection, "sync_connection", self._connection).connection.dbapi_connection
+        return None if self._sync_connection.invalidated else self._sync_connection.connection.driver_connection
 
-    def refusals(self) -> tuple[Any, dict[str, Any]]:
+    def guarded(self) -> AbstractContextManager[None]:
         session = getattr(self.tx, "sync_session", self.tx)
 
         def begin(nested: bool = False) -> Any:
             return type(session).begin(session, nested=True) if nested else self.refuse()
 
-        return session, {"commit": self.refuse, "rollback": self.refuse, "begin": begin}
+        # The listener ends with this Connection, which we use for one transaction.
+        event.listen(self._sync_connection, "before_cursor_execute", lambda *_: self.refuse_if_ended())
+        return replaced(session, commit=self.refuse, rollback=self.refuse, begin=begin)
 
     async def _execute(self, connection: Any, sql: str) -> Any:
         return await _value(connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))
