@@ -84,6 +84,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         handling = Handling(run, self._lease, is_async)
 
         async def run_async(event: Any, context: Any = None) -> Any:
+            # A worker that waited for a connection would use up its message's time.
+            self._settings.concurrency = min(self._settings.concurrency, self._client.size or self._settings.concurrency)
             invocation = Invocation(self._settings, context, is_async)
             invocation.query = lambda sql: self._query(sql, invocation.ends)
             invocation.new_worker = lambda: TransactionWorker(invocation, handling)

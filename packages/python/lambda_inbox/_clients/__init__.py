@@ -90,6 +90,7 @@ class Connecting(Client):
 
             return AsyncpgLink(made, self._keep)
         self._pool = client_of(made)
+        self.size = self._pool.size
         return await self._pool.open()
 
     async def _make(self) -> Any:

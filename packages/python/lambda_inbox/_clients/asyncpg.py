@@ -19,7 +19,7 @@ class AsyncpgPool(Client):
     is_async = True
 
     def __init__(self, pool: Any):
-        self._pool, self.loop = pool, pool._loop
+        self._pool, self.loop, self.size = pool, pool._loop, pool.get_max_size()
 
     async def open(self) -> Link:
         pool = self._pool
@@ -54,7 +54,7 @@ class AsyncpgLink(PlainLink):
     @contextmanager
     def guarded(self) -> Iterator[None]:
         # Its methods cannot be replaced, because it has slots.
-        kind = type(self._connection)
+        kind: Any = type(self._connection)
         self._connection.__class__ = _fenced(kind)
         try:
             yield

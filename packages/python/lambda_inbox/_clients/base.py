@@ -112,6 +112,8 @@ class Client:
     is_async: bool | None = None
     # The event loop to which the client is tied, if any.
     loop: Any = None
+    # How many connections its pool may have, if we know.
+    size: int | None = None
 
     def find_mode(self) -> bool:
         """Whether it is asynchronous."""

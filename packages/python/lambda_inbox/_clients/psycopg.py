@@ -16,6 +16,7 @@ from .base import Client, Link, PlainLink, replaced
 class PsycopgPool(Client):
     def __init__(self, pool: Any):
         self._pool, self.is_async = pool, is_a(pool, "psycopg_pool", "AsyncConnectionPool")
+        self.size = pool.max_size
 
     async def open(self) -> Link:
         # A pool for asyncio can be opened only within the loop.
