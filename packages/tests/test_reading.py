@@ -74,7 +74,7 @@ class Reading(unittest.TestCase):
     def test_the_packages_escape_the_characters_that_rust_escapes(self):
         rust = (ROOT / "crates/lambda-inbox-store/src/key/path_list.rs").read_text().partition("static ESCAPED")[2]
         node = (ROOT / "packages/node/may-differ.js").read_text().partition("RANGES = `")[2].partition("`")[0].split()
-        self.assertEqual(list(itertools.accumulate(int(it, 16) for it in RANGES)), [int(it, 16) for it in re.findall(r"0x\w+", rust)])
+        self.assertEqual(list(itertools.accumulate(map(int, RANGES))), [int(it, 16) for it in re.findall(r"0x\w+", rust)])
         self.assertEqual(node, RANGES)
 
     def test_a_wrong_option_is_refused_at_the_start(self):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from functools import lru_cache
 from typing import Any, NoReturn
 
 # Python reads JSON by recursion, so a deeper body is read in layers of this depth.
@@ -81,7 +82,16 @@ def _place(text: str, name: str) -> slice:
     return slice(start, end)
 
 
+@lru_cache(1)
 def _shallow(text: str) -> str:
+    """Empty if the text is not JSON. It takes most of a second for 1 MiB of brackets, and a body is read several times."""
+    try:
+        return _without_deep_layers(text)
+    except ValueError:
+        return ""
+
+
+def _without_deep_layers(text: str) -> str:
     """Checks what is nested deeper than a layer, and puts an empty list of the same length in its place."""
     layers: list[list[str]] = [[]]
     marks, at, depth, copied, start = re.compile(r'["\[\]{}]'), 0, 0, 0, 0
