@@ -45,7 +45,7 @@ function settingsOf(form, consumer, options) {
     consumer,
     log,
     logsText: !isShort && !logger,
-    reading: readingOf(options, { needsText: isShort }),
+    reading: readingOf({ ...options, mismatch: mismatchOf(options.mismatch) }, { needsText: isShort }),
     concurrency: isShort ? whole(concurrency, 'concurrency', 1) : Math.floor(concurrency) || 1,
     mismatch: mismatchOf(options.mismatch),
     failureLog: Boolean(options.failureLog ?? switchOf('FAILURE_LOG')),
