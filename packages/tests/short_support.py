@@ -8,6 +8,7 @@ import unittest
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
+import emulator
 from support import Consumer, Database, record
 
 TABLES = """
@@ -42,7 +43,7 @@ class Function:
     def __init__(self, language, client, database, variables=None):
         self.language, self.client, self.database = language, client, database
         # An empty variable is as none, and so causes no warning.
-        variables = {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | (variables or {})
+        variables = {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | emulator.variables() | (variables or {})
         self.consumer = Consumer(language, client, database.url, program="short", variables=variables)
         self.printed, self.log_begins = [], 0
 
@@ -113,6 +114,8 @@ class SideBySide(unittest.TestCase):
         # CLIENT=knex runs only the clients with this word in their name or language.
         cls.clients = [it for it in cls.clients if os.environ.get("CLIENT", "") in " ".join(it)]
         cls.functions = []
+        # Threads may share a client of boto3, but must not create it.
+        emulator.client("sqs")
         for language, client in cls.clients:
             database = with_tables(Database())
             cls.addClassCleanup(database.drop)

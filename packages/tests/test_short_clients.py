@@ -1,5 +1,6 @@
 """The short form with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
 
+import emulator
 from short_support import SideBySide, for_each, message
 
 NODE = ["pg", "postgres", "drizzle on pg", "drizzle on postgres", "prisma", "kysely", "knex", "typeorm", "sequelize", "own"]
@@ -147,6 +148,26 @@ class EachClient(SideBySide):
         bad, waker = message("leaves a sibling"), message("wakes")
         self.assert_back(function, [bad, waker], [bad])
         self.assert_booked(function, waker)
+
+    @for_each
+    def test_a_publication_is_sent_as_it_is_if_its_handler_commits(self, function):
+        queue = emulator.Queue()
+        # Each of these means something to one of the clients.
+        text = "it's \\? ?? $1 $$ $name :name %s %(a)s {0} \u20ac; --"
+        bad, good = message("publishes and fails", to=queue.arn, text="lost"), message("publishes", to=queue.arn, text=text)
+        self.assert_back(function, [bad, good, good], [bad], options={"sqs": True})
+        self.assert_booked(function, good)
+        self.assertEqual([it["body"] for it in queue.drain()], [text], function.logged())
+        self.assertEqual(function.sql("SELECT status FROM lambda_inbox.outbox").fetchall(), [("sent",)])
+
+    @for_each
+    def test_a_key_is_stored_as_it_is(self, function):
+        keys = ["it's", "a\\", "a?", "$1", "$$ $name", "a :name", "%s %(a)s", "\u20ac; --"]
+        batch = [message(id=key) for key in keys]
+        for _ in range(2):
+            self.assert_back(function, batch, [], options={"key": "/id"})
+        self.assert_booked(function, *batch)
+        self.assertCountEqual([key for (key,) in function.sql("SELECT message_id FROM lambda_inbox.inbox")], keys)
 
     # Django has one connection, so its `db` is the transaction.
     @for_each(only=lambda function: function.client != "django")

@@ -2,8 +2,10 @@
 
 from contextlib import closing
 
+import emulator
 import psycopg
 from commands import command
+from publishers import Gateway
 from short_support import SideBySide, for_each, message
 
 BAD_VALUES = {
@@ -46,6 +48,24 @@ class Setup(SideBySide):
         self.assert_booked(patient, held)
 
     @for_each
+    def test_the_variables_for_sqs_work_with_a_client(self, function):
+        for sends, expected in ("on", ["hello"]), ("off", []):
+            gateway = Gateway()
+            self.addCleanup(gateway.server_close)
+            self.addCleanup(gateway.shutdown)
+            other = self.start(function, **emulator.variables(gateway.url), LAMBDA_INBOX_SEND_OUTBOX=sends, LAMBDA_INBOX_RETRY_PAUSE_MAX_S="100")
+            own, next_one = emulator.Queue(VisibilityTimeout=30), emulator.Queue()
+            own.send(message("fails")["body"])
+            (bad,) = own.receive()
+            bad["attributes"]["ApproximateReceiveCount"] = "3"
+            self.assert_back(other, [bad, message("publishes", to=next_one.arn, text="hello")], [bad], options={"sqs": True})
+            self.assertEqual([it["body"] for it in next_one.drain()], expected)
+            pauses = [it["VisibilityTimeout"] for entries in gateway.entries("ChangeMessageVisibilityBatch") for it in entries]
+            # Without the limit it would be 360 s at least.
+            self.assertEqual([75 <= pause <= 100 for pause in pauses], [True], other.logged())
+            self.assertEqual([it for it in other.warnings() if "outcome" not in it], [])
+
+    @for_each
     def test_variables_without_effect_are_named_in_one_warning(self, function):
         values = {"FAILURE_LOGG": "on", "DB_HOST": "a-private-value", "LAYOUT": "time-ordered", "RETRY_PAUSE_MAX_S": "60", "SEND_OUTBOX": "on"}
         variables = {f"LAMBDA_INBOX_{name}": value for name, value in values.items()}
@@ -60,7 +80,7 @@ class Setup(SideBySide):
     @for_each
     def test_a_bad_value_is_an_error_at_the_start(self, function):
         for name, value in BAD_VALUES.items():
-            self.assertIn(name, self.start(function, **{name: value}).invoke(None).get("error", ""))
+            self.assertIn(name, self.start(function, **{name: value}).invoke(None, options={"sqs": True}).get("error", ""))
 
     @for_each
     def test_a_bad_option_is_an_error_at_the_start(self, function):

@@ -25,7 +25,7 @@ function whenWoken(work) {
   return done;
 }
 
-function handlerFor({ db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
+function handlerFor(inbox, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
   return async (message, tx) => {
     const write = async (on = tx, id = message.id) => run(on, `INSERT INTO effect VALUES ('${id}')`);
     const sql = async (text) => run(tx, text);
@@ -52,6 +52,8 @@ function handlerFor({ db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
       wakes: () => Promise.all(sleepers.splice(0).map((wake) => wake())),
       'breaks a deferred constraint': () => sql('INSERT INTO deferred VALUES (1), (1)'),
       'takes long': () => sleep(5500),
+      publishes: () => inbox.publish(tx, message.body.to, message.body.text),
+      'publishes and fails': () => acts.publishes().then(fail),
       meets: () => sql('SELECT meet()'),
       tells: () => {
         const { body, key, group, attributes, receiveCount: count, idempotencyKey: idempotency, context } = message;
@@ -90,18 +92,20 @@ const unsafe = {
   'a url': (url) => ({ db: url }),
 };
 
-async function create({ client: name, url, pool, consumer, form, options: { schema, logger, ...options } }) {
+async function create({ client: name, url, pool, consumer, form, options: { schema, logger, sqs, ...options } }) {
   const client = await (clients[name] ?? unsafe[name])(url, pool);
   if (schema) {
     const { z } = require('zod');
     options.schema = z.object({ amount: z.number(), currency: z.enum(['EUR']), does: z.string().optional() });
   }
+  if (sqs) options.sqs = new (require('@aws-sdk/client-sqs').SQSClient)();
   if (logger) {
     const method = (level) => [level, (message, fields) => print({ own: { level, message, ...fields } })];
     options.logger = Object.fromEntries(['debug', 'info', 'warn', 'error'].map(method));
   }
   if (form === 'released') return released(consumer, client, options);
-  return createInbox(consumer, client.db, options).handler(handlerFor(client));
+  const inbox = createInbox(consumer, client.db, options);
+  return inbox.handler(handlerFor(inbox, client));
 }
 
 async function main() {

@@ -30,8 +30,8 @@ async def result(value):
 class Handler:
     """Each method is one thing that a handler does after its write. With a synchronous client none of them really waits."""
 
-    def __init__(self, client, url, message, tx):
-        self.client, self.url, self.message, self.tx = client, url, message, tx
+    def __init__(self, inbox, client, url, message, tx):
+        self.inbox, self.client, self.url, self.message, self.tx = inbox, client, url, message, tx
 
     async def handle(self):
         body = self.message.body
@@ -147,6 +147,13 @@ class Handler:
     async def breaks_a_deferred_constraint(self):
         await self.sql("INSERT INTO deferred VALUES (1), (1)")
 
+    async def publishes(self):
+        await result(self.inbox.publish(self.tx, self.message.body["to"], self.message.body["text"]))
+
+    async def publishes_and_fails(self):
+        await self.publishes()
+        await self.fails()
+
     async def meets(self):
         await self.sql("SELECT meet()")
 
@@ -157,14 +164,16 @@ class Handler:
 
 
 def short(consumer, client, url, options):
+    inbox = create_inbox(consumer, client.db, **options)
+
     async def handle(message, tx):
-        await Handler(client, url, message, tx).handle()
+        await Handler(inbox, client, url, message, tx).handle()
 
     def handle_at_once(message, tx):
         with suppress(StopIteration):
             handle(message, tx).send(None)
 
-    return create_inbox(consumer, client.db, **options).handler(handle if client.is_async else handle_at_once)
+    return inbox.handler(handle if client.is_async else handle_at_once)
 
 
 def released(consumer, url, options):
@@ -194,6 +203,10 @@ def create(client, url, pool, consumer, form, options):
         from pydantic import create_model
 
         options["schema"] = create_model("Payment", amount=(int, ...), currency=(Literal["EUR"], ...), does=(str, ""))
+    if "sqs" in options:
+        import boto3
+
+        options["sqs"] = boto3.client("sqs")
     if "logger" in options:
         options["logger"] = logging.getLogger("own")
         options["logger"].setLevel(logging.DEBUG)
