@@ -1,7 +1,9 @@
 """The short form with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
 
 import emulator
+import psycopg
 from short_support import SideBySide, for_each, message
+from support import SERVER
 
 NODE = ["pg", "postgres", "drizzle on pg", "drizzle on postgres", "prisma", "kysely", "knex", "typeorm", "sequelize", "own"]
 PYTHON = [
@@ -131,8 +133,24 @@ class EachClient(SideBySide):
         self.assert_booked(function, *batch)
 
     @for_each
+    def test_an_outage_fails_the_invocation_and_the_process_works_afterwards(self, function):
+        before, during = message(), message()
+        self.assert_back(function, [before], [])
+        with psycopg.connect(SERVER, autocommit=True) as server:
+            server.execute(f"ALTER DATABASE {function.database.name} ALLOW_CONNECTIONS false")
+            try:
+                function.end_sessions()
+                self.assertIn("error", function.invoke({"Records": [during]}, seconds=3))
+            finally:
+                server.execute(f"ALTER DATABASE {function.database.name} ALLOW_CONNECTIONS true")
+        self.assert_back(function, [during], [])
+        self.assert_booked(function, before, during)
+
+    @for_each
     def test_a_handler_that_hangs_cannot_write_when_it_wakes(self, function):
         self.is_given_up(function, "hangs")
+        # Python interrupts a synchronous handler, so that one does not keep its connection.
+        self.assertEqual("`discard`" in function.logged(), function.client == "own" and is_async(function), function.logged())
 
     @for_each
     def test_a_handler_that_hangs_in_a_query_cannot_write_when_it_wakes(self, function):

@@ -40,7 +40,8 @@ class Messages(SideBySide):
     @for_each
     def test_a_body_that_does_not_fit_the_schema_is_poison_and_reaches_no_log(self, function):
         good = message(amount=5, currency="EUR")
-        bad = [message(amount=PRIVATE, currency="EUR"), message(amount=5, currency=PRIVATE), record(f'{{"iban": {PRIVATE}'), record(PRIVATE)]
+        bad = [message(amount=PRIVATE, currency="EUR"), message(amount=5, currency=PRIVATE)]
+        bad += [record(f'{{"iban": {PRIVATE}'), record(PRIVATE)]
         self.assert_back(function, [*bad, good], bad, options={"schema": True, "failureLog": True})
         self.assert_booked(function, good)
         self.assertEqual([function.report(it)["outcome"] for it in bad], ["poison"] * 4)

@@ -71,15 +71,17 @@ class Mismatch(SideBySide):
                 json.dump({"Records": records}, event)
                 event.flush()
                 variables = {"DATABASE_URL": database.url, "LAMBDA_INBOX_EVENT_FILE": event.name, "CARD_SERVICE": "http://127.0.0.1:9"}
-                ran = subprocess.run([INBOXCTL.with_name("orders")], env=os.environ | variables, capture_output=True, text=True, check=False)
+                program = INBOXCTL.with_name("orders")
+                ran = subprocess.run([program], env=os.environ | variables, capture_output=True, text=True, check=False)
             return [it["messageId"] for it in records if f"{it['messageId']}: mismatch" in ran.stdout]
 
         ways = {f"{it.language} {form}": package(it, form) for it in self.functions for form in ("short", "released")} | {"rust": rust}
         for number, (writer, reader) in enumerate(itertools.product(ways, ways), 1):
             with self.subTest(writer=writer, reader=reader):
-                database.connection.execute("INSERT INTO orders VALUES (%s, 1)", [f"\xe4-{number}"])
+                id = f"\xe4-{number}"
+                database.connection.execute("INSERT INTO orders VALUES (%s, 1)", [id])
                 first, later, other = (
-                    message(type="order.cancelled", order={"id": f"\xe4-{number}", "fee": fee}, sentAt=at) for fee, at in ((5, 1), (5, 2), (6, 1))
+                    message(type="order.cancelled", order={"id": id, "fee": fee}, sentAt=at) for fee, at in ((5, 1), (5, 2), (6, 1))
                 )
                 self.assertEqual((ways[writer](first), ways[reader](later, other)), ([], [other["messageId"]]))
                 self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.inbox"), number)

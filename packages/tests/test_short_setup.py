@@ -22,7 +22,7 @@ BAD_VALUES = {
 class Setup(SideBySide):
     @for_each
     def test_variables_work_without_a_warning_and_an_option_wins(self, function):
-        values = {"SCHEMA": "Other", "MISMATCH_POLICY": "skip", "FAILURE_LOG": "on", "LAYOUT": "keyed", "SEND_OUTBOX": "off", "ONE_FLUSH": ""}
+        values = {"SCHEMA": "Other", "MISMATCH_POLICY": "skip", "FAILURE_LOG": "on", "LAYOUT": "keyed", "ONE_FLUSH": ""}
         variables = {f"LAMBDA_INBOX_{name}": value for name, value in values.items()}
         migrated = command("psycopg", "migrate", DATABASE_URL=function.database.url, **variables)
         self.assertEqual(migrated.returncode, 0, migrated.stderr)
@@ -53,7 +53,8 @@ class Setup(SideBySide):
             gateway = Gateway()
             self.addCleanup(gateway.server_close)
             self.addCleanup(gateway.shutdown)
-            other = self.start(function, **emulator.variables(gateway.url), LAMBDA_INBOX_SEND_OUTBOX=sends, LAMBDA_INBOX_RETRY_PAUSE_MAX_S="100")
+            variables = {"LAMBDA_INBOX_SEND_OUTBOX": sends, "LAMBDA_INBOX_RETRY_PAUSE_MAX_S": "100"}
+            other = self.start(function, **variables, **emulator.variables(gateway.url))
             own, next_one = emulator.Queue(VisibilityTimeout=30), emulator.Queue()
             own.send(message("fails")["body"])
             (bad,) = own.receive()
@@ -67,7 +68,7 @@ class Setup(SideBySide):
 
     @for_each
     def test_variables_without_effect_are_named_in_one_warning(self, function):
-        values = {"FAILURE_LOGG": "on", "DB_HOST": "a-private-value", "LAYOUT": "time-ordered", "RETRY_PAUSE_MAX_S": "60", "SEND_OUTBOX": "on"}
+        values = {"FAILURE_LOGG": "on", "DB_HOST": "private-text", "LAYOUT": "time-ordered", "RETRY_PAUSE_MAX_S": "60", "SEND_OUTBOX": "on"}
         variables = {f"LAMBDA_INBOX_{name}": value for name, value in values.items()}
         other = self.start(function, **variables)
         for consumer in "payments", "receipts":
@@ -75,7 +76,7 @@ class Setup(SideBySide):
         self.assertEqual(len(other.warnings()), 1, other.logged())
         for name in variables:
             self.assertIn(name, str(other.warnings()))
-        self.assertNotIn("a-private-value", other.logged())
+        self.assertNotIn("private-text", other.logged())
 
     @for_each
     def test_a_bad_value_is_an_error_at_the_start(self, function):

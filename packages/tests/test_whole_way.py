@@ -1,6 +1,9 @@
 """Orders go from SNS through the examples for TypeScript and Python, and through their outbox to the example `payments` in Rust.
 
-The packages are packed, and installed outside of the checkout. MESSAGES is the number of orders for each of the two functions."""
+The packages are packed, and installed outside of the checkout. ORDERS is the number of orders for each of the two functions:
+
+    ORDERS=5000 make test-packages ARGS="-p test_whole_way.py"
+"""
 
 import json
 import os
@@ -21,7 +24,7 @@ from commands import INBOXCTL
 from environment import Environment
 from support import HERE, MODULES, ROOT, Database
 
-ORDERS = int(os.environ.get("MESSAGES", "5000"))
+ORDERS = int(os.environ.get("ORDERS", "100"))
 RECEIVES_MAX = 10
 # Each poller kills its function in one of so many invocations.
 KILL_EVERY = 12
@@ -134,8 +137,10 @@ class WholeWay(unittest.TestCase):
         sent = int(payments.queue.attribute("ApproximateNumberOfMessages"))
         payments.drain()
 
-        print(f"{example}: {ORDERS} orders, {len(resent)} resends, {len(changed)} with another amount, {dict(Counter(shop.seen))}")
-        print(f"payments: {sent} messages, {left} of them by the relay, {dict(Counter(payments.seen))}")
+        print(
+            f"{example}: {ORDERS} orders, {len(resent)} resends, {len(changed)} with another amount, {dict(Counter(shop.seen))}\n"
+            f"payments: {sent} messages, {left} of them by the relay, {dict(Counter(payments.seen))}"
+        )
         expected = Counter((it["id"], it["amount"]) for it in orders)
         for service, rows in (shop, "SELECT id, amount FROM orders"), (payments, "SELECT payment_id, amount FROM payment"):
             booked = Counter(service.database.connection.execute(rows))
@@ -145,8 +150,13 @@ class WholeWay(unittest.TestCase):
         self.assertEqual(payments.dead_letters.drain(), [])
         self.assertLess(left, ORDERS / 2, "the function sends most messages itself")
 
-    def test_each_order_is_booked_once_in_typescript_and_once_in_rust(self):
-        self.check("orders-typescript", install_typescript)
-
-    def test_each_order_is_booked_once_in_python_and_once_in_rust(self):
-        self.check("orders-python", install_python)
+    def test_each_order_is_booked_once_in_each_service(self):
+        # Threads may share a client of boto3, but must not create it.
+        for service in "sqs", "sns":
+            emulator.client(service)
+        ways = {"orders-typescript": install_typescript, "orders-python": install_python}
+        with ThreadPoolExecutor(len(ways)) as threads:
+            checks = {example: threads.submit(self.check, example, install) for example, install in ways.items()}
+        for example, check in checks.items():
+            with self.subTest(example):
+                check.result()

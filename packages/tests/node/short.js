@@ -57,7 +57,7 @@ function handlerFor(inbox, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }
       meets: () => sql('SELECT meet()'),
       tells: () => {
         const { body, key, group, attributes, receiveCount: count, idempotencyKey: idempotency, context } = message;
-        print({ told: { body, key: [key.source, key.id], group: group ?? null, attributes, count, idempotency, request: context.awsRequestId } });
+        print({ told: { body, key: [key.source, key.id], group, attributes, count, idempotency, request: context.awsRequestId } });
       },
     };
     const { does } = message.body;
@@ -115,7 +115,8 @@ async function main() {
     try {
       const handler = (functions[JSON.stringify(setup)] ??= await create(setup));
       const ends = Date.now() + 1000 * seconds;
-      print({ answer: event ? await handler(event, { awsRequestId: 'request-1', getRemainingTimeInMillis: () => ends - Date.now() }) : {} });
+      const context = { awsRequestId: 'request-1', getRemainingTimeInMillis: () => ends - Date.now() };
+      print({ answer: event ? await handler(event, context) : {} });
     } catch (error) {
       print({ answer: { error: `${error}` } });
     }
