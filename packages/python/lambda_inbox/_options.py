@@ -34,10 +34,11 @@ class Settings:
         known = [*READING_OPTIONS, *(["schema", "json", "sns"] if is_short else []), *OPTIONS]
         for name in options.keys() - known:
             raise TypeError(f'{"create_inbox" if is_short else "exactly_once"} has no option "{name}"; it has {", ".join(known)}')
-        # exactly_once has always taken any schema.
+        # exactly_once has always started with any value of these.
         if is_short:
             _check_schema_name()
             _whole(f"{PREFIX}PARK_AFTER_S", _variable("PARK_AFTER_S") or 0, 0, 10**18 - 1)
+            _whole(f"{PREFIX}RETRY_PAUSE_MAX_S", _variable("RETRY_PAUSE_MAX_S") or 0, 0, PAUSE_MAX)
         self.consumer, self.is_short, self.mismatch = consumer, is_short, mismatch_of(options.get("mismatch"))
         reading = {name: options[name] for name in READING_OPTIONS if name in options}
         self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text=is_short)
