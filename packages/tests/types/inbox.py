@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any
 
-import asyncpg  # type: ignore[import-untyped]
+import asyncpg
 import psycopg
 from aws_lambda_powertools import Logger
 from lambda_inbox import Claim, InboxMessage, JsonPointer, create_inbox, exactly_once
