@@ -81,7 +81,8 @@ class Setup(SideBySide):
     @for_each
     def test_a_bad_value_is_an_error_at_the_start(self, function):
         for name, value in BAD_VALUES.items():
-            self.assertIn(name, self.start(function, **{name: value}).invoke(None, options={"sqs": True}).get("error", ""))
+            options = {"sqs": True} if "PAUSE" in name else {}
+            self.assertIn(name, self.start(function, **{name: value}).invoke(None, options=options).get("error", ""))
 
     @for_each
     def test_a_bad_option_is_an_error_at_the_start(self, function):
