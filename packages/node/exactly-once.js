@@ -34,7 +34,7 @@ function exactlyOnce(consumer, query, handler, options = {}) {
     if (comparesBodies || Date.now() < askAt) return;
     comparesBodies = invocation.comparesBodies = await canCompareBodies(invocation);
     if (comparesBodies) return;
-    if (settings.mismatch === 'report') throw new Error(OLD_TABLES);
+    if (options.mismatch === 'report') throw new Error(OLD_TABLES);
     if (!askAt) settings.log('warn', `${OLD_TABLES}. Until then, a known key with another body is skipped without a warning`);
     askAt = Date.now() + ASK_EVERY_MS;
   };

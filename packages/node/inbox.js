@@ -4,15 +4,16 @@
 
 const { run } = require('./batch');
 const { attributesOf, checkSchema, decode } = require('./body');
+const { clientOf } = require('./clients');
+const { inATransaction, isDriver, query } = require('./clients/own');
 const { begin } = require('./invocation');
 const { textOf } = require('./item');
 const { idempotencyKey } = require('./key');
 const { settingsOf } = require('./options');
 const { first } = require('./sql');
-const { within } = require('./within');
+const { adapterWorker, driverWorker } = require('./transaction');
 
-/** @import { Adapter, InboxMessage } from './index.js' */
-/** @import { Driver } from './clients/driver.js' */
+/** @import { InboxMessage } from './index.js' */
 /** @import { Invocation } from './invocation.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
@@ -20,33 +21,52 @@ const { within } = require('./within');
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;
 
-/** The timeout of the transaction in which the outbox sends. */
-const SEND_MS = 5000;
+const PUBLISH_TAKES_TX = 'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
+
+/** A promise that knows whether anybody waits for it. A publication without `await` must still be stored before the COMMIT. */
+class Watched extends Promise {
+  isAwaited = false;
+
+  /** @param {any[]} callbacks */
+  then(...callbacks) {
+    this.isAwaited = true;
+    return super.then(...callbacks);
+  }
+}
 
 /** @type {typeof import('./index.js').createInbox} See index.d.ts. */
 function createInbox(consumer, db, options = {}) {
   const settings = settingsOf('createInbox', consumer, options);
-  const client = require('./clients').clientOf(db);
-  const { adapterWorker, driverWorker } = require('./transaction');
+  const client = clientOf(db);
   if (options.schema !== undefined) checkSchema(options.schema);
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
-  /** @type {WeakMap<object, string | undefined>} */
-  const traces = new WeakMap();
+  /**
+   * What `publish` knows of the handler that has a `tx`.
+   * @type {WeakMap<object, { trace?: string, published: Watched[] }>}
+   */
+  const runs = new WeakMap();
   /** @param {number} [ends] */
-  const send = (ends) => settings.outbox.send((work) => inATransaction(client, work), ends);
+  const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
   return {
     handler(handle) {
-      if (typeof handle !== 'function') throw new TypeError('inbox.handler takes a function: async (message, tx) => { ... }');
+      // A generator would return without having run.
+      if (typeof handle !== 'function' || /Generator/.test(handle[Symbol.toStringTag])) {
+        throw new TypeError('inbox.handler takes a function: async (message, tx) => { ... }');
+      }
       /** @type {import('./transaction.js').Handler} */
       const handler = {
         looksForWrites: true,
         async run(message, tx, { context }) {
           const body = await decode(message, options);
-          if (Object(tx) === tx) traces.set(tx, /** @type {any} */ (message.record.attributes)?.AWSTraceHeader);
-          return handle(messageOf(consumer, message, body, context), tx);
+          /** @type {Watched[]} */
+          const published = [];
+          if (Object(tx) === tx) runs.set(tx, { trace: /** @type {any} */ (message.record.attributes)?.AWSTraceHeader || undefined, published });
+          const result = await handle(messageOf(consumer, message, body, context), tx);
+          // Most clients send a query only when it is awaited, and postgres.js lets a transaction return a list of them.
+          await Promise.all([...(Array.isArray(result) ? result : []), ...published.filter(({ isAwaited }) => !isAwaited)]);
         },
       };
       return async (event, context) => {
@@ -55,7 +75,7 @@ function createInbox(consumer, db, options = {}) {
           ...begin(settings, context),
           runsTransactions: true,
           comparesBodies: true,
-          query: (sql) => within(Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2), client.query(sql)),
+          query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
           rollBack: async () => {},
           worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
           send: () => send(invocation.ends),
@@ -64,22 +84,23 @@ function createInbox(consumer, db, options = {}) {
       };
     },
 
-    async publish(tx, destination, body, publishOptions = {}) {
-      if (tx === db || tx == null || typeof tx === 'string') {
-        throw new TypeError('publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)');
-      }
-      return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, traces.get(tx) || undefined);
+    publish(tx, destination, body, publishOptions = {}) {
+      const { trace, published } = runs.get(tx) ?? {};
+      const store = async () => {
+        if (tx === db || tx == null || typeof tx === 'string') throw new TypeError(PUBLISH_TAKES_TX);
+        return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, trace);
+      };
+      if (!published) return store();
+      const stored = new Watched((resolve) => resolve(store()));
+      // If nobody awaits it, its error fails the message and must not end the process.
+      Promise.prototype.then.call(stored, undefined, () => {});
+      published.push(stored);
+      return stored;
     },
 
     send: () => send(),
   };
 }
-
-/**
- * @param {Adapter<any> | Driver} client
- * @returns {client is Driver}
- */
-const isDriver = (client) => !('transaction' in client);
 
 /** @type {(consumer: string, message: Message, body: any, context: any) => InboxMessage<any>} */
 function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body, context) {
@@ -103,25 +124,6 @@ function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body
   // If the body is no text, the handler must read record.bytes. The record's getter throws an error that says so.
   const asText = { get: () => record.body, enumerable: false };
   return Object.defineProperties(/** @type {any} */ (message), message.text === undefined ? { body: asText, text: asText } : {});
-}
-
-/**
- * For the outbox, which locks rows while it sends them.
- * @type {(client: Adapter<any> | Driver, work: (run: (sql: string) => Promise<unknown>) => Promise<any>) => Promise<unknown>}
- */
-async function inATransaction(client, work) {
-  if (!isDriver(client)) return client.transaction(async (tx) => work(async (sql) => first(await client.query(sql, tx))), { timeoutMs: SEND_MS });
-  const connection = await client.connect();
-  try {
-    await connection.run('BEGIN');
-    const result = await work(async (sql) => first(await connection.run(sql)));
-    await connection.run('COMMIT');
-    connection.release();
-    return result;
-  } catch (error) {
-    connection.discard();
-    throw error;
-  }
 }
 
 module.exports = { createInbox };

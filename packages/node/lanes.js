@@ -19,6 +19,9 @@ const TURNS_FAIR = 10;
 /** The same for a record that is due, which one failure parks again. The first to start gets more, unless it starts late. */
 const TURNS_FAIR_IF_DUE = 3;
 
+/** We ask the table after this many messages, so that the last question fits into the reserve. */
+const UNSETTLED_MAX = 500;
+
 /**
  * Runs each message that is open, and finds out which have committed. `wereDue` if they are from the table of parked records.
  * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof import('./parking.js').Parking>, wereDue?: boolean) => Promise<void>}
@@ -30,6 +33,8 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
   let waiting = lanes.flat().length;
   let wasAnyStopped = false;
   let leastPart = time / TURNS_MAX;
+  /** @type {Message[]} */
+  const unsettled = [];
 
   /** The time for a message that is still counted as waiting. @param {Message} message */
   const limitOf = (message) => {
@@ -46,7 +51,8 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
     if (!message.error) leastPart = Math.max(leastPart, 2 * (Date.now() - began));
     // Some handlers do it only if all goes well, and the next one gets their connection.
     if (message.claimed && message.error) await invocation.rollBack();
-    if (isOrdered) await settle(invocation, [message]);
+    if (!message.done) unsettled.push(message);
+    if (unsettled.length >= (isOrdered ? 1 : UNSETTLED_MAX)) await settle(invocation, unsettled.splice(0));
     if ((parking || runsTransactions) && !message.done && message.outcome !== 'mismatch' && isHopeless(message)) message.outcome = 'poison';
     if (!message.done && message.row) await parking?.note([message]);
   };
@@ -78,9 +84,9 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
   const workers = Array.from({ length: Math.min(concurrency, lanes.length) }, invocation.worker);
   const ended = await Promise.allSettled(workers.map((worker) => work(worker).finally(worker.close)));
   for (const it of ended) if (it.status === 'rejected') throw it.reason;
-  if (!isOrdered) await settle(invocation, messages);
   // A handler that was stopped may have committed since.
-  if (parking) await settle(invocation, messages.filter(({ wasStopped }) => wasStopped));
+  const stopped = parking || !isOrdered ? messages.filter(({ wasStopped }) => wasStopped) : [];
+  await settle(invocation, [...new Set([...unsettled, ...stopped])]);
 }
 
 /** Poison and mismatches never reach a handler. @param {Message} message */

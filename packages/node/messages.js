@@ -31,6 +31,7 @@ const { READING_OPTIONS, readingOf } = require('./reading');
  * @property {boolean} [isRunning] Whether its handler has begun and not ended. One that was stopped goes on.
  * @property {any} [error] Whatever was thrown.
  * @property {boolean} [done]
+ * @property {string} [transactionId] That of its claim, if createInbox runs the transaction.
  * @property {boolean} [hasReturned] Whether its handler has returned in time, so that createInbox has tried to commit.
  * @property {boolean} [isInDoubt] Whether the database could not say if it has committed.
  * @property {Item} [item] This and the following are for sources other than SQS.

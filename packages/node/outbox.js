@@ -8,7 +8,7 @@
 
 /** @typedef {(level: 'debug' | 'info' | 'warn' | 'error', message: string, fields?: any) => void} Log */
 /** @typedef {(sql: string) => PromiseLike<unknown>} First Runs SQL and returns its first value. */
-/** @typedef {(work: (run: First) => Promise<any>) => PromiseLike<unknown>} Transaction Commits unless `work` rejects. */
+/** @typedef {(work: (run: First) => Promise<any>, ms: number) => Promise<unknown>} Transaction Commits unless `work` rejects or is late. */
 /** @typedef {{ rowId: string, transactionId: string, address: Address }} Published */
 
 /** A program may publish and never call `send`. What we do not remember waits for the relay. */

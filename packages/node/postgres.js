@@ -20,7 +20,7 @@ const { first, fromHex, literal, schema } = require('./sql');
 const MISMATCH = 'the same key was committed for another body: the key is too coarse, or its numbers start over (see the mismatch policy)';
 
 /**
- * Asks, outside of any transaction, about the messages that are not proven to have committed.
+ * Asks, outside of any transaction, about the messages that have run and are not proven to have committed.
  * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
  */
 async function settle(invocation, messages) {
@@ -28,7 +28,7 @@ async function settle(invocation, messages) {
     message.done ||= message.outcome === 'ignored' && message.claimed === 'no' && !message.error;
   }
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-  const unproven = messages.filter(({ done, outcome }) => !done && outcome !== 'mismatch');
+  const unproven = messages.filter(({ done, outcome }) => !done && outcome !== 'mismatch' && outcome !== 'not_started');
   const asked = unproven.flatMap((message) => questionOf(message, message.claimed === 'yes'));
   try {
     await ask(invocation, asked, (message) => Object.assign(message, { done: true, isParked: false }));

@@ -7,7 +7,6 @@ const { deadline } = require('./aws');
 const { withoutStatement } = require('./publish');
 const { send } = require('./send');
 const { schema } = require('./sql');
-const { within } = require('./within');
 
 /** @import { First, Log, Published, Transaction } from './outbox.js' */
 /** @import { Answer, Clients, Row } from './send.js' */
@@ -41,7 +40,7 @@ async function relay(sender, published, ends) {
       const wasCutOff = Date.now() >= beginUntil && answers.length < groups.flat().length;
       page = { hasMore: hasMore || wasCutOff, open };
     };
-    await within(until + NOTE_MS - Date.now(), sender.transaction(work)).catch((error) => {
+    await sender.transaction(work, until + NOTE_MS - Date.now()).catch((error) => {
       throw withoutStatement('the outbox cannot be used', error);
     });
     if (page.hasMore) continue;

@@ -5,7 +5,7 @@
 
 const { isPlain } = require('./key');
 const { RESERVE_MS } = require('./messages');
-const { isDisconnect, withFix } = require('./setup');
+const { hasState, isDisconnect, withFix } = require('./setup');
 const { claimMessageSql, first, schema } = require('./sql');
 const { Duplicate } = require('./verdict');
 const { Late, within } = require('./within');
@@ -27,6 +27,16 @@ const NEXT_WAIT_MS = 5;
 
 /** How often we try to claim. Connections of the pool may have died while the function was frozen. */
 const TRIES = 3;
+
+const NOTHING_WRITTEN =
+  'a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it ' +
+  'uses tx: a write through db can happen twice';
+
+const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
+
+const CANNOT_DISCARD =
+  'the adapter cannot discard the connection of a handler that was stopped, so the pool lacks it until that handler ends; give the ' +
+  'adapter a function `discard`';
 
 /** What is the same for all clients. A worker runs one message after the other. */
 class Steps {
@@ -57,7 +67,8 @@ class Steps {
         return await begin();
       } catch (error) {
         if (message.claimed === 'yes' || message.wasStopped) throw error;
-        if (tries < TRIES && isDisconnect(error)) continue;
+        // A connection that the pool has got back in the middle of a transaction is rolled back by now.
+        if (tries < TRIES && (isDisconnect(error) || hasState(error, /^(25000|25P02)$/))) continue;
         message.claimError = error;
         throw withFix(error);
       }
@@ -73,6 +84,7 @@ class Steps {
     if (!/^(\d+|duplicate)$/.test(String(id))) throw new TypeError("the adapter's `query` must return the query's result");
     Object.assign(message, { claimed: 'yes', isDuplicate: id === 'duplicate' });
     if (message.isDuplicate) throw new Duplicate();
+    message.transactionId = String(id);
     if (!message.isIgnored) await this.handler.run(message, tx, this.invocation);
     if (message.wasStopped) throw message.error;
     if (this.invocation.context?.lambdaInbox?.failsBeforeCommit) throw new Error('the test has made it fail before the COMMIT');
@@ -82,11 +94,8 @@ class Steps {
 
   /** @type {(message: Message, answer: unknown) => void} */
   proven(message, answer) {
-    if (answer === 'elsewhere' && this.handler.looksForWrites) {
-      const text =
-        'a handler has written nothing through tx. If it writes through db, that is outside of the transaction and can happen twice: ' +
-        'use tx. If it had nothing to write, all is well';
-      this.invocation.log('warn', text, { message_id: message.record.messageId });
+    if (answer === 'nothing' && this.handler.looksForWrites) {
+      this.invocation.log('warn', NOTHING_WRITTEN, { message_id: message.record.messageId });
     }
     if (answer !== 'proven') this.handler.looksForWrites = false;
   }
@@ -97,17 +106,30 @@ class Steps {
    */
   async supervise(message, limit, work, giveUp) {
     try {
-      await within(limit, work).catch((error) => {
+      await within(limit, work).catch(async (error) => {
         if (!(error instanceof Late)) throw error;
         if (message.hasReturned) return within(this.invocation.ends - RESERVE_MS / 2 - Date.now(), work);
         const what = message.claimed === 'yes' ? 'the handler was stopped' : 'the database or its pool gave no connection and claim';
         Object.assign(message, { wasStopped: true, error: new Error(`${what} after ${Math.round(limit)} ms`) });
         giveUp();
+        await this.cancel(message);
         throw message.error;
       });
     } catch (error) {
-      if (!(error instanceof Duplicate)) message.error = error ?? new Error('it was rejected without a reason');
+      if (error instanceof Duplicate) return;
+      message.error = (message.hasReturned ? withFix(error, PROOF_FIX) : error) ?? new Error('it was rejected without a reason');
     }
+  }
+
+  /**
+   * The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks.
+   * @param {Message} message
+   */
+  async cancel({ transactionId }) {
+    if (!transactionId) return;
+    const sql = `SELECT CAST(count(pg_cancel_backend(pid)) AS text) FROM pg_stat_activity WHERE backend_xid = xid(CAST('${transactionId}' AS xid8))`;
+    // If it fails, the transaction's own timeouts end the query.
+    await within(RESERVE_MS / 4, this.invocation.query(sql)).catch(() => {});
   }
 }
 
@@ -159,10 +181,6 @@ function adapterWorker(adapter, invocation, handler) {
     },
   };
 }
-
-const CANNOT_DISCARD =
-  'the adapter cannot discard the connection of a handler that was stopped, so the pool lacks it until that handler ends; give the ' +
-  'adapter a function `discard`';
 
 /**
  * For a plain driver. BEGIN goes with the claim, and the proof and the COMMIT go with the next message's claim. If that query

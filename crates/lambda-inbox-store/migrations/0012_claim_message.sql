@@ -72,8 +72,7 @@ END $$;
 -- Fails unless the open transaction is still the one of claim_message(), and lets it commit. If the COMMIT is in the same query
 -- and the query succeeds, the claim has committed. Otherwise only look_up() can tell.
 --
--- With looks_for_writes it answers 'wrote' if the transaction has written to a table that is not the inbox's. If it has not, and
--- a younger transaction has ended meanwhile, it answers 'elsewhere': the handler may have written on another connection.
+-- With looks_for_writes it answers 'wrote' if the transaction has written to a table that is not the inbox's, and else 'nothing'.
 CREATE OR REPLACE FUNCTION lambda_inbox.prove(transaction_id text, looks_for_writes boolean) RETURNS text
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -93,7 +92,7 @@ BEGIN
     ) THEN
         RETURN 'wrote';
     END IF;
-    RETURN CASE WHEN pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id() THEN 'elsewhere' ELSE 'proven' END;
+    RETURN 'nothing';
 END $$;
 
 -- Like has_committed(), and compares the bodies: 'new', 'duplicate' or 'mismatch'. Two fingerprints agree if they share a

@@ -5,7 +5,7 @@
 /**
  * @typedef {object} Driver
  * @property {() => Promise<Connection>} connect
- * @property {(sql: string, tx?: any) => PromiseLike<unknown>} query Runs SQL on the pool, or in a transaction of the user's.
+ * @property {(sql: string, tx: any) => PromiseLike<unknown>} query Runs SQL in a transaction of the user's.
  * @property {number} size How many connections the pool can have.
  */
 

@@ -11,7 +11,7 @@ function nodePostgres(pool) {
   prepare(pool);
   return {
     size: pool.options?.max ?? Infinity,
-    query: (sql, tx = pool) => tx.query(sql),
+    query: (sql, tx) => tx.query(sql),
     async connect() {
       const client = await pool.connect();
       return {
@@ -50,26 +50,44 @@ function listen(emitter) {
   if (!emitter.listeners('error').includes(ignore)) emitter.on('error', ignore);
 }
 
+/** @type {WeakMap<object, { isIdle: boolean }>} */
+const states = new WeakMap();
+
+/**
+ * Whether the server has last said that no transaction is open. Only new versions of the driver keep that themselves.
+ * @type {(client: any) => { isIdle: boolean }}
+ */
+function stateOf(client) {
+  let state = states.get(client);
+  if (!state) {
+    const created = (state = { isIdle: false });
+    states.set(client, created);
+    client.connection?.on('readyForQuery', ({ status }) => (created.isIdle = status === 'I'));
+  }
+  return state;
+}
+
 /**
  * A view of a client that refuses queries outside of the transaction, whose writes would commit without the key. A handler may have
  * sent ROLLBACK; or one part of a Promise.all has failed, and the others go on after our ROLLBACK.
- * @param {any} client
- * @param {boolean} [ormEnds] Whether an ORM sends the COMMIT or ROLLBACK through it, after `close`.
+ *
+ * If an ORM ends the transaction through this view, call `awaitEnd`. That lets one COMMIT or ROLLBACK through, which closes the view.
+ * @param {any} client A transaction is open on it.
  */
-function fence(client, ormEnds = false) {
-  const send = client.query.bind(client);
-  let [isClosed, hasFailed, hasSentTheEnd] = [false, false, false];
+function fence(client) {
+  const [send, state] = [client.query.bind(client), stateOf(client)];
+  let [isClosed, hasFailed, awaitsEnd, hasSentTheEnd] = [false, false, false, false];
   /** @param {any[]} args */
   const ask = async (args) => {
-    if (isClosed && ormEnds && /^(commit|rollback)$/i.test(args[0]?.text ?? args[0])) {
+    if (awaitsEnd && /^(commit|rollback)$/i.test(args[0]?.text ?? args[0])) {
       // A ROLLBACK behind a COMMIT that has failed has nothing to do.
       if (hasSentTheEnd) return { rows: [] };
-      hasSentTheEnd = true;
+      isClosed = hasSentTheEnd = true;
       return send(...args);
     }
     // The driver reports an error before it knows whether that has ended the transaction, as a refused COMMIT does.
     if (hasFailed && !isClosed) await send('').then(() => (hasFailed = false));
-    if (isClosed || client.getTransactionStatus?.() === 'I') throw hasEnded();
+    if (isClosed || state.isIdle) throw hasEnded();
     return Promise.resolve(send(...args)).catch((error) => {
       hasFailed = true;
       throw error;
@@ -83,10 +101,7 @@ function fence(client, ormEnds = false) {
     const callback = args.pop();
     return void ask(args).then((result) => callback(null, result), callback);
   };
-  const close = () => {
-    isClosed = true;
-  };
-  return { tx: Object.assign(Object.create(client), { query }), close };
+  return { tx: Object.assign(Object.create(client), { query }), close: () => void (isClosed = true), awaitEnd: () => void (awaitsEnd = true) };
 }
 
-module.exports = { fence, nodePostgres, prepare };
+module.exports = { fence, nodePostgres, prepare, stateOf };

@@ -3,7 +3,7 @@
 // Adapters for the libraries that run a transaction themselves. Each has the form of a user's own adapter: see index.d.ts.
 
 const { hasEnded } = require('./driver');
-const { fence, prepare } = require('./node-postgres');
+const { fence, prepare, stateOf } = require('./node-postgres');
 const { checkVersion } = require('./postgres-js');
 
 /** @import { Adapter } from '../index.js' */
@@ -32,7 +32,8 @@ function drizzle(db) {
       try {
         await session.transaction((tx) => fenced(session, 'client', () => work(tx)));
       } finally {
-        connection.release(session.client === connection);
+        // It is closed unless its BEGIN and its end have both arrived.
+        connection.release(session.client === connection || !stateOf(connection).isIdle);
       }
     },
     discard: (tx) => Object.getPrototypeOf(tx.session.client).end(),
@@ -61,13 +62,17 @@ function typeorm(source) {
  */
 async function fenced(holder, name, work) {
   const client = holder[name];
-  const { tx, close } = fence(client, true);
+  const { tx, close, awaitEnd } = fence(client);
   // An emitter writes to `this`, which must be the client itself.
   holder[name] = Object.assign(tx, { removeListener: client.removeListener.bind(client) });
   try {
     await work();
-  } finally {
+  } catch (error) {
     close();
+    throw error;
+  } finally {
+    // After a success it stays open until the COMMIT, because the ORM's hooks may still write.
+    awaitEnd();
   }
 }
 
@@ -129,7 +134,7 @@ function sequelize(db) {
   return {
     transaction: (work) => db.transaction((tx) => fencedInPlace(tx.connection, () => work(tx))),
     // It logs each query by default, and ours can have a message's body.
-    query: (sql, transaction = null) => db.query(sql, { transaction, logging: false }),
+    query: (sql, transaction = null) => db.query(sql, { transaction, logging: false, useMaster: true }),
     discard: (tx) => !tx.finished && tx.connection.end(),
   };
 }

@@ -11,7 +11,7 @@ function postgresJs(sql) {
   checkVersion(sql);
   return {
     size: sql.options.max,
-    query: (text, tx = sql) => tx.unsafe(text),
+    query: (text, tx) => tx.unsafe(text),
     async connect() {
       const reserved = await sql.reserve();
       return {
@@ -43,7 +43,11 @@ function lend(reserved) {
   /** @type {(call: Function) => (...args: any[]) => any} */
   const fenced = (call) => (...args) => {
     if (isClosed) throw hasEnded();
-    return call(...args);
+    const query = call(...args);
+    // A query is sent only when it is awaited.
+    const send = query?.handler;
+    if (send) query.handler = Object.assign((it) => (isClosed ? it.reject(hasEnded()) : send(it)), send);
+    return query;
   };
   /** @param {any[]} args A name or a mode, perhaps, and a function. */
   const savepoint = async (...args) => {

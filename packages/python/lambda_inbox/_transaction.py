@@ -152,7 +152,7 @@ class _Attempt:
         message, handling = self.message, self._handling
         looks = handling.looks_for_writes and not message.is_ignored
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
-        if answer == "elsewhere" and handling.looks_for_writes:
+        if answer == "nothing" and handling.looks_for_writes:
             self._invocation.log("warn", ELSEWHERE, {"message_id": message.record["messageId"]})
         handling.looks_for_writes &= answer == "proven"
         message.is_committing = True
