@@ -610,7 +610,7 @@ BEGIN
     ) THEN
         RETURN 'wrote';
     END IF;
-    RETURN CASE WHEN pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id() THEN 'elsewhere' ELSE 'proven' END;
+    RETURN 'nothing';
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.publish(destination text, body text, attributes jsonb DEFAULT '{}'::jsonb, group_id text DEFAULT NULL::text, delay_seconds integer DEFAULT 0, trace text DEFAULT NULL::text, fresh_id boolean DEFAULT false, maximum_size integer DEFAULT NULL::integer, OUT id uuid, OUT row_id uuid)

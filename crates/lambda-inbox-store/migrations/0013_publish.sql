@@ -20,9 +20,14 @@ END $$;
 
 INSERT INTO lambda_inbox.migration (version, description) VALUES (13, 'publish') ON CONFLICT DO NOTHING;
 
--- The salt is not random, because a backup from before this migration must get the same salt when it is migrated again.
+-- The salt is not random, so that a backup from before this migration gets the same salt when it is migrated again. That holds
+-- only if the backup has the table migration, which tables made by hand from files 1 to 5 lack. The schema's name tells apart two
+-- schemas that one transaction has installed.
 INSERT INTO lambda_inbox.outbox_salt (salt)
-SELECT to_char(min(installed_on) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US') FROM lambda_inbox.migration
+SELECT to_char(min(installed_on) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US ') || (
+    SELECT nspname FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
+    WHERE pg_class.oid = 'lambda_inbox.outbox_salt'::regclass)
+FROM lambda_inbox.migration
 HAVING NOT EXISTS (SELECT FROM lambda_inbox.outbox_salt);
 
 -- The id of the publication with this number that a handler makes to this destination. The first four arguments are those of

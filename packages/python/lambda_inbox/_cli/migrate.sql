@@ -1324,8 +1324,7 @@ END $_______________________________________________________________$;
 -- Fails unless the open transaction is still the one of claim_message(), and lets it commit. If the COMMIT is in the same query
 -- and the query succeeds, the claim has committed. Otherwise only look_up() can tell.
 --
--- With looks_for_writes it answers 'wrote' if the transaction has written to a table that is not the inbox's. If it has not, and
--- a younger transaction has ended meanwhile, it answers 'elsewhere': the handler may have written on another connection.
+-- With looks_for_writes it answers 'wrote' if the transaction has written to a table that is not the inbox's, and else 'nothing'.
 CREATE OR REPLACE FUNCTION "lambda_inbox".prove(transaction_id text, looks_for_writes boolean) RETURNS text
 LANGUAGE plpgsql AS $_______________________________________________________________$
 BEGIN
@@ -1345,7 +1344,7 @@ BEGIN
     ) THEN
         RETURN 'wrote';
     END IF;
-    RETURN CASE WHEN pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id() THEN 'elsewhere' ELSE 'proven' END;
+    RETURN 'nothing';
 END $_______________________________________________________________$;
 
 -- Like has_committed(), and compares the bodies: 'new', 'duplicate' or 'mismatch'. Two fingerprints agree if they share a
@@ -1484,9 +1483,14 @@ END $_______________________________________________________________$;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (13, 'publish') ON CONFLICT DO NOTHING;
 
--- The salt is not random, because a backup from before this migration must get the same salt when it is migrated again.
+-- The salt is not random, so that a backup from before this migration gets the same salt when it is migrated again. That holds
+-- only if the backup has the table migration, which tables made by hand from files 1 to 5 lack. The schema's name tells apart two
+-- schemas that one transaction has installed.
 INSERT INTO "lambda_inbox".outbox_salt (salt)
-SELECT to_char(min(installed_on) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US') FROM "lambda_inbox".migration
+SELECT to_char(min(installed_on) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US ') || (
+    SELECT nspname FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
+    WHERE pg_class.oid = '"lambda_inbox".outbox_salt'::regclass)
+FROM "lambda_inbox".migration
 HAVING NOT EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
 
 -- The id of the publication with this number that a handler makes to this destination. The first four arguments are those of
