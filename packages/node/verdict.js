@@ -65,7 +65,8 @@ function committedByHandler({ outcome, claimed, isDuplicate, error }) {
 }
 
 /** @type {(message: Message) => Verdict} */
-function rolledBack({ error, hasReturned, isDuplicate, isInDoubt, wasStopped }) {
+function rolledBack({ claimed, error, hasReturned, isDuplicate, isInDoubt, wasStopped }) {
+  if (!claimed && error && (isDisconnect(error) || hasState(error, /^53300$/))) return { outcome: 'not_started', reason: reason(error, 0) };
   /** @type {(why: string) => Verdict} */
   const violation = (why) => ({ outcome: 'failed', reason: `BoundaryViolation: ${why}`, isBug: true, isViolation: true });
   if (hasState(error, /^25P02$/)) return violation(SWALLOWED);

@@ -1,0 +1,150 @@
+'use strict';
+
+// Handlers and setups that only Node's clients allow. test_node_transactions.py runs this file.
+
+const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const { connect, createServer } = require('node:net');
+const { test } = require('node:test');
+const { createInbox } = require('lambda-inbox');
+const { batchOf, deliver, lambdaContext, sqsEvent } = require('lambda-inbox/testing');
+const { Pool } = require('pg');
+const { book, outcomes, shop } = require('./forms');
+const clients = require('./short-clients');
+
+const QUEUE = 'arn:aws:sqs:eu-central-1:123456789012:parcels';
+const inboxOn = (db) => createInbox('short', db, { logger: console });
+const orders = (...ids) => batchOf(...ids.map((id) => sqsEvent({ id })));
+const insert = (id) => `INSERT INTO booking VALUES ('${id}')`;
+
+/** The client is closed after the test. */
+async function open(t, name, max = 3) {
+  const client = await clients[name](shop.database.url, max);
+  const db = client.db.$client ?? client.db;
+  t.after(() => (db.$disconnect ?? db.destroy ?? db.end ?? db.close).call(db));
+  return client;
+}
+
+test('a list of queries that the handler returns is run', async (t) => {
+  const { db } = await open(t, 'postgres');
+  const handler = inboxOn(db).handler(({ body }, tx) => [tx`INSERT INTO booking VALUES (${body.id})`, tx.unsafe(insert('second'))]);
+  assert.deepEqual(outcomes(await deliver(handler, orders('first'))), ['processed']);
+  assert.deepEqual(await shop.booked(), ['first', 'second']);
+});
+
+test('a query that never runs because its await is missing is named in a warning', async (t) => {
+  const { db } = await open(t, 'drizzle on pg');
+  await deliver(inboxOn(db).handler(async (_, tx) => void tx.execute(insert('lost'))), orders('a'));
+  assert.match(shop.logged, /written nothing through tx.*awaits its queries/);
+});
+
+test('a generator is refused', () => {
+  assert.throws(() => inboxOn(shop.pool).handler(async function* () {}), /takes a function/);
+});
+
+test('a publication without await is stored, or fails its message', async () => {
+  const inbox = inboxOn(shop.pool);
+  const handler = inbox.handler(async ({ body }, tx) => {
+    await book(body, tx);
+    const published = inbox.publish(tx, QUEUE, { amount: body.id === 'good' ? 1 : NaN });
+    if (body.id === 'caught') await published.catch(() => {});
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('good', 'forgotten', 'caught'))), ['processed', 'failed, retried', 'processed']);
+  assert.deepEqual(await shop.booked(), ['caught', 'good']);
+  assert.deepEqual((await shop.database.takePublished()).map(({ body }) => body), [{ amount: 1 }]);
+});
+
+test('a query of postgres.js that is sent late stays out of the next transaction', async (t) => {
+  const { db } = await open(t, 'postgres');
+  let late;
+  const handler = inboxOn(db).handler(async ({ body }, tx) => {
+    if (late) await assert.rejects(late, /transaction has ended/);
+    late ??= tx.unsafe(insert('late'));
+    await tx.unsafe(insert(body.id));
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
+  assert.deepEqual(await shop.booked(), ['a', 'b']);
+});
+
+test("a stopped handler's query keeps no lock from the next message", async (t) => {
+  const run = async (name, lock) => {
+    const client = await open(t, name);
+    const handler = inboxOn(client.db).handler(async ({ body }, tx) => {
+      await client.run(tx, `SET LOCAL statement_timeout = 0`);
+      await client.run(tx, `SELECT CAST(pg_advisory_xact_lock(${lock}) AS text)`);
+      await client.run(tx, body.id === 'slow' ? 'SELECT CAST(pg_sleep(60) AS text)' : insert(name));
+    });
+    const event = orders('slow', 'next');
+    const { batchItemFailures } = await handler(event, lambdaContext({ timeoutMs: 6000 }));
+    assert.deepEqual(batchItemFailures, [{ itemIdentifier: event.Records[0].messageId }], name);
+  };
+  await Promise.all(Object.keys(clients).filter((name) => name !== 'own').map(run));
+});
+
+test('a pg that does not tell its status refuses a write after a ROLLBACK too', async (t) => {
+  const pool = new Pool({ connectionString: shop.database.url }).on('connect', (client) => (client.getTransactionStatus = undefined));
+  t.after(() => pool.end());
+  const handler = inboxOn(pool).handler((_, tx) => tx.query('ROLLBACK').then(() => tx.query(insert('late'))));
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['failed, retried']);
+  assert.deepEqual(await shop.booked(), []);
+});
+
+test("Drizzle's connection is not used again if its ROLLBACK has timed out", async (t) => {
+  const pool = new Pool({ connectionString: shop.database.url, max: 1, query_timeout: 1000 });
+  t.after(() => pool.end());
+  const db = require('drizzle-orm/node-postgres').drizzle(pool);
+  const handler = inboxOn(db).handler(({ body }, tx) => tx.execute(body.id === 'slow' ? 'SELECT pg_sleep(5)' : insert(body.id)));
+  assert.deepEqual(outcomes(await deliver(handler, orders('slow', 'next'))), ['failed, retried', 'processed']);
+});
+
+test('a subscriber of TypeORM may write before the COMMIT', async (t) => {
+  const { db } = await open(t, 'typeorm');
+  db.subscribers.push({ beforeTransactionCommit: ({ queryRunner }) => queryRunner.query(insert('audit')) });
+  await deliver(inboxOn(db).handler((_, tx) => tx.query(insert('a'))), orders('a'));
+  assert.deepEqual(await shop.booked(), ['a', 'audit']);
+});
+
+test("Sequelize's replica is never asked", async (t) => {
+  const { Sequelize } = require('sequelize');
+  const { hostname: host, port, username, password, pathname } = new URL(shop.database.url);
+  const write = { host, port, username, password, database: pathname.slice(1) };
+  const replication = { write, read: [{ ...write, database: 'postgres' }] };
+  const db = new Sequelize({ dialect: 'postgres', logging: false, replication, query: { nest: true } });
+  t.after(() => db.close());
+  const handler = inboxOn(db).handler((_, transaction) => db.query(insert('a'), { transaction }));
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['processed']);
+});
+
+test('a role that may not use the schema is named in the reason', async () => {
+  const [{ reason }] = await deliver(inboxOn(shop.pool).handler((_, tx) => tx.query('SET LOCAL ROLE pg_monitor')), orders('a'));
+  assert.match(reason, /grant that role USAGE/);
+});
+
+test('the table is not asked about messages that never started', async (t) => {
+  const asked = [];
+  const logger = { logQuery: (sql) => asked.push(sql.match(/look_up/g)?.length) };
+  const db = require('drizzle-orm/node-postgres').drizzle(shop.pool, { logger });
+  t.mock.timers.enable({ apis: ['Date'], now: Date.now() });
+  // The second handler uses up the time.
+  const handler = inboxOn(db).handler(({ body }) => t.mock.timers.tick(body.id === 'b' ? 29_000 : 0));
+  await handler(orders('a', 'b', 'c', 'd'), lambdaContext({ timeoutMs: 30_000 }));
+  assert.deepEqual(asked.filter(Boolean), [4, 2]);
+});
+
+test('a connection that goes silent in a query of ours is replaced', async (t) => {
+  const url = new URL(shop.database.url);
+  const server = { host: url.hostname, port: url.port };
+  let silences = 1;
+  const relay = createServer((client) => {
+    const upstream = connect(server);
+    upstream.on('error', () => {}).pipe(client);
+    client.on('error', () => {}).on('close', () => upstream.destroy());
+    client.on('data', (bytes) => (bytes.includes('look_up') && silences-- > 0) || upstream.write(bytes));
+  });
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  Object.assign(url, { hostname: '127.0.0.1', port: relay.address().port });
+  const pool = new Pool({ connectionString: url.href, max: 1 });
+  t.after(() => Promise.all([pool.end(), relay.close()]));
+  const handler = inboxOn(pool).handler(({ body }, tx) => book(body, tx));
+  assert.deepEqual(await handler(orders('a'), lambdaContext({ timeoutMs: 4000 })), { batchItemFailures: [] });
+});
