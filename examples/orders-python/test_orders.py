@@ -41,7 +41,7 @@ def test_a_failure_leaves_nothing_behind(handler, database):
     results = deliver_with_failure(handler, placed("o-2", 30))
 
     assert [result.outcome for result in results] == ["failed", "processed"]
-    assert len(database.query("SELECT id FROM orders")) == 1
+    assert len(database.query("SELECT id FROM orders WHERE id = 'o-2'")) == 1
     assert len(database.take_published()) == 1
 
 

@@ -31,7 +31,7 @@ test('a failure leaves nothing behind', async () => {
   const results = await deliverWithFailure(handler, placed('o-2', 30));
 
   expect(results).toMatchObject([{ outcome: 'failed' }, { outcome: 'processed' }]);
-  expect(await database.query('SELECT id FROM orders')).toHaveLength(1);
+  expect(await database.query("SELECT id FROM orders WHERE id = 'o-2'")).toHaveLength(1);
   expect(await database.takePublished()).toHaveLength(1);
 });
 

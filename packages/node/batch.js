@@ -22,6 +22,7 @@ const { checkName } = require('./shared-name');
 async function run(invocation, event, prepare) {
   const { reading, sqs, retryPauseMaxSeconds: maxSeconds } = invocation.settings;
   const { messages, isWhole } = read(event, reading);
+  await invocation.context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
   if (isWhole || messages.some(({ key }) => key)) await prepare?.(invocation);
   if (isWhole) {
     await runWhole(invocation, messages).finally(invocation.send);

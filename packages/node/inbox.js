@@ -65,6 +65,7 @@ function createInbox(consumer, db, options = {}) {
           const published = [];
           if (Object(tx) === tx) runs.set(tx, { trace: /** @type {any} */ (message.record.attributes)?.AWSTraceHeader || undefined, published });
           const result = await handle(messageOf(consumer, message, body, context), tx);
+          if (/** @type {any} */ (result)?.batchItemFailures?.length) throw new Error('the handler has returned batchItemFailures; throw an error instead');
           // Most clients send a query only when it is awaited, and postgres.js lets a transaction return a list of them.
           await Promise.all([...(Array.isArray(result) ? result : []), ...published.filter(({ isAwaited }) => !isAwaited)]);
         },
@@ -78,7 +79,8 @@ function createInbox(consumer, db, options = {}) {
           query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
           rollBack: async () => {},
           worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
-          send: () => send(invocation.ends),
+          // The test helper never sends.
+          send: /** @type {any} */ (context)?.lambdaInbox ? undefined : () => send(invocation.ends),
         };
         return run(invocation, event);
       };
@@ -123,7 +125,12 @@ function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body
   };
   // If the body is no text, the handler must read record.bytes. The record's getter throws an error that says so.
   const asText = { get: () => record.body, enumerable: false };
+  Object.defineProperty(message, 'Records', { get: isNoEvent });
   return Object.defineProperties(/** @type {any} */ (message), message.text === undefined ? { body: asText, text: asText } : {});
+}
+
+function isNoEvent() {
+  throw new TypeError("a handler takes (message, tx), not (event, context): it gets one message and its transaction, and Lambda's context is message.context");
 }
 
 module.exports = { createInbox };

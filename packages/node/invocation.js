@@ -14,7 +14,7 @@ const { OUTSIDE_OF_LAMBDA_MS } = require('./messages');
  * @property {string} consumer
  * @property {Settings} settings
  * @property {Log} log
- * @property {any} context Lambda's. The command `invoke` and the test helper add `printOutcome`.
+ * @property {any} context Lambda's. The command `invoke` adds `printOutcome`, and the test helper also `lambdaInbox`.
  * @property {number} time How long it may take.
  * @property {number} ends
  * @property {boolean} runsTransactions Whether the package begins and commits them, and not the handler.

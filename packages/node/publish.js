@@ -31,6 +31,7 @@ async function publish(run, destination, body, options, trace) {
     throw new TypeError(`publish has no option "${name}"; it has group, delaySeconds, attributes, maximumMessageSize and freshId`);
   }
   const address = addressOf(destination);
+  if (!destination) throw new TypeError('the destination is empty or undefined: is its variable set?');
   // The error does not quote it, because it is the body if the arguments were swapped.
   if (!address) {
     throw new TypeError(

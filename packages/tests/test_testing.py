@@ -3,6 +3,7 @@
 import os
 
 import forms
+import psycopg
 from forms import book, outcomes
 
 # isort: split
@@ -83,6 +84,10 @@ class Short(EachForm, forms.ShortForm):
             deliver(lambda event, context: handler(event, context) and None, sqs_event({"id": "a"}))
         with self.assertRaisesRegex(RuntimeError, "pass the event and the context"):
             deliver(lambda event, _: handler(event, LambdaContext()), sqs_event({"id": "a"}))
+
+    def test_a_function_on_another_database_is_refused_before_its_handler_runs(self):
+        handler = create_inbox("early", lambda: psycopg.connect(self.database.url, dbname="postgres")).handler(lambda message, tx: self.fail())
+        self.assertRaisesRegex(RuntimeError, "inside the block of create_database", deliver, handler, sqs_event({}))
 
     def test_a_dropped_database_is_gone_and_database_url_is_as_before(self):
         with create_database() as other:

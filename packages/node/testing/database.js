@@ -7,13 +7,15 @@ const { migrate } = require('../migrate');
 const { withConnection } = require('../migrate/connect');
 const { schemaName } = require('../migrate/script');
 
+const PREFIX = 'lambda_inbox_test_';
+
 /**
  * See index.d.ts.
  * @type {typeof import('./index.js').createDatabase}
  */
 async function createDatabase(server = process.env.DATABASE_URL) {
   if (!server) throw new Error('tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(npx lambda-inbox sandbox)`');
-  const name = `lambda_inbox_test_${crypto.randomBytes(8).toString('hex')}`;
+  const name = `${PREFIX}${crypto.randomBytes(8).toString('hex')}`;
   const url = server.trim().replace(/^(\w+:\/\/[^/?]*)[^?]*/, `$1/${name}`);
   const outbox = `"${schemaName()}".outbox`;
   await withConnection(server, (run) => run(`CREATE DATABASE ${name}`));
@@ -31,6 +33,15 @@ async function createDatabase(server = process.env.DATABASE_URL) {
   };
   await migrate(url).catch((error) => drop().then(() => Promise.reject(error)));
   return { url, query, takePublished, drop };
+}
+
+/**
+ * A function that was imported before `createDatabase` would write to the user's real database.
+ * @param {() => Promise<unknown>} ask Returns the name of the function's database.
+ */
+async function checkDatabase(ask) {
+  if (!process.env.DATABASE_URL?.includes(`/${PREFIX}`) || String(await ask()).startsWith(PREFIX)) return;
+  throw new Error("the function does not use the test's database: import it after createDatabase(), with `await import('./index.js')`");
 }
 
 /**
@@ -57,4 +68,4 @@ function decoded(text) {
   }
 }
 
-module.exports = { createDatabase };
+module.exports = { checkDatabase, createDatabase };

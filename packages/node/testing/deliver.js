@@ -2,6 +2,7 @@
 
 // Calls the user's function as Lambda does, and collects each message's outcome. index.d.ts describes each function.
 
+const { checkDatabase } = require('./database');
 const { lambdaContext } = require('./events');
 
 /** @import * as Testing from './index.js' */
@@ -27,7 +28,7 @@ async function deliverTwice(handler, event, options) {
 
 /** @type {typeof Testing.deliverWithFailure} */
 async function deliverWithFailure(handler, event, options) {
-  const first = await invoke(handler, copyOf(event, 0), { ...lambdaContext(options), lambdaInbox: { failsBeforeCommit: true } });
+  const first = await invoke(handler, copyOf(event, 0), lambdaContext(options), true);
   if (first.some(({ outcome }) => outcome === 'processed')) {
     throw new Error('a message has committed although it was to fail: migrate the database, and pass the whole context on to the inbox');
   }
@@ -49,8 +50,8 @@ function copyOf(event, earlierDeliveries) {
   return copy;
 }
 
-/** @type {(handler: Testing.LambdaFunction, event: unknown, context: object) => Promise<Testing.Result[]>} */
-async function invoke(handler, event, context) {
+/** @type {(handler: Testing.LambdaFunction, event: unknown, context: object, failsBeforeCommit?: boolean) => Promise<Testing.Result[]>} */
+async function invoke(handler, event, context, failsBeforeCommit = false) {
   /** @type {Omit<Testing.Result, 'isRetried'>[]} */
   const results = [];
   /** @type {(id: string, outcome: Testing.Outcome, reason?: string) => void} */
@@ -60,7 +61,7 @@ async function invoke(handler, event, context) {
   /** @type {any} */
   let response;
   try {
-    response = await handler(event, { ...context, printOutcome }, () => {});
+    response = await handler(event, { ...context, printOutcome, lambdaInbox: { failsBeforeCommit, checkDatabase } }, () => {});
   } catch (/** @type {any} */ error) {
     // Other sources than SQS take no single record back.
     if (error?.name === 'LambdaInbox.Incomplete') return results.map((result) => ({ ...result, isRetried: true }));

@@ -26,6 +26,8 @@ async def _run(invocation: Invocation, event: object, prepare: Callable[[Invocat
     """`prepare` runs before the first question about a key."""
     settings = invocation.settings
     messages, is_whole = read_event(event, settings.reading)
+    if invocation.is_a_test:
+        await invocation.context.check_database(lambda: _insist(invocation, "SELECT CAST(current_database() AS text)"))
     if prepare and (is_whole or any(message.key for message in messages)):
         await prepare(invocation)
     if is_whole:

@@ -93,7 +93,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
                 return await _run(invocation, event)
             finally:
                 _trace.set(None)
-                await self._send(invocation.ends)
+                if not invocation.is_a_test:
+                    await self._send(invocation.ends)
 
         @wraps(handler)
         def function(event: Any, context: Any = None) -> Any:

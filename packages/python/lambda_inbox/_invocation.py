@@ -45,4 +45,5 @@ class Invocation:
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA
         self.ends = time.monotonic() + self.total
         # The helper for tests sets it.
+        self.is_a_test = getattr(context, "is_a_test", False) is True
         self.fails_before_commit = getattr(context, "fails_before_commit", False) is True

@@ -52,6 +52,8 @@ async def publish(
     maximum_message_size: int | None = None,
     fresh_id: bool = False,
 ) -> Published:
+    if not destination:
+        raise ValueError("the destination is empty or None: is its variable set?")
     # The error does not quote it, because it is the body if the arguments were swapped.
     if not (address := address_of(destination)):
         raise ValueError(

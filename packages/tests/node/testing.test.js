@@ -68,6 +68,12 @@ test('a wrapper that loses the response or the context is named', async () => {
   await assert.rejects(deliver((event) => handler(event, testing.lambdaContext()), sqsEvent({})), /pass the event and the whole context/);
 });
 
+test('a function on another database is refused before its handler runs', async (t) => {
+  const pool = new (require('pg').Pool)({ connectionString: shop.database.url.replace(/lambda_inbox_test_\w+/, 'postgres') });
+  t.after(() => pool.end());
+  await assert.rejects(deliver(createInbox('early', pool).handler(assert.fail), sqsEvent({})), /import it after createDatabase/);
+});
+
 test('a dropped database is gone, and DATABASE_URL is as before', async () => {
   const other = await createDatabase();
   assert.equal(process.env.DATABASE_URL, other.url);

@@ -38,6 +38,14 @@ test('a query that never runs because its await is missing is named in a warning
   assert.match(shop.logged, /written nothing through tx.*awaits its queries/);
 });
 
+test('a handler for a whole event fails with the fix', async () => {
+  const run = (handler) => deliver(inboxOn(shop.pool).handler(handler), orders('a'));
+  const [reads] = await run((event) => event.Records.forEach(book));
+  const [returns] = await run(({ id }) => ({ batchItemFailures: [{ itemIdentifier: id }] }));
+  assert.match(reads.reason, /takes \(message, tx\)/);
+  assert.deepEqual([returns.isRetried, /throw an error instead/.test(returns.reason)], [true, true]);
+});
+
 test('a generator is refused', () => {
   assert.throws(() => inboxOn(shop.pool).handler(async function* () {}), /takes a function/);
 });

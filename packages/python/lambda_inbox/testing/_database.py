@@ -6,7 +6,7 @@ import json
 import os
 import re
 import secrets
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
@@ -14,6 +14,8 @@ from typing import Any
 from .._connect import connect
 from .._script import schema_name
 from ..migrate import migrate
+
+PREFIX = "lambda_inbox_test_"
 
 
 @contextmanager
@@ -28,7 +30,7 @@ def create_database(server: str | None = None) -> Iterator[Database]:
     server = server or os.environ.get("DATABASE_URL")
     if not server:
         raise RuntimeError("tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(python -m lambda_inbox sandbox)`")
-    name = f"lambda_inbox_test_{secrets.token_hex(8)}"
+    name = f"{PREFIX}{secrets.token_hex(8)}"
     url = re.sub(r"^([\w+]+://[^/?]*)[^?]*", rf"\1/{name}", server.strip())
     with connect(server) as run:
         run(f"CREATE DATABASE {name}")
@@ -69,6 +71,12 @@ class Database:
             "SELECT destination, body, attributes::text, group_id FROM taken ORDER BY published_at, ctid"
         )
         return [Published(row["destination"], _decoded(row["body"]), json.loads(row["attributes"]), row["group_id"]) for row in rows]
+
+
+async def check_database(ask: Callable[[], Awaitable[object]]) -> None:
+    """A function that was imported before `create_database` would write to the user's real database."""
+    if f"/{PREFIX}" in os.environ.get("DATABASE_URL", "") and not str(await ask()).startswith(PREFIX):
+        raise RuntimeError("the function does not use the test's database: import it inside the block of create_database()")
 
 
 @contextmanager

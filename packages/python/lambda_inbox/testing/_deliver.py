@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from .. import Incomplete
+from ._database import check_database
 from ._events import Event, LambdaContext
 
 Function = Callable[[Any, Any], Any]
@@ -57,6 +58,9 @@ def deliver_with_failure(function: Function, event: Event, *, timeout: float = 3
 
 
 class _Recorder(LambdaContext):
+    is_a_test = True
+    check_database = staticmethod(check_database)
+
     def __init__(self, timeout: float, fails_before_commit: bool = False) -> None:
         super().__init__(timeout)
         self.fails_before_commit = fails_before_commit
