@@ -23,7 +23,10 @@ const ANSWER_MAX_MS = 10_000;
 
 const PUBLISH_TAKES_TX = 'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
 
-/** A promise that knows whether anybody waits for it. A publication without `await` must still be stored before the COMMIT. */
+/**
+ * A promise that knows whether anybody waits for it. A publication without `await` must still be stored before the COMMIT.
+ * @extends {Promise<any>}
+ */
 class Watched extends Promise {
   isAwaited = false;
 
@@ -44,7 +47,7 @@ function createInbox(consumer, db, options = {}) {
 
   /**
    * What `publish` knows of the handler that has a `tx`.
-   * @type {WeakMap<object, { trace?: string, published: Watched[] }>}
+   * @type {WeakMap<any, { trace?: string, published: Watched[] }>}
    */
   const runs = new WeakMap();
   /** @param {number} [ends] */

@@ -1,6 +1,7 @@
 """The short form with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
 
 import threading
+import time
 
 import emulator
 import psycopg
@@ -147,6 +148,11 @@ class EachClient(SideBySide):
                 self.assertIn("error", function.invoke({"Records": [during]}, seconds=3))
             finally:
                 server.execute(f"ALTER DATABASE {function.database.name} ALLOW_CONNECTIONS true")
+        # postgres.js repeats its last error until it tries to connect again.
+        for _ in range(100 if "postgres" in function.client else 0):
+            if "error" not in function.invoke({"Records": [before]}):
+                break
+            time.sleep(0.1)
         self.assert_back(function, [during], [])
         self.assert_booked(function, before, during)
 

@@ -58,12 +58,9 @@ const states = new WeakMap();
  * @type {(client: any) => { isIdle: boolean }}
  */
 function stateOf(client) {
-  let state = states.get(client);
-  if (!state) {
-    const created = (state = { isIdle: false });
-    states.set(client, created);
-    client.connection?.on('readyForQuery', ({ status }) => (created.isIdle = status === 'I'));
-  }
+  const state = states.get(client) ?? { isIdle: false };
+  if (!states.has(client)) client.connection?.on('readyForQuery', ({ status }) => (state.isIdle = status === 'I'));
+  states.set(client, state);
   return state;
 }
 

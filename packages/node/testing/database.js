@@ -41,7 +41,7 @@ async function createDatabase(server = process.env.DATABASE_URL) {
  */
 async function checkDatabase(ask) {
   if (!process.env.DATABASE_URL?.includes(`/${PREFIX}`) || String(await ask()).startsWith(PREFIX)) return;
-  throw new Error("the function does not use the test's database: import it after createDatabase(), with `await import('./index.js')`");
+  throw new Error("the function does not use the test's database: import it after createDatabase(), by a dynamic import");
 }
 
 /**
