@@ -190,7 +190,16 @@ function checkConsumer(consumer) {
   }
 }
 
+/**
+ * Why this key may have come with another body.
+ * @type {(key: Key | undefined) => string}
+ */
+function causeOfMismatch(key) {
+  if (key?.source === 'outbox') return "the sender's handler ran again and published another body; do not resend this message, or it is booked twice";
+  return 'the producer has changed the message (see mayDiffer), the key is too coarse, or its numbers start over (see the mismatch policy)';
+}
+
 module.exports = {
-  PART_RULE, byAttribute, byMessageId, checkConsumer, fits, givenIds, idOf, idempotencyKey, isBlank, isNil, isPlain, isStorable, keyOf,
-  storedId, uuid5,
+  PART_RULE, byAttribute, byMessageId, causeOfMismatch, checkConsumer, fits, givenIds, idOf, idempotencyKey, isBlank, isNil, isPlain,
+  isStorable, keyOf, storedId, uuid5,
 };

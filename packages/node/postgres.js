@@ -3,7 +3,7 @@
 // Asks the inbox which messages have committed, and whether with the same body.
 
 const { formerKeys } = require('./former');
-const { isPlain } = require('./key');
+const { causeOfMismatch, isPlain } = require('./key');
 const { isOpen } = require('./messages');
 const { count } = require('./report');
 const { isUnstorable, reason, withFix } = require('./setup');
@@ -16,8 +16,6 @@ const { first, fromHex, literal, schema } = require('./sql');
 /** @import { Message } from './messages.js' */
 
 /** @typedef {{ message: Message, key: FormerKey }} Question */
-
-const MISMATCH = 'the same key was committed for another body: the key is too coarse, or its numbers start over (see the mismatch policy)';
 
 /**
  * Asks, outside of any transaction, about the messages that have run and are not proven to have committed.
@@ -116,7 +114,8 @@ function answerSql({ consumer, comparesBodies }, { message, key }) {
 function mismatched({ settings, runsTransactions }, message) {
   const policy = settings.mismatch ?? (runsTransactions || message.item ? 'report' : 'skip');
   const wasRejected = !settings.mismatch && message.claimed === 'no' && message.error;
-  Object.assign(message, { outcome: 'mismatch', done: policy === 'skip' && !wasRejected, error: Object.assign(new Error(MISMATCH), { name: 'Mismatch' }) });
+  const error = Object.assign(new Error(`the same key was committed for another body: ${causeOfMismatch(message.key)}`), { name: 'Mismatch' });
+  Object.assign(message, { outcome: 'mismatch', done: policy === 'skip' && !wasRejected, error });
 }
 
 /** @type {(invocation: Invocation) => Promise<boolean>} */

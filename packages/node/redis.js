@@ -4,7 +4,7 @@
 
 const { randomUUID } = require('./builtin').crypto;
 const { agrees } = require('./fingerprint');
-const { checkConsumer, idempotencyKey } = require('./key');
+const { causeOfMismatch, checkConsumer, idempotencyKey } = require('./key');
 const { textLog } = require('./log');
 const { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, read, readingOf, split } = require('./messages');
 const { mismatchOf, warnOfVariables } = require('./options');
@@ -185,7 +185,7 @@ function explain(consumer, message, claim, logsDuplicates) {
     else if (claim.state === 'running') say('failed', 'comes back, because its handler has not ended in time; it keeps its claim');
     else say('unknown', 'has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN');
   } else if (claim.state === 'done' && isMismatch(message, claim)) {
-    const why = 'the same key was marked for another body; the key is too coarse, or its numbers start over';
+    const why = `the same key was marked for another body: ${causeOfMismatch(message.key)}`;
     if (message.done) say('mismatch', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${why}`, console.warn);
     else say('mismatch', `is a mismatch and comes back: ${why}`);
   } else if (message.done) say('duplicates', logsDuplicates && 'was processed before, and is skipped', console.info);

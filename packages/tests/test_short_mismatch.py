@@ -24,6 +24,14 @@ class Mismatch(SideBySide):
             self.assert_back(function, batch, [other], options=BY_ID)
             self.assert_booked(function, first)
             self.assertEqual([function.report(it)["outcome"] for it in (other, resent)], ["mismatch", "duplicate"])
+            self.assertIn("the producer has changed the message", function.report(other)["reason"])
+
+    @for_each
+    def test_the_reason_says_not_to_resend_a_message_from_an_outbox(self, function):
+        attributes = {"inbox-id": {"dataType": "String", "stringValue": "ffff1234-5678-7abc-8def-0123456789ab"}}
+        first, rerun = (message(invoice=number) | {"messageAttributes": attributes} for number in (1, 2))
+        self.assert_back(function, [first, rerun], [rerun])
+        self.assertRegex(function.report(rerun)["reason"], "the sender's handler ran again.*do not resend")
 
     @for_each
     def test_a_field_that_may_differ_makes_none(self, function):

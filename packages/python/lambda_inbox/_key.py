@@ -109,6 +109,15 @@ def check_consumer(consumer: object) -> None:
         raise ValueError("the consumer's name must be 1 to 128 letters, digits and - _ . : /")
 
 
+def cause_of_mismatch(key: Key | None) -> str:
+    """Why this key may have come with another body."""
+    if key and key.source == "outbox":
+        return "the sender's handler ran again and published another body; do not resend this message, or it is booked twice"
+    return (
+        "the producer has changed the message (see may_differ), the key is too coarse, or its numbers start over (see the mismatch policy)"
+    )
+
+
 def is_plain(text: str) -> bool:
     """Whether each database takes this text, whatever its encoding."""
     return text.isascii() and text.isprintable()

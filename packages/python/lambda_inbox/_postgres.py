@@ -10,13 +10,11 @@ from typing import Any
 from ._driver import _execute, _first, _roll_back
 from ._former import FormerKey, former_keys
 from ._invocation import Invocation
-from ._key import Key, is_plain
+from ._key import Key, cause_of_mismatch, is_plain
 from ._messages import Message
 from ._report import _count, _text
 from ._setup import FIX, Unusable, first_line, is_unstorable, name_the_fix
 from ._sql import answer_sql, answers_sql, can_compare_sql
-
-MISMATCH = "the same key was committed for another body: the key is too coarse, or its numbers start over (see the mismatch policy)"
 
 
 class Mismatch(Exception):
@@ -100,7 +98,8 @@ def _note_mismatch(invocation: Invocation, message: Message) -> None:
     chosen = invocation.settings.mismatch
     policy = chosen or ("report" if invocation.runs_transactions or message.item else "skip")
     was_rejected = not chosen and message.claimed == "no" and message.error is not None
-    message.outcome, message.done, message.error = "mismatch", policy == "skip" and not was_rejected, Mismatch(MISMATCH)
+    message.outcome, message.done = "mismatch", policy == "skip" and not was_rejected
+    message.error = Mismatch(f"the same key was committed for another body: {cause_of_mismatch(message.key)}")
 
 
 async def can_compare_bodies(invocation: Invocation) -> bool:

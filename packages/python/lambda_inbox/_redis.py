@@ -20,7 +20,7 @@ from ._deadline import Stopped, _stopped_after
 from ._fingerprint import agrees
 from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE
 from ._item import Record
-from ._key import check_consumer, idempotency_key
+from ._key import cause_of_mismatch, check_consumer, idempotency_key
 from ._lanes import _share
 from ._log import log, log_of
 from ._messages import Message, _place, read_event
@@ -246,7 +246,7 @@ def _explain(message: Message, claim: _Claim | None) -> tuple[str, int, str]:
     if message.done and claim.runner is message:
         return "ignored" if message.is_ignored else "processed", INFO, ""
     if claim.state == "done" and claim.is_for_another_body(message):
-        why = "the same key was marked for another body; the key is too coarse, or its numbers start over"
+        why = f"the same key was marked for another body: {cause_of_mismatch(message.key)}"
         if message.done:
             return "mismatch", WARNING, f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
         return "mismatch", ERROR, f"is a mismatch and comes back: {why}"

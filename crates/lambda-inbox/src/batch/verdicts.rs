@@ -2,6 +2,7 @@
 
 use crate::deadline::Deadline;
 use crate::handler::HandlerError;
+use crate::key::OUTBOX;
 use crate::outcome::{Mark, Outcome, Verdict};
 use crate::settings::MismatchPolicy;
 use lambda_inbox_connect::chain;
@@ -32,9 +33,18 @@ impl Verdict {
         let Some(other) = other_body else {
             return Self::duplicate();
         };
+        let cause = match entry.key.source() {
+            OUTBOX => {
+                "the sender's handler ran again and published another body; do not resend this \
+                 message, or it is booked twice"
+            }
+            _ => {
+                "the producer has changed the message (see may_differ), the key is too coarse, or \
+                 its numbers start over (see the mismatch policy)"
+            }
+        };
         let reason = format!(
-            "the same key was committed for another body (fingerprint {other}, this one has {}): the \
-         key is too coarse, or its numbers start over (see the mismatch policy)",
+            "the same key was committed for another body (fingerprint {other}, this one has {}): {cause}",
             entry.fingerprint
         );
         let verdict = Self::new(Outcome::Mismatch, reason);

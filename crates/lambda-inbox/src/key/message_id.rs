@@ -16,7 +16,7 @@ const STAMP: &str = "inbox-redrive";
 pub(crate) const OUTBOX_ID: &str = "inbox-id";
 
 /// The source of keys that an outbox has given.
-const OUTBOX: &str = "outbox";
+pub(crate) const OUTBOX: &str = "outbox";
 
 /// In seconds since 1970. A lasting id has a later time, which means nothing: see `migrations/0013_publish.sql`.
 const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);

@@ -59,7 +59,7 @@ pub use json_pointer::JsonPointer;
 pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
-pub(crate) use message_id::{OUTBOX_ID, by_message_id, time_of_a_lasting_id};
+pub(crate) use message_id::{OUTBOX, OUTBOX_ID, by_message_id, time_of_a_lasting_id};
 pub(crate) use weak::Weak;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};
