@@ -100,7 +100,9 @@ fn tell(answer: &OutboxAnswer) {
     }
     let unsent = &answer.unsent;
     if unsent.is_empty() {
-        println!("Nothing in the outbox has failed.");
+        println!(
+            "Nothing in the outbox has failed. Messages may still wait for a sender: `inboxctl doctor` reports old ones, and `inboxctl relay` sends them."
+        );
     }
     for it in unsent {
         println!(
