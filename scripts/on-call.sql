@@ -20,9 +20,19 @@ SELECT * FROM lambda_inbox.inbox WHERE consumer = 'payments' AND source = 'sqs';
 SELECT coalesce(attributes ->> 'inbox-id', id::text) FROM lambda_inbox.outbox WHERE destination = '<ARN>' AND status = 'sent';
 SELECT message_id FROM lambda_inbox.inbox WHERE source = 'outbox';
 
+-- After a restore of a sender, once its producers have resent everything: which keys of the receiver does the sender's outbox lack?
+-- The message behind each has not run again, or has published under a new id, and then the receiver has booked it twice. With psql,
+-- run the first line in the sender's database before its prune deletes the rows, and the others in the receiver's. If the receiver
+-- has further senders, copy their ids too.
+\copy (SELECT coalesce(attributes ->> 'inbox-id', id::text) FROM lambda_inbox.outbox) TO 'published.tsv'
+CREATE TEMPORARY TABLE published (id text);
+\copy published FROM 'published.tsv'
+SELECT message_id, processed_at FROM lambda_inbox.inbox WHERE consumer = 'payments' AND source = 'outbox'
+AND processed_at > '<the time of the backup>' AND NOT EXISTS (SELECT FROM published WHERE id = message_id);
+
 -- Two functions under one name. Every key is at risk but the MessageId of a message that comes from no outbox.
 --
--- Who did the work? A function's log names each duplicate that it skipped, in Python at the level INFO. If this is the MessageId in
+-- Who did the work? A function's log names each duplicate that it skipped, at the level INFO. If this is the MessageId in
 -- that line, the function has done the work itself: do not forget the key. Otherwise the other function has, or the producer has sent
 -- the event twice. Ask the producer, and check your balances.
 SELECT transport_message_id FROM lambda_inbox.inbox WHERE consumer = 'payments' AND message_id = '<its key>';

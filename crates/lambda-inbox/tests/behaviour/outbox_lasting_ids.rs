@@ -144,8 +144,64 @@ async fn a_field_that_may_differ_keeps_the_id_and_another_invoice_is_a_mismatch(
         run(&world, "DELETE FROM lambda_inbox.inbox").await;
         let order = Record::new(json!({ "id": 7, "echo": true, "at": at }).to_string());
         let invoice = sell(&world, shop(&world, Lasting).one_flush(one_flush), order).await;
-        assert_eq!(book(&next, invoice).await, outcome);
+        let report = receive(&next, Layout::Keyed, &invoice).await;
+        assert_eq!(report.outcome, outcome);
+        let warns = report.reason.is_some_and(|it| it.contains("do not resend"));
+        assert_eq!(warns, outcome == Mismatch);
     }
+}
+
+#[tokio::test]
+async fn the_on_call_query_finds_the_invoice_whose_rerun_got_another_id() {
+    let (world, next) = tokio::join!(World::new(), World::new());
+    let sells = async |body: Value| {
+        let invoice = sell(&world, shop(&world, Lasting), Record::new(body.to_string())).await;
+        (id_of(&invoice), book(&next, invoice).await)
+    };
+    // The prune has deleted this one's row from the outbox before the backup.
+    sells(json!({ "id": 1 })).await;
+    let backup = ask(&mut next.admin().await, "SELECT now()::text")
+        .await
+        .unwrap();
+    sells(json!({ "id": 2 })).await;
+    let (first_id, _) = sells(json!({ "id": 3, "attempt": 1 })).await;
+    run(&world, RESTORE).await;
+    assert_eq!(sells(json!({ "id": 2 })).await.1, Duplicate);
+    assert_eq!(sells(json!({ "id": 3, "attempt": 2 })).await.1, Processed);
+
+    // The test carries the ids over, which psql does through a file.
+    let queries = include_str!("../../../../scripts/on-call.sql");
+    let (before, after) = queries.split_once(") TO 'published.tsv'").unwrap();
+    let (_, export) = before.rsplit_once("\\copy (").unwrap();
+    let ids = format!("SELECT string_agg(format('(%L)', id), ',') FROM ({export}) AS it (id)");
+    let ids = ask(&mut world.admin().await, &ids).await.unwrap();
+    let check = after
+        .split_once("\n\n")
+        .unwrap()
+        .0
+        .replace(
+            "\\copy published FROM 'published.tsv'",
+            &format!("INSERT INTO published VALUES {ids};"),
+        )
+        .replace("<the time of the backup>", &backup);
+    let (import, check) = check.trim_end_matches(';').rsplit_once(';').unwrap();
+    let mut receiver = next.admin().await;
+    ask(&mut receiver, import).await.unwrap();
+    let found = format!("SELECT string_agg(message_id, ',') FROM ({check}) AS it");
+    assert_eq!(ask(&mut receiver, &found).await.unwrap(), first_id);
+}
+
+#[tokio::test]
+async fn two_schemas_that_were_installed_at_the_same_time_get_different_salts() {
+    let world = World::new().await;
+    let (mut admin, other) = (world.admin().await, Schema::new("other").unwrap());
+    migrate(&mut admin, &other).await.unwrap();
+    let as_in_one_transaction = "DELETE FROM other.outbox_salt; \
+        UPDATE other.migration SET installed_on = (SELECT min(installed_on) FROM lambda_inbox.migration)";
+    run(&world, as_in_one_transaction).await;
+    migrate(&mut admin, &other).await.unwrap();
+    let salts = "SELECT count(*) FROM (TABLE lambda_inbox.outbox_salt UNION TABLE other.outbox_salt) AS salts";
+    assert_eq!(world.count(salts).await, 2);
 }
 
 #[tokio::test]
