@@ -24,11 +24,20 @@ function checkItems(items, { needsText }) {
     if (needsText && !items.every(isTyped)) refuseDecoded();
     return;
   }
-  // AWS always sends base64. A decoded text can be base64 by chance, but then it hardly stands for a text itself.
   const bodies = items.flatMap(({ data }) => data || []);
-  const broken = bodies.filter((data) => !decode(data));
-  if (broken.length && (broken.some((data) => /^[[{]/.test(data)) || !bodies.some((data) => utf8(decode(data))))) refuseDecoded();
+  const [odd, another] = bodies.filter((data) => !decode(data) && !lacksOnlyPadding(data));
+  if (odd === undefined) return;
+  // AWS always sends base64. A middleware decodes all records, so one odd text among encoded ones is only broken. A short word can
+  // be the base64 of a text by chance.
+  const isEncoded = bodies.some((data) => data.length >= 8 && utf8(decode(data)));
+  if (!isEncoded || another || /^[[{]/.test(odd)) refuseDecoded();
 }
+
+/**
+ * Whether it is a JSON object or list in base64, without the equals signs at its end.
+ * @type {(data: string) => boolean}
+ */
+const lacksOnlyPadding = (data) => /^[[{].*[\]}]$/s.test(utf8(decode(data + '='.repeat(-data.length & 3))) ?? '');
 
 /**
  * For JSON.stringify of a DynamoDB record. It would write a Set as {}, and cannot write a BigInt.

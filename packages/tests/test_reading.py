@@ -181,6 +181,17 @@ class Reading(unittest.TestCase):
             create_inbox("python", lambda: connection, json=False).handler(handle)(kafka({"value": encode(b"\xff")}), None)
         self.assertEqual(seen, [b"\xff"])
 
+    def test_plain_words_in_place_of_base64_are_refused_and_json_without_padding_is_poison(self):
+        def event(*texts):
+            return kafka(*({"value": text} for text in texts))
+
+        for texts in ["hello"], ["USA"], ["no base64"], ["hello", "ZERO"], ["hello", "you", "aGVsbG8gYWxs"]:
+            self.assertRaisesRegex(TypeError, "remove that middleware", first, event(*texts))
+        self.assertIn("not base64", str(first(event("WzEyXQ")).error))
+
+    def test_a_list_from_a_pipe_is_not_blamed_on_a_middleware(self):
+        self.assertRaisesRegex(TypeError, "not from SQS", first, sqs("{}")["Records"])
+
     def test_behind_powertools_an_event_is_used_or_refused_and_never_poison(self):
         def function(event, context=None):
             return first(event, needs_text=True).record["body"]

@@ -17,8 +17,8 @@ def refuse_decoded(_value: object = None) -> NoReturn:
 
 
 def as_sent(event: Any) -> Any:
-    """Powertools' data classes keep the event. Its parser gives a model, or with an envelope a list of bodies."""
-    if hasattr(event, "model_dump") or (isinstance(event, list) and event):
+    """Powertools' data classes keep the event. Its parser gives a model, or with an envelope a list of models."""
+    if hasattr(event[0] if isinstance(event, list) and event else event, "model_dump"):
         refuse_decoded()
     return getattr(event, "raw_event", event)
 
@@ -33,11 +33,20 @@ def check_items(items: list[Item], needs_text: bool) -> None:
         if needs_text and not all(_is_typed(json.loads(item.group or "")) for item in items):
             refuse_decoded()
         return
-    # AWS always sends base64. A decoded text can be base64 by chance, but then it hardly stands for a text itself.
     bodies = [item.data for item in items if item.data]
-    broken = [data for data in bodies if _decode(data) is None]
-    if broken and (any(data[0] in "[{" for data in broken) or not any(_utf8(_decode(data)) for data in bodies)):
+    if not (odd := [data for data in bodies if _decode(data) is None and not _lacks_only_padding(data)]):
+        return
+    # AWS always sends base64. A middleware decodes all records, so one odd text among encoded ones is only broken. A short word can
+    # be the base64 of a text by chance.
+    is_encoded = any(len(data) >= 8 and _utf8(_decode(data)) for data in bodies)
+    if not is_encoded or len(odd) > 1 or odd[0].startswith(("[", "{")):
         refuse_decoded()
+
+
+def _lacks_only_padding(data: str) -> bool:
+    """Whether it is a JSON object or list in base64, without the equals signs at its end."""
+    text = _utf8(_decode(data + "=" * (-len(data) % 4))) or ""
+    return text.startswith(("[", "{")) and text.endswith(("]", "}"))
 
 
 def _is_typed(keys: Any) -> bool:

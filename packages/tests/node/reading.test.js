@@ -138,7 +138,8 @@ test("behind Middy's event-normalizer a record is used or refused, and never poi
   const activemq = { eventSource: 'aws:amq', messages: [{ messageID: 'm', data: base64('{}') }] };
 
   const lost = [kinesis('{"id":7}'), kinesis('1234', 'hello'), kinesis('YWJj', '{}'), kinesis([0xff]), kafka('[1]'), activemq];
-  for (const event of [...lost, dynamodb({ N: '9007199254740993' })]) await assert.rejects(behind(event), /remove that middleware/);
+  const words = [['hello'], ['USA'], ['no base64'], ['hello', 'ZERO'], ['hello', 'you', 'aGVsbG8gYWxs']].map((it) => kinesis(...it));
+  for (const event of [...lost, ...words, dynamodb({ N: '9007199254740993' })]) await assert.rejects(behind(event), /remove that middleware/);
   for (const event of [sqs('{"id":7}'), sqs('"text"'), dynamodb({ S: '' })]) {
     await assert.rejects(behind(event, { needsText: true }), /remove that middleware/);
   }
