@@ -3,7 +3,7 @@
 // Earlier releases took a few ids as keys that we now replace, trim or refuse. Such a message may be delivered again after an
 // upgrade, so we look for its former key before it runs.
 
-const { givenIds, isBlank, isNil, isPlain, isStorable, storedId } = require('./key');
+const { fitsAColumn, givenIds, isBlank, isNil, isPlain, isStorable, storedId } = require('./key');
 
 /** @import { SqsRecord } from './index.js' */
 /** @import { Found } from './key.js' */
@@ -26,8 +26,9 @@ const STAMP = /^v1;[^;\0]+;\d{1,19}$/;
  * Empty for nearly all messages.
  * @type {(message: Message, reading: Reading) => FormerKey[]}
  */
-function formerKeys({ raw: record, item, key, found }, { attribute }) {
-  if (!found) return [];
+function formerKeys({ raw: record, item, key, found }, { attribute, find }) {
+  // Only the packages have stored ids that are poison now, and they had only the default key and attributes.
+  if (!found || (!key && find && found.source !== attribute)) return [];
   const given = givenIds({ raw: record, record, item });
   const stamped = given.filter(({ source, problem }) => source === 'sqs' && !problem).map(({ id }) => storedId(id));
   const wasReplaced = NIL.test(found.id);
@@ -37,7 +38,7 @@ function formerKeys({ raw: record, item, key, found }, { attribute }) {
   // Each locale trims the white space of ASCII.
   const isTheKey = ({ source, id }) => source === key?.source && (/^[\t-~]*$/.test(id) ? storedId(id) : id) === key?.id;
   return (attribute && wasReplaced ? [found, ...replacements(record, given)] : [found])
-    .filter((it) => it.id && isStorable(it.source) && isStorable(it.id) && !isTheKey(it))
+    .filter((it) => it.id && fitsAColumn(it.source) && fitsAColumn(it.id) && !isTheKey(it))
     .map(({ source, id, isWeak }) => ({ source, id, deliveries: isWeak || isNil(id) || isBlank(id) ? deliveries : undefined }))
     .filter((it) => !it.deliveries || it.deliveries.length);
 }

@@ -130,7 +130,13 @@ function checked(found) {
  * Whether a text can be the source or the id of a key.
  * @type {(part: string) => boolean}
  */
-const fits = (part) => !isBlank(part) && isStorable(part) && Buffer.byteLength(part) <= PART_BYTES_MAX;
+const fits = (part) => !isBlank(part) && fitsAColumn(part);
+
+/**
+ * No release has stored a source or an id that fails this.
+ * @type {(part: string) => boolean}
+ */
+const fitsAColumn = (part) => Buffer.byteLength(part) <= PART_BYTES_MAX && isStorable(part);
 
 /** @type {(record: SqsRecord, name: string) => string | undefined} */
 function text(record, name) {
@@ -200,6 +206,6 @@ function causeOfMismatch(key) {
 }
 
 module.exports = {
-  PART_RULE, byAttribute, byMessageId, causeOfMismatch, checkConsumer, fits, givenIds, idOf, idempotencyKey, isBlank, isNil, isPlain,
-  isStorable, keyOf, storedId, uuid5,
+  PART_RULE, byAttribute, byMessageId, causeOfMismatch, checkConsumer, fits, fitsAColumn, givenIds, idOf, idempotencyKey, isBlank, isNil,
+  isPlain, isStorable, keyOf, storedId, uuid5,
 };

@@ -131,6 +131,14 @@ class Reading(unittest.TestCase):
         self.assertIn("is a hash of the body", message.key.advice)
         self.assertEqual(former_keys(message, reading), [FormerKey("q/g", id, ["m"])])
 
+    def test_a_former_key_is_one_that_a_release_can_have_stored(self):
+        def former_of(id, **options):
+            message = first(sqs(json.dumps({"id": id}), messageAttributes={"ref": {"stringValue": id}}), **options)
+            return [it.id for it in former_keys(message, reading_of(**options))]
+
+        self.assertEqual([former_of(id, attribute="ref") for id in ("\t", "!" * 513)], [["\t"], []])
+        self.assertEqual([former_of(id, key="/id") for id in ("\t", "!" * 513)], [[], []])
+
     def test_a_long_or_deep_body_has_a_key_and_a_fingerprint(self):
         part = hashlib.sha256(b'[["odd"]]{"id":7}').hexdigest()
         for odd in "[" * 20_000 + '"]"' + "]" * 20_000, json.dumps('\\"' * 250_000):

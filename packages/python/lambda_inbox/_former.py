@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 
 from ._item import Record
-from ._key import Found, Subject, _text, given_ids, is_blank, is_nil, is_plain, is_storable, stored_id
+from ._key import Found, Subject, _text, fits_a_column, given_ids, is_blank, is_nil, is_plain, is_storable, stored_id
 from ._messages import Message
 from ._reading import Reading
 
@@ -29,7 +29,8 @@ class FormerKey:
 def former_keys(message: Message, reading: Reading) -> list[FormerKey]:
     """Empty for nearly all messages."""
     record, item, key, found, attribute = message.raw, message.item, message.key, message.found, reading.attribute
-    if not found:
+    # Only the packages have stored ids that are poison now, and they had only the default key and attributes.
+    if not found or (not key and reading.find and found.source != attribute):
         return []
     given = given_ids(Subject(record, record, item))
     stamped = [stored_id(it.id) for it in given if it.source == "sqs" and not it.problem]
@@ -49,7 +50,7 @@ def former_keys(message: Message, reading: Reading) -> list[FormerKey]:
     keys = [
         FormerKey(it.source, it.id, deliveries if it.is_weak or is_nil(it.id) or is_blank(it.id) else None)
         for it in ids
-        if it.id and is_storable(it.source) and is_storable(it.id) and not is_the_key(it)
+        if it.id and fits_a_column(it.source) and fits_a_column(it.id) and not is_the_key(it)
     ]
     return [it for it in keys if it.deliveries != []]
 

@@ -149,7 +149,12 @@ def system_attribute(record: Record, name: str) -> str:
 
 def fits(part: str) -> bool:
     """Whether a text can be the source or the id of a key."""
-    return not is_blank(part) and is_storable(part) and len(part.encode()) <= PART_BYTES_MAX
+    return not is_blank(part) and fits_a_column(part)
+
+
+def fits_a_column(part: str) -> bool:
+    """No release has stored a source or an id that fails this."""
+    return is_storable(part) and len(part.encode()) <= PART_BYTES_MAX
 
 
 def by_attribute(subject: Subject, name: str) -> Found:

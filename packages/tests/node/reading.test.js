@@ -81,6 +81,15 @@ test('a hash of the body was a key before, but only for the delivery that stored
   assert.deepEqual(formerKeys(message, reading), [{ source: 'q.fifo/g', id, deliveries: ['m'] }]);
 });
 
+test('a former key is one that a release can have stored', () => {
+  const formerOf = (id, options) => {
+    const [event, reading] = [sqs(JSON.stringify({ id }), { messageAttributes: { ref: { stringValue: id } } }), readingOf(options)];
+    return formerKeys(read(event, reading).messages[0], reading).map((it) => it.id);
+  };
+  assert.deepEqual(['\t', '!'.repeat(513)].map((id) => formerOf(id, { attribute: 'ref' })), [['\t'], []]);
+  assert.deepEqual(['\t', '!'.repeat(513)].map((id) => formerOf(id, { key: '/id' })), [[], []]);
+});
+
 test('a long or deep body has a key and a fingerprint', () => {
   for (const odd of ['['.repeat(200_000) + ']'.repeat(200_000), JSON.stringify('\\"'.repeat(250_000))]) {
     const { key, fingerprint } = first(sqs(`{"odd":${odd},"id":7}`), { key: '/id', mayDiffer: ['/odd'] });
