@@ -2,7 +2,6 @@
 
 // Gives a record its key and its fingerprint, or the reason why it can never run. What few records need is loaded at its first use.
 
-const { createHash } = require('./builtin').crypto;
 const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
 const { decode, textOf } = require('./item');
 const { byMessageId, idOf, keyOf } = require('./key');
@@ -67,13 +66,9 @@ function fingerprint({ raw, item, text }, found, { mayDiffer }) {
 }
 
 /**
- * Whether a middleware has decoded the body of a record of SQS. A body that was a JSON string is still a string, and only SQS's
- * checksum shows that it has lost its quotes.
- * @type {(record: SqsRecord & { md5OfBody?: string }) => boolean}
+ * Whether a middleware has decoded the body of a record of SQS.
+ * @type {(record: SqsRecord) => boolean}
  */
-function hasDecodedBody({ body, md5OfBody }) {
-  if (typeof body !== 'string') return body != null;
-  return Boolean(md5OfBody) && !/^[[{"]/.test(body) && createHash('md5').update(JSON.stringify(body)).digest('hex') === md5OfBody;
-}
+const hasDecodedBody = ({ body }) => body != null && typeof body !== 'string';
 
 module.exports = { hasDecodedBody, identify };

@@ -139,14 +139,15 @@ class Reading(unittest.TestCase):
         self.assertEqual([former_of(id, attribute="ref") for id in ("\t", "!" * 513)], [["\t"], []])
         self.assertEqual([former_of(id, key="/id") for id in ("\t", "!" * 513)], [[], []])
 
-    def test_a_long_or_deep_body_has_a_key_and_a_fingerprint(self):
+    def test_a_long_or_deep_body_has_a_key_and_a_fingerprint_unless_python_cannot_read_it(self):
         part = hashlib.sha256(b'[["odd"]]{"id":7}').hexdigest()
-        for odd in "[" * 20_000 + '"]"' + "]" * 20_000, json.dumps('\\"' * 250_000):
+        for odd in "[" * 500 + '"]"' + "]" * 500, json.dumps('\\"' * 250_000):
             event = f'{{"id":"e","source":"s","detail-type":"t","detail":{{"odd":{odd},"id":7}}}}'
             message = first(sqs(event), key="/id", may_differ=["/odd"], unwrap=["event_bridge"])
             self.assertEqual((message.key.id, message.fingerprint[66:]), ("7", part))
-        for broken in "[" * 5000, "[" * 5000 + "1 2" + "]" * 5000:
-            self.assertIn("not JSON", str(first(sqs(f'{{"id":7,"odd":{broken}}}'), key="/id").error))
+        deep = '{"id":7,"odd":' + "[" * 200_000 + "]" * 200_000 + "}"
+        self.assertEqual(first(sqs(deep), key="/id").outcome, "poison")
+        self.assertEqual(first(sqs(deep), needs_text=True).fingerprint, "01" + hashlib.sha256(deep.encode()).hexdigest())
 
     def refusal(self, message, *arguments):
         """The error's type, and all that a traceback would print."""

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from functools import lru_cache
 from typing import Any, NoReturn
-
-# Python reads JSON by recursion, so a deeper body is read in layers of this depth.
-LAYER = 200
 
 
 def refuse_constant(name: str) -> NoReturn:
@@ -24,7 +20,7 @@ def tree_of(text: str) -> Any:
     try:
         return DECODER.decode(text)
     except RecursionError:
-        return DECODER.decode(_shallow(text))
+        raise ValueError("it is nested too deeply") from None
 
 
 def without_bom(text: str) -> str:
@@ -44,10 +40,13 @@ def is_object(value: object) -> bool:
 
 def written(text: str, name: str) -> str:
     """The JSON of a field, as it is written. `text` must be a valid object that has the field."""
-    try:
-        return text[_place(text, name)]
-    except RecursionError:
-        return text[_place(_shallow(text), name)]
+    end, found = text.index("{") + 1, None
+    while found != name:
+        found, start = DECODER.raw_decode(text, text.index('"', end))
+        while text[start] in ": \t\n\r":
+            start += 1
+        _, end = DECODER.raw_decode(text, start)
+    return text[start:end]
 
 
 def names_of(pointer: object) -> tuple[str, ...] | None:
@@ -70,46 +69,3 @@ def values_at(tree: Any, names: tuple[str, ...]) -> list[Any]:
         else:
             values = value[int(name) :][:1] if isinstance(value, list) and re.fullmatch("0|[1-9][0-9]*", name) else []
     return values
-
-
-def _place(text: str, name: str) -> slice:
-    end, found = text.index("{") + 1, None
-    while found != name:
-        found, start = DECODER.raw_decode(text, text.index('"', end))
-        while text[start] in ": \t\n\r":
-            start += 1
-        _, end = DECODER.raw_decode(text, start)
-    return slice(start, end)
-
-
-@lru_cache(1)
-def _shallow(text: str) -> str:
-    """Empty if the text is not JSON. It takes most of a second for 1 MiB of brackets, and a body is read several times."""
-    try:
-        return _without_deep_layers(text)
-    except ValueError:
-        return ""
-
-
-def _without_deep_layers(text: str) -> str:
-    """Checks what is nested deeper than a layer, and puts an empty list of the same length in its place."""
-    layers: list[list[str]] = [[]]
-    marks, at, depth, copied, start = re.compile(r'["\[\]{}]'), 0, 0, 0, 0
-    while mark := marks.search(text, at):
-        at = mark.end()
-        if mark[0] == '"':
-            _, at = DECODER.raw_decode(text, mark.start())
-        elif mark[0] in "[{":
-            if depth > 0 and depth % LAYER == 0:
-                layers[-1].append(text[copied : mark.start()])
-                layers.append([])
-                copied = mark.start()
-                start = copied if depth == LAYER else start
-            depth += 1
-        elif (depth := depth - 1) > 0 and depth % LAYER == 0:
-            DECODER.decode("".join(layers.pop()) + text[copied:at])
-            layers[-1].append("[" + "]".rjust(at - start - 1) if depth == LAYER else "[]")
-            copied = at
-    if depth:
-        raise ValueError("a bracket has no partner")
-    return "".join(layers[0]) + text[copied:]

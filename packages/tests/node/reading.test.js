@@ -17,7 +17,7 @@ const { read, readingOf } = require('../../node/messages');
 
 const hash = (name, text) => createHash(name).update(text).digest('hex');
 const base64 = (data) => Buffer.from(data).toString('base64');
-const sqs = (body, rest) => ({ Records: [{ messageId: 'm', eventSource: 'aws:sqs', body, md5OfBody: hash('md5', body), ...rest }] });
+const sqs = (body, rest) => ({ Records: [{ messageId: 'm', eventSource: 'aws:sqs', body, ...rest }] });
 const sns = (Message, MessageAttributes) => JSON.stringify({ Type: 'Notification', MessageId: 'n', TopicArn: 't', Message, MessageAttributes });
 const kafka = (data) => ({ eventSource: 'aws:kafka', records: { t: [{ topic: 't', partition: 0, offset: 1, timestamp: 1, value: data && base64(data) }] } });
 const first = (event, options, form) => read(event, readingOf(options, form)).messages[0];
@@ -149,7 +149,7 @@ test("behind Middy's event-normalizer a record is used or refused, and never poi
   const lost = [kinesis('{"id":7}'), kinesis('1234', 'hello'), kinesis('YWJj', '{}'), kinesis([0xff]), kafka('[1]'), activemq];
   const words = [['hello'], ['USA'], ['no base64'], ['hello', 'ZERO'], ['hello', 'you', 'aGVsbG8gYWxs']].map((it) => kinesis(...it));
   for (const event of [...lost, ...words, dynamodb({ N: '9007199254740993' })]) await assert.rejects(behind(event), /remove that middleware/);
-  for (const event of [sqs('{"id":7}'), sqs('"text"'), dynamodb({ S: '' })]) {
+  for (const event of [sqs('{"id":7}'), dynamodb({ S: '' })]) {
     await assert.rejects(behind(event, { needsText: true }), /remove that middleware/);
   }
   const { key, record, fingerprint } = await behind(sqs('{"id":7}'));
