@@ -85,19 +85,21 @@ async function ask(invocation, questions, committed) {
   const answers = String(await insist(invocation, sql));
   if (answers.length !== questions.length || /[^ndm]/.test(answers)) throw new TypeError("the function `query` must return the query's result");
   questions.forEach(({ message }, position) => {
+    // The first key that is known decides, and the message's own key is asked first.
+    if (message.done || message.outcome === 'mismatch') return;
     if (answers[position] === 'd') committed(message);
     if (answers[position] === 'm') mismatched(invocation, message);
   });
 }
 
 /**
- * SQL that answers "new", "duplicate" or "mismatch". A former key has no fingerprint that we could compare.
+ * SQL that answers "new", "duplicate" or "mismatch". A former key can lead to the row of today's key, so it compares bodies too.
  * @type {(invocation: Invocation, question: Question) => string}
  */
 function answerSql({ consumer, comparesBodies }, { message, key }) {
   const { source, id, deliveries } = key;
   const values = [consumer, id, source].map(literal).join(', ');
-  if (comparesBodies && key === message.key) return `${schema()}.look_up(${values}, ${fromHex(message.fingerprint)})`;
+  if (comparesBodies && !deliveries) return `${schema()}.look_up(${values}, ${fromHex(message.fingerprint)})`;
   // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
   const hasCommitted = deliveries
     ? `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +

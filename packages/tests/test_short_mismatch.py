@@ -34,6 +34,19 @@ class Mismatch(SideBySide):
         self.assertRegex(function.report(rerun)["reason"], "the sender's handler ran again.*do not resend")
 
     @for_each
+    def test_it_stays_one_if_a_former_key_is_known_too(self, function):
+        uuid = "3f2b8c1e-1111-4222-8333-44445555666"
+        options = {"key": {"pointer": "/id", "scopeAt": "/type"}}
+        # Postgres may trim U+2003, so that both keys lead to one row. It never trims U+00A0.
+        for id, scope in (uuid + "1\u2003", "a"), (uuid + "2\u2003", "\xe4"), (uuid + "3\xa0", "a"):
+            first, other = (message(id=id, type=scope, amount=amount) for amount in (5, 6))
+            self.assert_back(function, [first], [], options=options)
+            if id.endswith("\xa0"):
+                function.sql("INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint) VALUES ('payments', 'a', %s, '')", id)
+            self.assert_back(function, [other, first], [other], options=options)
+            self.assertEqual([function.report(it)["outcome"] for it in (other, first)], ["mismatch", "duplicate"])
+
+    @for_each
     def test_a_field_that_may_differ_makes_none(self, function):
         first, later, other = (message(id="o-1", amount=amount, at=at) for amount, at in ((5, 1), (5, 2), (6, 1)))
         for _ in range(2):

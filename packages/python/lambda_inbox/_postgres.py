@@ -33,8 +33,7 @@ async def _settle(invocation: Invocation, messages: list[Message]) -> None:
     unproven = [it for it in messages if it.is_open and it.outcome != "mismatch"]
     asked = [(it, it.key) for it in unproven if it.key and (it.claimed == "yes" or _is_plain(it.key))]
     try:
-        for message in await _ask(invocation, [*asked], invocation.query):
-            message.done = True
+        await _ask(invocation, [*asked], invocation.query)
     except Outage as error:
         # What is proven stays done.
         invocation.log("error", "cannot ask the database what has committed", {"reason": str(error)})
@@ -60,7 +59,7 @@ async def find_duplicates(invocation: Invocation, messages: list[Message]) -> No
 
     async def skip(asked: list[tuple[Message, Key | FormerKey]], query: Any) -> None:
         for message in await _ask(invocation, asked, query):
-            message.done, message.outcome, message.error = True, "not_started", None
+            message.outcome, message.error = "not_started", None
 
     together: list[tuple[Message, Key | FormerKey]] = [(m, m.key) for m in messages if m.is_open and m.key and _is_plain(m.key)]
     singly: list[tuple[Message, Key | FormerKey]] = []
@@ -79,17 +78,24 @@ def _is_plain(key: Key) -> bool:
 
 
 async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | FormerKey]], query: Any) -> list[Message]:
-    """Asks for all keys in one query. Returns the messages that have committed, and marks each mismatch."""
+    """Asks for all keys in one query. Marks each mismatch and each message that has committed, and returns the latter."""
     if not questions:
         return []
     sql = answers_sql([answer_sql(invocation.consumer, key, it.fingerprint, invocation.compares_bodies) for it, key in questions])
     answers = str(await _insist(invocation, sql, query=query))
     if len(answers) != len(questions) or answers.strip("ndm"):
         raise TypeError("`query` must return the query's result")
+    committed = []
     for (message, _), answer in zip(questions, answers):
+        # The first key that is known decides, and the message's own key is asked first.
+        if answer == "n" or message.done or message.outcome == "mismatch":
+            continue
         if answer == "m":
             _note_mismatch(invocation, message)
-    return [message for (message, _), answer in zip(questions, answers) if answer == "d"]
+        else:
+            message.done = True
+            committed.append(message)
+    return committed
 
 
 def _note_mismatch(invocation: Invocation, message: Message) -> None:

@@ -35,8 +35,8 @@ def can_compare_sql() -> str:
 
 
 def answer_sql(consumer: str, key: Key | FormerKey, fingerprint: str | None, compares_bodies: bool) -> str:
-    """SQL that answers "new", "duplicate" or "mismatch". A former key has no fingerprint that we could compare."""
-    if compares_bodies and isinstance(key, Key):
+    """SQL that answers "new", "duplicate" or "mismatch". A former key can lead to the row of today's key, so it compares bodies too."""
+    if compares_bodies and (isinstance(key, Key) or key.deliveries is None):
         return f"{_schema()}.look_up({_key_values(consumer, key)}, {from_hex(fingerprint)})"
     return f"CASE WHEN {_has_committed(consumer, key)} THEN 'duplicate' ELSE 'new' END"
 
