@@ -79,6 +79,16 @@ class Mismatch(SideBySide):
         self.assert_back(function, [other, first], [other], form="released", options=BY_ID | {"mismatch": "report"})
         self.assert_booked(function, first)
 
+    def test_both_packages_agree_on_a_change_in_dynamodb(self):
+        change = {"Keys": {"id": {"S": "7"}}, "ApproximateCreationDateTime": 1.7e9}
+        event = {"Records": [{"eventSource": "aws:dynamodb", "eventID": "e", "eventSourceARN": "arn:table/t", "dynamodb": change}]}
+        database = self.new_database()
+        for function in self.functions:
+            other = self.start(function, database)
+            answer = other.invoke(event, options={"key": "/dynamodb/Keys/id/S"})
+            self.assertEqual(answer, {"batchItemFailures": []}, other.logged())
+        self.assertEqual([database.one(f"SELECT count(*) FROM {it}") for it in ("effect", "lambda_inbox.inbox_parked")], [1, 0])
+
     def test_both_forms_and_all_languages_agree(self):
         database = self.new_database()
         database.connection.execute((ROOT / "examples/first-consumer/schema.sql").read_text())

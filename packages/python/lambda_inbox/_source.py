@@ -69,7 +69,9 @@ def _dynamodb(record: Any) -> Item:
     _present(change, "Keys")
     # The order of the fields must not make two groups of one item.
     group, sent_at = _json(change["Keys"], sort_keys=True), _time(change, "ApproximateCreationDateTime", 1000)
-    data = _encode(_json(record).encode())
+    # The time of a change may be written as 1.7E9. Node reads that as a whole number, and both must hash the same text.
+    change = {name: int(it) if isinstance(it, float) and it.is_integer() else it for name, it in change.items()}
+    data = _encode(_json(record | {"dynamodb": change}).encode())
     return replace(_of_stream("dynamodb", record), id=_needed(record, "eventID"), group=group, sentAt=sent_at, data=data)
 
 
