@@ -2,7 +2,6 @@
 
 // Gives a record its key and its fingerprint, or the reason why it can never run. What few records need is loaded at its first use.
 
-const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
 const { decode, textOf } = require('./item');
 const { byMessageId, idOf, keyOf } = require('./key');
 
@@ -11,6 +10,9 @@ const { byMessageId, idOf, keyOf } = require('./key');
 /** @import { Found, Subject } from './key.js' */
 /** @import { Message } from './messages.js' */
 /** @import { Reading } from './reading.js' */
+
+/** The sources of the ids that AWS gives, or a position in Kafka. Two messages with such an id have the same body. */
+const FIXED = /^(sqs$|(kinesis|dynamodb|kafka):)/;
 
 /**
  * A record has an item if it is not from SQS.
@@ -33,7 +35,10 @@ function identify(raw, reading, item) {
     message.found = idOf(subject, message.isIgnored ? byMessageId : reading.find);
     checkBase64(subject);
     message.key = keyOf(message.found, subject);
-    message.fingerprint = fingerprint(subject, message.found, reading);
+    // A key from a field can have any scope.
+    const isGiven = message.key.isWeak || !message.found.field;
+    message.needsNoHash = !reading.hashesAll && isGiven && FIXED.test(message.key.source);
+    if (!message.needsNoHash) message.fingerprint = fingerprint(subject, message.found, reading);
   } catch (/** @type {any} */ error) {
     Object.assign(message, { outcome: 'poison', error: new Error(require('./body').withAdvice(error.message, subject.record)) });
   }
@@ -59,6 +64,7 @@ function checkBase64({ raw, item }) {
 
 /** @type {(subject: Subject, found: Found, reading: Reading) => string | undefined} */
 function fingerprint({ raw, item, text }, found, { mayDiffer }) {
+  const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
   // AWS writes the body of a DynamoDB record, and may add a field between two deliveries.
   if (item?.source.startsWith('dynamodb:') && found.source === item.source && !found.field) return fingerprintOfBytes(found.id);
   if (item && text === undefined) return fingerprintOfBytes(raw.bytes ?? '');

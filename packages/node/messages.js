@@ -20,7 +20,8 @@ const { READING_OPTIONS, readingOf } = require('./reading');
  * @property {SnsEnvelope} [sns]
  * @property {EventBridgeEnvelope} [eventBridge]
  * @property {Found} [found] The id as the message has it.
- * @property {string} [fingerprint] In hexadecimal. A message with a key lacks it only if a middleware has decoded the body.
+ * @property {string} [fingerprint] In hexadecimal. A message with a key lacks it if it needs none, or if a middleware has decoded the body.
+ * @property {boolean} [needsNoHash] Whether we skip the fingerprint, because no other body can have its key.
  * @property {boolean} [isIgnored] Whether it is S3's test message, which has a key, and for which no handler runs.
  * @property {string} outcome
  * @property {Key} [key]

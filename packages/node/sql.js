@@ -43,7 +43,9 @@ const fromHex = (hex) => `decode(${hex === undefined ? 'NULL' : `'${hex}'`}, 'he
 function claimMessageSql(consumer, message, { leftMs, waitMs, callerCommits }) {
   const [key, delivery] = claimValues(consumer, message, leftMs);
   const rest = `'${waitMs} ms', '${message.isIgnored ? 'ignored' : 'processed'}', ${callerCommits}`;
-  return `SELECT coalesce(${schema()}.claim_message(${key}, ${fromHex(message.fingerprint)}, ${delivery}, ${rest}), 'duplicate')`;
+  // publish() makes lasting ids only after a claim with a fingerprint. No language compares one of version 0.
+  const fingerprint = message.needsNoHash ? '00'.repeat(33) : message.fingerprint;
+  return `SELECT coalesce(${schema()}.claim_message(${key}, ${fromHex(fingerprint)}, ${delivery}, ${rest}), 'duplicate')`;
 }
 
 /**

@@ -95,15 +95,17 @@ class KeysOnRedis(WithRedis):
 
         node, python = self.start(NODE, mismatch="report"), self.start(PYTHON, mismatch="report")
         languages, firsts = [rust, lambda: package(node), lambda: package(python)], []
-        marks = set()
+        marks = []
         for first in languages:
             self.redis.flushall()
             firsts.append(first())
-            marks.update(self.redis.mget(self.redis.keys()))
+            marks.append(set(self.redis.mget(self.redis.keys())))
             self.assertEqual([language() for language in languages], [{}, {}, {}])
         self.assertCountEqual(firsts[0], ids(*batch))
         self.assertEqual(firsts, 3 * [firsts[0]])
-        self.assertEqual(len(marks), 1, marks)
+        # The packages hash only the body that has an outbox's id.
+        [hashed] = marks[0]
+        self.assertEqual(marks[1:], 2 * [{hashed, "done:"}])
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """What the released form has gained, and that it needs no migration."""
 
 import psycopg
-from events import kinesis
+from events import kafka, kinesis, rabbitmq
 from short_support import SideBySide, for_each, message
 from support import ROOT
 
@@ -24,6 +24,24 @@ class ReleasedForm(SideBySide):
         self.assert_booked(function, free)
         self.assertIn("busy", [line["own"].get("outcome") for line in function.lines("own")])
         self.assertNotIn("HAPPENS AGAIN", function.logged())
+
+    @for_each
+    def test_it_hashes_no_body_that_cannot_differ_and_the_short_form_finds_duplicates(self, function):
+        def sqs(name=None, value=None):
+            return {"Records": [message(id="o-1") | {"messageAttributes": {name: {"stringValue": value}} if name else {}}]}
+
+        fixed = [sqs(), sqs("inbox-redrive", "v1;first;1"), kinesis(("k1", "a", "{}")), kafka({})]
+        others = [sqs("inbox-id", "5d1c0a3e-2b4f-7c6d-8e7f-0a1b2c3d4e5f"), rabbitmq(({"messageId": "r1"}, "{}"))]
+        cases = [(it, {}, 0) for it in fixed] + [(it, {}, 1) for it in others]
+        cases += [(sqs("sqs", "o-1"), {"attribute": "sqs"}, 1), (sqs("sqs", "0" * 32), {"attribute": "sqs"}, 0)]
+        for event, options, version in cases:
+            function.forget()
+            for form in "released", "short", "released":
+                self.assertEqual(function.invoke(event, form=form, options=options), {"batchItemFailures": []}, function.logged())
+            self.assertNotIn("mismatch", function.logged())
+            # publish() makes lasting ids only if the claim had a whole hash. Two bytes say that the caller commits.
+            stored = "SELECT get_byte(fingerprint, 0), length(fingerprint), (SELECT count(*) FROM effect) FROM lambda_inbox.inbox"
+            self.assertEqual(function.sql(stored).fetchall(), [(version, 1 + 32 + 2, 1)], event)
 
     @for_each
     def test_it_works_on_tables_that_were_not_migrated_and_warns_once(self, function):

@@ -6,7 +6,7 @@ from ._decoded import has_decoded_body
 from ._envelope import open_event_bridge, open_sns
 from ._fingerprint import fingerprint_of, fingerprint_of_bytes
 from ._item import _decode
-from ._key import Found, Subject, _get
+from ._key import Found, Key, Subject, _get
 from ._reading import Reading
 
 
@@ -40,6 +40,13 @@ def check_base64(subject: Subject) -> None:
     values = [_get(it, "binaryValue") for it in attributes if _get(it, "stringValue") is None]
     if any(isinstance(value, str) and _decode(value) is None for value in values):
         raise ValueError("it has a binary attribute that is not base64")
+
+
+def has_a_fixed_body(key: Key, found: Found) -> bool:
+    """Whether the key is an id that AWS gives, or a position in Kafka. Two messages with such an id have the same body."""
+    # A key from a field can have any scope.
+    is_given = key.is_weak or not found.field
+    return is_given and (key.source == "sqs" or key.source.startswith(("kinesis:", "dynamodb:", "kafka:")))
 
 
 def fingerprint(subject: Subject, found: Found, reading: Reading) -> str | None:

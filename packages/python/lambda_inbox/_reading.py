@@ -26,6 +26,8 @@ class Reading(NamedTuple):
     ignores_s3_test_events: bool
     # Whether we refuse an event whose bodies a middleware has decoded.
     needs_text: bool
+    # Whether a body also gets a fingerprint if its key is an id that AWS has given.
+    hashes_all: bool
 
 
 def reading_of(
@@ -61,4 +63,5 @@ def reading_of(
         ignored = may_differ_of(may_differ)
     reads_bodies = needs_text or key is not None or bool(unwrap)
     ignores = reads_bodies if handles_s3_test_events is None else not handles_s3_test_events
-    return Reading(find, attribute, envelopes, ignored, ignores, reads_bodies or ignores or bool(may_differ) or mismatch == "report")
+    refuses_decoded = reads_bodies or ignores or bool(may_differ) or mismatch == "report"
+    return Reading(find, attribute, envelopes, ignored, ignores, needs_text=refuses_decoded, hashes_all=needs_text)

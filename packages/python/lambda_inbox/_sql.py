@@ -20,7 +20,9 @@ def claim_message_sql(consumer: str, message: Message, seconds_left: float, wait
     assert message.key, "a message without a key is never claimed"
     delivery = _delivery_values(message.key, str(message.record["messageId"]), seconds_left)
     rest = f"'{wait_ms} ms', '{'ignored' if message.is_ignored else 'processed'}', {caller_commits}"
-    return f"{_schema()}.claim_message({_key_values(consumer, message.key)}, {from_hex(message.fingerprint)}, {delivery}, {rest})"
+    # publish() makes lasting ids only after a claim with a fingerprint. No language compares one of version 0.
+    fingerprint = "00" * 33 if message.needs_no_hash else message.fingerprint
+    return f"{_schema()}.claim_message({_key_values(consumer, message.key)}, {from_hex(fingerprint)}, {delivery}, {rest})"
 
 
 def prove_sql(transaction_id: str, looks_for_writes: bool) -> str:
