@@ -52,7 +52,8 @@ async function attempt({ consumer, settings, context, comparesBodies }, message,
     message.outcome = 'ignored';
   };
   claim.context = context;
-  claim.idempotencyKey = idempotencyKey(consumer, /** @type {Key} */ (message.key));
+  // Few handlers read it, and nothing else may need the module crypto.
+  Object.defineProperty(claim, 'idempotencyKey', { enumerable: true, get: () => idempotencyKey(consumer, /** @type {Key} */ (message.key)) });
   Object.assign(message, { claimed: 'no', isRunning: true });
   let timer;
   const late = new Promise((_, reject) => {

@@ -77,7 +77,7 @@ function stringOf(json) {
   if (json?.[0] !== '"') return undefined;
   if (!json.includes('\\')) return json.slice(1, -1);
   const text = JSON.parse(json);
-  return /\p{Surrogate}/u.test(text) ? undefined : text;
+  return /[\ud800-\udfff]/u.test(text) ? undefined : text;
 }
 
 /**
@@ -102,7 +102,7 @@ function fieldsOf(json) {
  * @type {(pointer: unknown) => string[] | undefined}
  */
 function namesOf(pointer) {
-  if (typeof pointer !== 'string' || /^[^/]|~(?![01])|\p{Surrogate}/u.test(pointer)) return undefined;
+  if (typeof pointer !== 'string' || /^[^/]|~(?![01])|[\ud800-\udfff]/u.test(pointer)) return undefined;
   return pointer.split('/').slice(1).map((name) => name.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
 

@@ -2,7 +2,6 @@
 
 // What is the same for each delivery of a message. The cases in tests/conformance hold all languages to these rules.
 
-const { createHash } = require('./builtin').crypto;
 const { decode } = require('./item');
 
 /** @import { Content } from './envelope.js' */
@@ -30,15 +29,20 @@ const { decode } = require('./item');
 
 /** @typedef {(subject: Subject) => Found} Find It may also throw, if there is no id. */
 
-// White space is Unicode's, which differs from \s.
-const BLANK = /^\p{White_Space}*$/u;
-const UUID = /^\p{White_Space}*([\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})\p{White_Space}*$/iu;
-const NIL = /^\p{White_Space}*[{}]*(urn:uuid:)?(0{8}(-0{4}){3}-0{12}|0{32})[{}]*\p{White_Space}*$/iu;
+// White space is Unicode's, which differs from \s. We list it, because a pattern with a Unicode property is slow to load.
+const SPACES = String.raw`[\t-\r \x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]*`;
+
+/** @type {(pattern: string) => RegExp} */
+const padded = (pattern) => new RegExp(`^${SPACES}(${pattern})${SPACES}$`, 'i');
+
+const BLANK = new RegExp(`^${SPACES}$`);
+const UUID = padded(String.raw`[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}`);
+const NIL = padded('[{}]*(urn:uuid:)?(0{8}(-0{4}){3}-0{12}|0{32})[{}]*');
 
 /** A UUID that has a time: one of version 1, 6 or 7. */
 const TIMED = String.raw`[\da-f]{8}-[\da-f]{4}-[167][\da-f]{3}-[\da-f]{4}-[\da-f]{12}`;
 const SPELLINGS = [`(urn:uuid:)?${TIMED}`, `[{]${TIMED}[}]`, TIMED.replaceAll('}-', '}')];
-const OUTBOX_ID = new RegExp(`^\\p{White_Space}*(${SPELLINGS.join('|')})\\p{White_Space}*$`, 'iu');
+const OUTBOX_ID = padded(SPELLINGS.join('|'));
 
 const PART_BYTES_MAX = 512;
 const PART_RULE = `must be 1 to ${PART_BYTES_MAX} bytes of UTF-8, without a NUL, and not only white space`;
@@ -163,7 +167,7 @@ const isPlain = (text) => /^[ -~]*$/.test(text);
  * Postgres takes neither a NUL nor half of a surrogate pair.
  * @type {(text: string) => boolean}
  */
-const isStorable = (text) => !/[\0\p{Surrogate}]/u.test(text);
+const isStorable = (text) => !/[\0\ud800-\udfff]/u.test(text);
 
 /** @type {(text: string) => boolean} */
 const isBlank = (text) => BLANK.test(text);
@@ -182,7 +186,7 @@ const uuid = (bytes) => bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4}
 
 /** @type {(namespace: string, name: (Buffer | string)[]) => string} */
 function uuid5(namespace, name) {
-  const sha1 = createHash('sha1').update(namespace, 'hex');
+  const sha1 = require('./builtin').crypto.createHash('sha1').update(namespace, 'hex');
   for (const part of name) sha1.update(part);
   const hash = sha1.digest();
   [hash[6], hash[8]] = [(hash[6] & 0x0f) | 0x50, (hash[8] & 0x3f) | 0x80];

@@ -2,7 +2,6 @@
 
 // Asks the inbox which messages have committed, and whether with the same body.
 
-const { formerKeys } = require('./former');
 const { causeOfMismatch, isPlain } = require('./key');
 const { isOpen } = require('./messages');
 const { count } = require('./report');
@@ -59,7 +58,8 @@ async function findDuplicates(invocation, messages) {
   const [together, singly] = /** @type {Question[][]} */ ([[], []]);
   for (const message of messages.filter(isOpen)) {
     together.push(...questionOf(message, false));
-    for (const key of formerKeys(message, invocation.settings.reading)) (isAscii(key) ? together : singly).push({ message, key });
+    if (message.found?.id === message.key?.id && !message.key?.isWeak) continue;
+    for (const key of require('./former').formerKeys(message, invocation.settings.reading)) (isAscii(key) ? together : singly).push({ message, key });
   }
   await ask(invocation, together, skip);
   for (const it of singly) if (isOpen(it.message)) await ask({ ...invocation, query: tolerant }, [it], skip);
@@ -72,7 +72,7 @@ function questionOf(message, wasStored) {
 }
 
 /** @type {(key: FormerKey) => boolean} */
-const isAscii = ({ source, id, deliveries = [] }) => /^\p{ASCII}*$/u.test([source, id, ...deliveries].join(''));
+const isAscii = ({ source, id, deliveries = [] }) => !/[\x80-\uffff]/.test([source, id, ...deliveries].join(''));
 
 /**
  * Asks for all keys in one query. Calls `committed` for each message that has committed, and marks each mismatch.

@@ -94,7 +94,7 @@ function reason(thrown, depth = 5) {
  * @type {(id: string) => string}
  */
 function printable(id) {
-  return String(id).replace(/[\p{Cc}\u2028\u2029]/gu, '\ufffd');
+  return String(id).replace(/[^ -~\xa0-\u2027\u202a-\uffff]/g, '\ufffd');
 }
 
 module.exports = { chain, hasState, isDisconnect, isUnstorable, printable, reason, sqlstate, unlisted, withFix };

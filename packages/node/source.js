@@ -12,7 +12,7 @@ const { isBlank, isNil } = require('./key');
 /** How a record begins that the Kinesis Producer Library has packed, in base64. */
 const PACKED = '84maw';
 
-const LONE_SURROGATE = /\p{Surrogate}/u;
+const LONE_SURROGATE = /[\ud800-\udfff]/u;
 
 /** The event lacks the field that the message names. */
 class Lacks extends Error {}
