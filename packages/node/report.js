@@ -33,7 +33,9 @@ async function report(invocation, messages) {
     // The command `invoke` and the test helper show the outcomes themselves.
     const isShown = context?.printOutcome && (level === 'info' || runsTransactions);
     if (!isShown) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
-    if (isParked && isNoted) log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
+    if (isParked && isNoted && !isShown) {
+      log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
+    }
     message.outcome = verdict.outcome;
     context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, withoutStack(verdict), !runsTransactions);
 

@@ -78,13 +78,14 @@ class Sources(WithJournal):
     def test_invoke_takes_such_events(self):
         self.sql("UPDATE account SET balance = 0")
         good, bad = ({"messageId": "good"}, '{"account": 1, "amount": 5}'), ({"messageId": "bad"}, '{"account": 2, "amount": 5}')
-        for driver, sample in ("pg", "node/cli/sample.js"), ("psycopg", "python/lambda_inbox/_cli/sample.py"):
+        no_id = "it has no messageId; the producer must set one, or the function must take its key from a header"
+        for driver, sample, error in ("pg", "node/cli/sample.js", "Error"), ("psycopg", "python/lambda_inbox/_cli/sample.py", "LookupError"):
             with self.subTest(driver), tempfile.TemporaryDirectory() as folder:
                 self.setUp()
                 Path(folder, "index" + Path(sample).suffix).write_text((ROOT / "packages" / sample).read_text())
                 for event, code, printed in [
-                    (rabbitmq(good, bad), 1, "good: processed\nbad: failed\n"),
-                    (rabbitmq(good, ({}, "")), 0, "good: duplicate skipped\nwithout-id-1: parked\n"),
+                    (rabbitmq(good, bad), 1, f"good: processed\nbad: failed: {error}: there is no such account\n"),
+                    (rabbitmq(good, ({}, "")), 0, f"good: duplicate skipped\nwithout-id-1: parked: {no_id}\n"),
                     (WAKE_UP, 0, ""),
                 ]:
                     Path(folder, "event.json").write_text(json.dumps(event))

@@ -57,8 +57,8 @@ def _explain(invocation: Invocation, message: Message, verdict: Verdict) -> None
     print_outcome = getattr(invocation.context, "print_outcome", None)
     if not (print_outcome and (level == "info" or invocation.runs_transactions)):
         invocation.log(level, text, fields)
-    if message.is_parked and message.is_noted:
-        invocation.log("error", "record parked: see `inboxctl parked`", fields)
+        if message.is_parked and message.is_noted:
+            invocation.log("error", "record parked: see `inboxctl parked`", fields)
     if print_outcome:
         print_outcome(id, "parked" if message.is_parked else verdict.outcome, verdict.reason, not invocation.runs_transactions)
 
