@@ -2,6 +2,7 @@
 
 // Gives a record its key and its fingerprint, or the reason why it can never run. What few records need is loaded at its first use.
 
+const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
 const { decode, textOf } = require('./item');
 const { byMessageId, idOf, keyOf } = require('./key');
 
@@ -13,6 +14,9 @@ const { byMessageId, idOf, keyOf } = require('./key');
 
 /** The sources of the ids that AWS gives, or a position in Kafka. Two messages with such an id have the same body. */
 const FIXED = /^(sqs$|(kinesis|dynamodb|kafka):)/;
+
+/** Hashing a longer body could take more memory than a function of exactlyOnce or onceOnRedis has. */
+const LARGE = 65_536;
 
 /**
  * A record has an item if it is not from SQS.
@@ -37,7 +41,7 @@ function identify(raw, reading, item) {
     message.key = keyOf(message.found, subject);
     // A key from a field can have any scope.
     const isGiven = message.key.isWeak || !message.found.field;
-    message.needsNoHash = !reading.hashesAll && isGiven && FIXED.test(message.key.source);
+    message.needsNoHash = !reading.hashesAll && isGiven && FIXED.test(message.key.source) && (subject.text?.length ?? 0) > LARGE;
     if (!message.needsNoHash) message.fingerprint = fingerprint(subject, message.found, reading);
   } catch (/** @type {any} */ error) {
     Object.assign(message, { outcome: 'poison', error: new Error(require('./body').withAdvice(error.message, subject.record)) });
@@ -64,7 +68,6 @@ function checkBase64({ raw, item }) {
 
 /** @type {(subject: Subject, found: Found, reading: Reading) => string | undefined} */
 function fingerprint({ raw, item, text }, found, { mayDiffer }) {
-  const { fingerprintOf, fingerprintOfBytes } = require('./fingerprint');
   // AWS writes the body of a DynamoDB record, and may add a field between two deliveries.
   if (item?.source.startsWith('dynamodb:') && found.source === item.source && !found.field) return fingerprintOfBytes(found.id);
   if (item && text === undefined) return fingerprintOfBytes(raw.bytes ?? '');

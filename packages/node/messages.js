@@ -21,7 +21,7 @@ const { READING_OPTIONS, readingOf } = require('./reading');
  * @property {EventBridgeEnvelope} [eventBridge]
  * @property {Found} [found] The id as the message has it.
  * @property {string} [fingerprint] In hexadecimal. A message with a key lacks it if it needs none, or if a middleware has decoded the body.
- * @property {boolean} [needsNoHash] Whether we skip the fingerprint, because no other body can have its key.
+ * @property {boolean} [needsNoHash] Whether we skip the fingerprint, because the body is large and no other can have its key.
  * @property {boolean} [isIgnored] Whether it is S3's test message, which has a key, and for which no handler runs.
  * @property {string} outcome
  * @property {Key} [key]

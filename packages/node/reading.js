@@ -17,7 +17,7 @@ const { byAttribute } = require('./key');
  * @property {MayDiffer} [mayDiffer]
  * @property {boolean} ignoresS3TestEvents
  * @property {boolean} needsText Whether we refuse an event whose bodies a middleware has decoded.
- * @property {boolean} hashesAll Whether a body also gets a fingerprint if its key is an id that AWS has given.
+ * @property {boolean} hashesAll Whether a large body also gets a fingerprint if its key is an id that AWS has given.
  */
 
 const READING_OPTIONS = ['key', 'attribute', 'unwrap', 'mayDiffer', 'handlesS3TestEvents'];
@@ -39,8 +39,6 @@ function readingOf({ key, attribute, unwrap = [], mayDiffer = [], handlesS3TestE
   const { envelope, ...strategy } = key == null ? byName : require('./strategy').strategyOf(key);
   const readsBodies = needsText || key != null || unwrap.length > 0;
   const ignoresS3TestEvents = !(handlesS3TestEvents ?? !readsBodies);
-  // The first message will need it, and Lambda gives a function more CPU while it starts.
-  if (needsText || strategy.find) require('./fingerprint');
   return {
     ...strategy,
     envelopes: envelope && !unwrap.includes(envelope) ? [...unwrap, envelope] : [...unwrap],

@@ -95,17 +95,15 @@ class KeysOnRedis(WithRedis):
 
         node, python = self.start(NODE, mismatch="report"), self.start(PYTHON, mismatch="report")
         languages, firsts = [rust, lambda: package(node), lambda: package(python)], []
-        marks = []
+        marks = set()
         for first in languages:
             self.redis.flushall()
             firsts.append(first())
-            marks.append(set(self.redis.mget(self.redis.keys())))
+            marks.update(self.redis.mget(self.redis.keys()))
             self.assertEqual([language() for language in languages], [{}, {}, {}])
         self.assertCountEqual(firsts[0], ids(*batch))
         self.assertEqual(firsts, 3 * [firsts[0]])
-        # The packages hash only the body that has an outbox's id.
-        [hashed] = marks[0]
-        self.assertEqual(marks[1:], 2 * [{hashed, "done:"}])
+        self.assertEqual(len(marks), 1, marks)
 
 
 if __name__ == "__main__":

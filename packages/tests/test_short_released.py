@@ -1,9 +1,11 @@
 """What the released form has gained, and that it needs no migration."""
 
+import json
+
 import psycopg
-from events import kafka, kinesis, rabbitmq
+from events import encode, kafka, kinesis, rabbitmq
 from short_support import SideBySide, for_each, message
-from support import ROOT
+from support import ROOT, record
 
 
 class ReleasedForm(SideBySide):
@@ -26,12 +28,14 @@ class ReleasedForm(SideBySide):
         self.assertNotIn("HAPPENS AGAIN", function.logged())
 
     @for_each
-    def test_it_hashes_no_body_that_cannot_differ_and_the_short_form_finds_duplicates(self, function):
-        def sqs(name=None, value=None):
-            return {"Records": [message(id="o-1") | {"messageAttributes": {name: {"stringValue": value}} if name else {}}]}
+    def test_it_hashes_no_large_body_that_cannot_differ_and_the_short_form_finds_duplicates(self, function):
+        large = json.dumps({"id": "o-1", "note": "n" * 65_536})
 
-        fixed = [sqs(), sqs("inbox-redrive", "v1;first;1"), kinesis(("k1", "a", "{}")), kafka({})]
-        others = [sqs("inbox-id", "5d1c0a3e-2b4f-7c6d-8e7f-0a1b2c3d4e5f"), rabbitmq(({"messageId": "r1"}, "{}"))]
+        def sqs(name=None, value=None):
+            return {"Records": [record(large) | {"messageAttributes": {name: {"stringValue": value}} if name else {}}]}
+
+        fixed = [sqs(), sqs("inbox-redrive", "v1;first;1"), kinesis(("k1", "a", large)), kafka({"value": encode(large)})]
+        others = [sqs("inbox-id", "5d1c0a3e-2b4f-7c6d-8e7f-0a1b2c3d4e5f"), rabbitmq(({"messageId": "r1"}, large)), {"Records": [message()]}]
         cases = [(it, {}, 0) for it in fixed] + [(it, {}, 1) for it in others]
         cases += [(sqs("sqs", "o-1"), {"attribute": "sqs"}, 1), (sqs("sqs", "0" * 32), {"attribute": "sqs"}, 0)]
         for event, options, version in cases:

@@ -9,6 +9,9 @@ from ._item import _decode
 from ._key import Found, Key, Subject, _get
 from ._reading import Reading
 
+# Hashing a longer body could take more memory than a function of exactly_once or once_on_redis has.
+LARGE = 65_536
+
 
 def unwrapped(subject: Subject, envelopes: list[str]) -> Subject:
     """Removes the envelopes, outermost first. Raises a ValueError if one is not there."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from ._body import with_advice
 from ._decoded import as_sent, check_items, has_decoded_body, refuse_decoded
 from ._envelope import EventBridgeEnvelope, SnsEnvelope, is_s3_test_event
-from ._identify import check_base64, fingerprint, has_a_fixed_body, unwrapped
+from ._identify import LARGE, check_base64, fingerprint, has_a_fixed_body, unwrapped
 from ._item import Item, Permanent, Record, record_of, text_of
 from ._key import Found, Key, Subject, _get, by_message_id, id_of, key_of, system_attribute
 from ._reading import Reading
@@ -50,7 +50,7 @@ class Message:
     found: Found | None = None
     # In hexadecimal. A message with a key lacks it if it needs none, or if a middleware has decoded the body.
     fingerprint: str | None = None
-    # Whether we skip the fingerprint, because no other body can have its key.
+    # Whether we skip the fingerprint, because the body is large and no other can have its key.
     needs_no_hash: bool = False
     # Whether it is S3's test message, which has a key, and for which no handler runs.
     is_ignored: bool = False
@@ -105,7 +105,7 @@ def _message(record: Record, reading: Reading, item: Item | None = None) -> Mess
         message.found = id_of(subject, by_message_id if message.is_ignored else reading.find)
         check_base64(subject)
         message.key = key_of(message.found, subject)
-        message.needs_no_hash = not reading.hashes_all and has_a_fixed_body(message.key, message.found)
+        message.needs_no_hash = not reading.hashes_all and len(subject.text or "") > LARGE and has_a_fixed_body(message.key, message.found)
         message.fingerprint = None if message.needs_no_hash else fingerprint(subject, message.found, reading)
     except (ValueError, Permanent) as error:
         message.outcome, message.error = "poison", ValueError(with_advice(str(error), subject.record))

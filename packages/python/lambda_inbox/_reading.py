@@ -26,7 +26,7 @@ class Reading(NamedTuple):
     ignores_s3_test_events: bool
     # Whether we refuse an event whose bodies a middleware has decoded.
     needs_text: bool
-    # Whether a body also gets a fingerprint if its key is an id that AWS has given.
+    # Whether a large body also gets a fingerprint if its key is an id that AWS has given.
     hashes_all: bool
 
 
