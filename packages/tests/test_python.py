@@ -7,8 +7,9 @@ import subprocess
 import sys
 import time
 import unittest
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from types import SimpleNamespace
+from unittest import mock
 
 import asyncpg
 import psycopg
@@ -240,6 +241,26 @@ class ShortForm(Case):
 
 
 class ReleasedForm(Case):
+    def test_a_large_batch_is_asked_about_in_parts_and_only_as_far_as_it_has_run(self):
+        asked, ran = [], []
+
+        def query(sql):
+            asked.append(sql.count(".look_up("))
+            return self.database.connection.execute(sql)
+
+        @exactly_once("payments", query)
+        def function(record, claim):
+            with self.database.connection.transaction():
+                claim(self.database.connection)
+                ran.append(record)
+            # From now on too little time is left for another message.
+            if len(ran) == 520:
+                clock.enter_context(mock.patch("time.monotonic", lambda now=time.monotonic: now() + 60))
+
+        with ExitStack() as clock, self.assertLogs("lambda_inbox"):
+            response = function({"Records": [record("1") for _ in range(600)]}, None)
+        self.assertEqual((len(response["batchItemFailures"]), [it for it in asked if it]), (80, [600, 500, 20]))
+
     def test_claim_takes_a_session(self):
         engine, async_engine = self.engine(), self.async_engine()
 

@@ -40,6 +40,14 @@ def is_async(function):
     return function.language == "node" or function.client.startswith("async")
 
 
+def is_python(function):
+    return function.language == "python"
+
+
+def has_tasks(function):
+    return is_python(function) and is_async(function)
+
+
 class EachClient(SideBySide):
     clients = (*(("node", client) for client in NODE), *(("python", client) for client in PYTHON))
 
@@ -176,6 +184,30 @@ class EachClient(SideBySide):
         bad, waker = message("leaves a sibling"), message("wakes")
         self.assert_back(function, [bad, waker], [bad])
         self.assert_booked(function, waker)
+
+    @for_each(only=is_python)
+    def test_a_stopped_handler_keeps_no_lock_from_the_next(self, function):
+        stuck, after = message("locks and hangs in late queries"), message("locks")
+        self.assert_back(function, [message()], [])
+        function.forget()
+        self.assert_back(function, [stuck, after], [stuck], seconds=SECONDS_FOR_A_HANG)
+        self.assert_booked(function, after)
+
+    @for_each(only=has_tasks)
+    def test_the_query_of_a_sibling_keeps_no_lock_from_the_next(self, function):
+        bad, after = message("locks and fails beside a query"), message("locks")
+        self.assert_back(function, [bad, after], [bad])
+        self.assert_booked(function, after)
+
+    @for_each(only=has_tasks)
+    def test_a_message_commits_only_after_the_tasks_of_its_handler(self, function):
+        batch = [message("leaves its write to a task") for _ in range(2)]
+        self.assert_back(function, batch, [])
+        self.assert_booked(function, *batch)
+
+    @for_each(only=is_python)
+    def test_a_role_that_cannot_run_the_proof_gets_the_fix(self, function):
+        self.assertIn("grant that role USAGE", self.fails_alone(function, "changes its role")["reason"])
 
     @for_each
     def test_a_publication_is_sent_as_it_is_if_its_handler_commits(self, function):

@@ -9,11 +9,11 @@ from support import ROOT, record
 
 
 class ReleasedForm(SideBySide):
-    def at_version_10(self, function):
+    def at_version_10(self, function, **variables):
         database = self.new_database()
         dump = (ROOT / "crates/lambda-inbox/tests/formats/10.sql").read_text()
         database.connection.execute(f"DROP SCHEMA lambda_inbox CASCADE; {dump}; RESET ALL; DELETE FROM lambda_inbox.inbox")
-        return self.start(function, database)
+        return self.start(function, database, **variables)
 
     @for_each
     def test_a_race_is_busy(self, function):
@@ -58,6 +58,13 @@ class ReleasedForm(SideBySide):
         for setup in {"form": "released", "options": {"mismatch": "report"}}, {"form": "short"}:
             self.assertIn("migrat", old.invoke({"Records": [message()]}, **setup).get("error", ""), old.logged())
         self.assert_booked(old, first, second)
+
+    @for_each
+    def test_the_variable_for_mismatches_only_warns_on_tables_that_were_not_migrated(self, function):
+        old, only = self.at_version_10(function, LAMBDA_INBOX_MISMATCH_POLICY="report"), message()
+        self.assert_back(old, [only], [], form="released")
+        self.assert_booked(old, only)
+        self.assertIn("migrat", old.logged())
 
     @for_each
     def test_a_mismatch_from_a_stream_is_parked_at_once_in_both_forms(self, function):

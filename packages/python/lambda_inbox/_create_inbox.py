@@ -105,6 +105,9 @@ def create_inbox(consumer: str, db: Any, *, schema: Any = None, **options: Any) 
     | Django's `connection` or `connections[alias]` | the same, within `atomic` |
     | an Adapter or AsyncAdapter | what its `transaction` gives |
 
+    Only this one connection is in the transaction. A session that takes a second one, by `binds` or `get_bind`, fails its message. If
+    a router of Django chooses another alias, that write commits at once and can happen twice.
+
     `schema` checks the decoded JSON: a model of pydantic, a TypeAdapter, or a function that returns the body or raises. A message
     that does not fit is poison. _types.py explains the other options.
     """

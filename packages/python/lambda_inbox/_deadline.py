@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-# The time for a task to end after it was cancelled, in seconds.
+# The time for work to end after it was stopped, in seconds. Then a signal stops it again, because its cleanup may block too.
 GRACE = 0.25
 
 # The least time for any work, in seconds. A stop that came at once would land in the book-keeping of a pool.
@@ -32,10 +32,11 @@ class Deadline:
         return bool(self._stops)
 
     def extend(self, until: float) -> None:
-        if until > self.until and not self._stops:
-            self.until = until
-            if not self._is_async and _can_signal():
-                signal.setitimer(signal.ITIMER_REAL, max(until - time.monotonic(), 0.001))
+        """Work that was stopped gets only a whole GRACE before the next signal."""
+        if not self._stops:
+            self.until = max(self.until, until)
+        if not self._is_async and _can_signal():
+            signal.setitimer(signal.ITIMER_REAL, GRACE if self._stops else max(self.until - time.monotonic(), 0.001), GRACE)
 
     async def run(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Raises a TimeoutError if the work was stopped. A task that ignores this may still run then."""
@@ -56,7 +57,7 @@ class Deadline:
         return TimeoutError(f"it was stopped after {self.until - self._began:.1f} s")
 
     async def _under_a_timer(self, work: Coroutine[Any, Any, Any]) -> Any:
-        with _stopped_after(max(self.until - time.monotonic(), 0.001)) as self._stops:
+        with _stopped_after(max(self.until - time.monotonic(), 0.001), repeats_in=work) as self._stops:
             return await work
 
     async def _in_a_task(self, work: Coroutine[Any, Any, Any]) -> Any:
@@ -77,16 +78,23 @@ class Deadline:
 
 
 @contextmanager
-def called_after(seconds: float, function: Callable[[], None]) -> Iterator[None]:
+def called_after(seconds: float, function: Callable[[], None], repeats: bool = False) -> Iterator[None]:
     """For a query of psycopg2, which no signal stops: another thread must cancel it."""
-    timer = threading.Timer(seconds, function)
-    timer.start()
+    ended = threading.Event()
+
+    def call(pause: float | None) -> None:
+        while not ended.wait(pause):
+            function()
+            pause = GRACE if repeats else None
+
+    thread = threading.Thread(target=call, args=[seconds], daemon=True)
     try:
+        thread.start()
         yield
     finally:
         # It must not cancel a query of the next message.
-        timer.cancel()
-        timer.join()
+        ended.set()
+        thread.join()
 
 
 def _can_signal() -> bool:
@@ -95,8 +103,9 @@ def _can_signal() -> bool:
 
 
 @contextmanager
-def _stopped_after(seconds: float, grace: float = 0) -> Iterator[list[Stopped]]:
-    """Yields the stops that were raised. `grace` begins when Python sees the signal, which is only after a call into C has ended."""
+def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None) -> Iterator[list[Stopped]]:
+    """Yields the stops that were raised. `grace` begins when Python sees the signal, which is only after a call into C has ended.
+    If `repeats_in` is a coroutine, the signal comes again and again while that runs."""
     stops: list[Stopped] = []
     if not _can_signal():
         yield stops
@@ -104,6 +113,9 @@ def _stopped_after(seconds: float, grace: float = 0) -> Iterator[list[Stopped]]:
 
     def stop(*_: object) -> None:
         nonlocal grace
+        # A stop in the cleanup below would leave the timer running.
+        if repeats_in and not repeats_in.cr_running:
+            return
         if not grace:
             stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
             raise stops[-1]
@@ -111,7 +123,7 @@ def _stopped_after(seconds: float, grace: float = 0) -> Iterator[list[Stopped]]:
         grace = 0
 
     before = signal.signal(signal.SIGALRM, stop)
-    signal.setitimer(signal.ITIMER_REAL, seconds)
+    signal.setitimer(signal.ITIMER_REAL, seconds, GRACE if repeats_in else 0)
     try:
         yield stops
     finally:

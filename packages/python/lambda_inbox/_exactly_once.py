@@ -53,7 +53,7 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
     If the handler is an `async def`, what `run` and `query` return is awaited, and so must be `claim`. _types.py explains the other
     options.
     """
-    settings, tables = Settings(consumer, dict(options), is_short=False), _Tables()
+    settings, tables = Settings(consumer, dict(options), is_short=False), _Tables(is_required=options.get("mismatch") == "report")
     _check(query, "query")
 
     def decorate(handler: Handler) -> Function:
@@ -81,17 +81,18 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
 
 
 class _Tables:
-    """The function must go on working if the package is upgraded before the tables."""
+    """The function must go on working if the package is upgraded before the tables. A variable may be meant for other functions,
+    so only the option makes new tables required."""
 
-    def __init__(self) -> None:
-        self._compare_bodies, self._ask_at = False, 0.0
+    def __init__(self, is_required: bool):
+        self._is_required, self._compare_bodies, self._ask_at = is_required, False, 0.0
 
     async def prepare(self, invocation: Invocation) -> None:
         # The wall clock goes on while the environment is frozen.
         if not self._compare_bodies and time.time() >= self._ask_at:
             self._compare_bodies = await can_compare_bodies(invocation)
             if not self._compare_bodies:
-                if invocation.settings.mismatch == "report":
+                if self._is_required:
                     raise RuntimeError(OLD_TABLES)
                 if not self._ask_at:
                     invocation.log("warn", f"{OLD_TABLES}. Until then, a known key with another body is skipped without a warning")

@@ -102,7 +102,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
                 return _finish(run_async(event, context))
             from ._loop import run_on_loop
 
-            return run_on_loop(run_async(event, context), self._client.loop)
+            return run_on_loop(run_async(event, context), self._client.loop())
 
         # Otherwise a middleware would see the signature of the handler, and take the function for asynchronous.
         del function.__wrapped__
@@ -127,9 +127,9 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         stored = self._outbox.publish(self._client.runner(tx), destination, body, options, _trace.get())
         if not (is_asynchronous(tx) if self._client.is_async is None else self._client.is_async):
             return _finish(stored)
-        from ._loop import note
+        from ._begun import note_publication
 
-        note(stored)
+        note_publication(stored)
         return stored
 
     @overload

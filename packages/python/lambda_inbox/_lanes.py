@@ -20,6 +20,9 @@ TURNS_FAIR = 10
 # The same for a record that is due, which one failure parks again. The first to start gets more, unless it starts late.
 TURNS_FAIR_IF_DUE = 3
 
+# We ask the table after this many messages, so that the last question fits into the reserve.
+UNSETTLED_MAX = 500
+
 
 def _share(left: float, waiting: int, total: float) -> float:
     """While others wait, a message may take half of the time that is left, or more if enough remains for them."""
@@ -33,6 +36,7 @@ class Lanes:
         self._invocation, self._messages, self._parking, self._were_due = invocation, messages, parking, were_due
         # An ordered source needs each outcome at once, because a group waits for it. So does one whose failures we must note.
         self._settles_each = parking is not None or any(message.group is not None for message in messages)
+        self._unsettled: list[Message] = []
         self._lanes = _split(messages, invocation.settings.concurrency)
         self._waiting = sum(map(len, self._lanes))
         self._was_any_stopped, self._least_part = False, invocation.total / TURNS_MAX
@@ -49,7 +53,9 @@ class Lanes:
         else:
             await self._work()
         if not self._settles_each:
-            await _settle(self._invocation, self._messages)
+            # A handler that was stopped may have committed since we asked.
+            last = {id(it) for it in self._unsettled}
+            await _settle(self._invocation, [it for it in self._messages if it.was_stopped or id(it) in last])
 
     async def _work(self) -> None:
         worker, lane = self._invocation.new_worker(), deque[Message]()
@@ -105,8 +111,11 @@ class Lanes:
             self._least_part = max(self._least_part, 2 * took)
 
     async def _conclude(self, message: Message) -> None:
-        if self._settles_each:
-            await _settle(self._invocation, [message])
+        if not message.done:
+            self._unsettled.append(message)
+        if len(self._unsettled) >= (1 if self._settles_each else UNSETTLED_MAX):
+            unsettled, self._unsettled = self._unsettled, []
+            await _settle(self._invocation, unsettled)
         if message.done:
             return
         if (self._parking or self._invocation.runs_transactions) and message.outcome != "mismatch" and is_hopeless(message):

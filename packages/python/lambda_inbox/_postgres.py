@@ -26,11 +26,11 @@ class Outage(Exception):
 
 
 async def _settle(invocation: Invocation, messages: list[Message]) -> None:
-    """Asks, outside of any transaction, about the messages that are not proven to have committed."""
+    """Asks, outside of any transaction, about the messages that have run and are not proven to have committed."""
     for message in messages:
         message.done |= message.outcome == "ignored" and message.claimed == "no" and message.error is None
     # If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-    unproven = [it for it in messages if it.is_open and it.outcome != "mismatch"]
+    unproven = [it for it in messages if it.is_open and it.outcome not in ("mismatch", "not_started")]
     asked = [(it, it.key) for it in unproven if it.key and (it.claimed == "yes" or _is_plain(it.key))]
     try:
         await _ask(invocation, [*asked], invocation.query)

@@ -30,6 +30,12 @@ def prove_sql(transaction_id: str, looks_for_writes: bool) -> str:
     return f"SELECT {_schema()}.prove({transaction_id}, {looks_for_writes})"
 
 
+def cancel_sql(transaction_id: str) -> str:
+    """Cancels the query that runs in a transaction. The id is SQL."""
+    sessions = f"pg_stat_activity WHERE backend_xid = xid(CAST({transaction_id} AS xid8))"
+    return f"SELECT CAST(count(pg_cancel_backend(pid)) AS text) FROM {sessions}"
+
+
 def can_compare_sql() -> str:
     names = (_literal(f"{_schema()}.{name}") for name in ("look_up", "claim_message"))
     may_run = " AND ".join(f"has_function_privilege(to_regproc({name}), 'EXECUTE')" for name in names)

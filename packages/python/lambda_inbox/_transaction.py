@@ -5,9 +5,9 @@ from __future__ import annotations
 
 import inspect
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._clients.base import Link, PlainLink
 from ._deadline import Deadline, called_after
@@ -17,15 +17,23 @@ from ._key import is_plain
 from ._lease import Lease
 from ._messages import Message
 from ._setup import BoundaryViolation, Unusable, name_the_fix, real_error, sqlstate
-from ._sql import claim_message_sql, prove_sql
+from ._sql import cancel_sql, claim_message_sql, prove_sql
+
+if TYPE_CHECKING:
+    from ._begun import Begun
 
 # How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it.
 NEXT_WAIT_MS = 5
 
-ELSEWHERE = (
-    "a handler has written nothing through tx. If it writes through db, that is outside of the transaction and can happen twice: use "
-    "tx. If it had nothing to write, all is well"
+NOTHING_WRITTEN = (
+    "a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it "
+    "uses tx: a write through db can happen twice"
 )
+TASK_LEFT = (
+    "a handler has left a task running, and its message commits without it. That is fine for a library's background task. If the task "
+    "should write, await it"
+)
+PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
 CANNOT_DISCARD = (
     "the adapter cannot discard the connection of a handler that was stopped or has left a task running, so its transaction stays "
     "open until they end; give the adapter a method `discard`"
@@ -39,6 +47,7 @@ class Handling:
         self.run, self.new_lease, self.is_async = run, new_lease, is_async
         # Whether we still want to know if it writes through `tx`.
         self.looks_for_writes = True
+        self.has_warned_of_task = False
 
 
 class TransactionWorker:
@@ -67,7 +76,8 @@ class _Attempt:
         # SQL for the id of the claim's transaction. A duplicate has none.
         self._id: str | None = None
         self._following: _Attempt | None = None
-        self._begun: set[Any] = set()
+        self._begun: Begun | None = None
+        self._has_returned = self._needs_cancel = False
 
     async def run(self, limit: float, next: Next) -> _Attempt | None:
         """Returns the attempt of the next message, if its claim went with this COMMIT."""
@@ -87,6 +97,10 @@ class _Attempt:
                 self._invocation.log("warn", CANNOT_DISCARD, {"message_id": message.record["messageId"]})
             else:
                 await self.lease.discard()
+            if self._id and self._needs_cancel:
+                # The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks.
+                with suppress(Exception):
+                    await self._handling.new_lease().query(cancel_sql(self._id), RESERVE / 4)
             return None
         return self._following
 
@@ -98,6 +112,7 @@ class _Attempt:
                 await self._handle(link, deadline)
                 # The handler may have caught the exception that stopped it.
                 if not deadline.has_stopped:
+                    self._has_returned = True
                     deadline.extend(self._invocation.ends - RESERVE / 2)
                     await self._commit(link, self._id, next)
         except BaseException as error:
@@ -120,6 +135,7 @@ class _Attempt:
         message.claimed, message.is_duplicate = "yes", self._id is None
         message.outcome = "ignored" if message.is_ignored else "processed"
         assert self.lease.link
+        self._needs_cancel = not self.lease.link.cancels_queries
         return self.lease.link
 
     def _claim_sql(self, message: Message, limit: float, wait_ms: int) -> str:
@@ -129,31 +145,41 @@ class _Attempt:
     async def _handle(self, link: Link, deadline: Deadline) -> None:
         with _cancelling(link.driver(), deadline):
             if not self.message.is_ignored:
-                with link.guarded(), self._noting():
-                    await _run_to_its_end(self._handling.run(self.message, link.tx, self._invocation), self._handling.is_async)
+                with link.guarded():
+                    await (self._run_async(link, deadline) if self._handling.is_async else self._run(link))
             if deadline.has_stopped:
                 return
             if link.violation:
                 raise link.violation
-            if any(inspect.iscoroutine(it) and inspect.getcoroutinestate(it) != inspect.CORO_CLOSED for it in self._begun):
-                raise BoundaryViolation("the handler returned before its publication was stored: write `await inbox.publish(...)`")
             await link.flush()
         if self._invocation.fails_before_commit:
             raise RuntimeError("the test has made it fail before the COMMIT")
 
-    def _noting(self) -> AbstractContextManager[None]:
-        if not self._handling.is_async:
-            return nullcontext()
-        from ._loop import noting
+    async def _run(self, link: Link) -> None:
+        result = self._handling.run(self.message, link.tx, self._invocation)
+        result = await _value(result) if self._handling.is_async else result
+        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise BoundaryViolation("the handler returned work that has not run: is an await missing, or does it have a yield?")
 
-        return noting(self._begun)
+    async def _run_async(self, link: Link, deadline: Deadline) -> None:
+        from ._begun import Begun
+
+        self._begun = Begun(link.handles())
+        with self._begun.noting():
+            await self._run(link)
+            if deadline.has_stopped:
+                return
+            await self._begun.finish()
+        if self._has_tasks() and not self._handling.has_warned_of_task:
+            self._handling.has_warned_of_task = True
+            self._invocation.log("warn", TASK_LEFT, {"message_id": self.message.record["messageId"]})
 
     async def _commit(self, link: Link, id: str, next: Next) -> None:
         message, handling = self.message, self._handling
         looks = handling.looks_for_writes and not message.is_ignored
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
         if answer == "nothing" and handling.looks_for_writes:
-            self._invocation.log("warn", ELSEWHERE, {"message_id": message.record["messageId"]})
+            self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
         handling.looks_for_writes &= answer == "proven"
         message.is_committing = True
         if not isinstance(link, PlainLink):
@@ -161,27 +187,25 @@ class _Attempt:
             return await link.commit()
         # If the query fails, we do not know which part did, so the table is asked.
         message.is_chained = True
-        if not self._strays() and (following := next()) and _is_chainable(following[0]):
+        proof = f"{prove_sql(id, False)}; "
+        if link.reset_sql is not None and not self._has_tasks() and (following := next()) and _is_chainable(following[0]):
             attempt = _Attempt(self._invocation, handling, following[0])
-            attempt._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), before=f"{prove_sql(id, False)}; COMMIT; ")
+            attempt._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), before=f"{proof}COMMIT; {link.reset_sql}")
             self._following, attempt.lease, self.lease = attempt, self.lease, attempt.lease
         else:
-            # A task of the handler may send a query before we have closed the connection.
-            await link.commit(before=f"{prove_sql(id, False)}; ", after="; BEGIN READ ONLY" if self._strays() else "")
+            await link.commit(before=proof)
         message.done = True
 
-    def _strays(self) -> list[Any]:
-        """The tasks that the handler has left running, such as the siblings in a `gather` that has failed. They may hold `tx`."""
-        return [it for it in self._begun if not inspect.iscoroutine(it) and not it.done()]
+    def _has_tasks(self) -> bool:
+        """Then nobody else gets the connection. A task may have `tx` where we do not see it, as in a ContextVar."""
+        return bool(self._begun and self._begun.running())
 
     async def _end(self, deadline: Deadline) -> None:
-        link = self.lease.link
-        if link and not link.can_discard and not self.message.is_committing and (strays := self._strays()):
-            import asyncio
-
-            await asyncio.wait(strays)
+        link, had_tasks = self.lease.link, self._has_tasks()
+        if link and self._begun and not self.message.is_committing:
+            await self._begun.stop(waits_for_all=not link.can_discard)
         # The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong.
-        await (self.lease.discard() if deadline.has_stopped or self._strays() else self.lease.release())
+        await (self.lease.discard() if deadline.has_stopped or had_tasks else self.lease.release())
 
     def _note(self, error: BaseException) -> None:
         message, error = self.message, real_error(error)
@@ -196,13 +220,9 @@ class _Attempt:
                 message.outcome = "failed"
         elif state in ("2D000", "25P02"):
             error = BoundaryViolation.ended() if state == "2D000" else BoundaryViolation.swallowed()
+        elif self._has_returned:
+            name_the_fix(error, PROOF_FIX)
         message.error = error
-
-
-async def _run_to_its_end(result: Awaitable[Any] | Any, is_async: bool) -> None:
-    result = await _value(result) if is_async else result
-    if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise BoundaryViolation("the handler returned work that has not run: is an await missing, or does it have a yield?")
 
 
 def _cancelling(connection: Any, deadline: Deadline) -> AbstractContextManager[None]:
@@ -213,7 +233,7 @@ def _cancelling(connection: Any, deadline: Deadline) -> AbstractContextManager[N
             connection.cancel()
 
     is_needed = is_a(connection, "psycopg2", "connection")
-    return called_after(deadline.until - time.monotonic() + 0.01, cancel) if is_needed else nullcontext()
+    return called_after(deadline.until - time.monotonic() + 0.01, cancel, repeats=True) if is_needed else nullcontext()
 
 
 def _is_chainable(message: Message) -> bool:

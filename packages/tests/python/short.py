@@ -141,6 +141,41 @@ class Handler:
             await self.sql("SELECT pg_sleep(60)")
         await self.write_when_woken()
 
+    async def locks(self):
+        await self.sql("LOCK deferred")
+
+    async def locks_and_hangs_in_late_queries(self):
+        """The server's own timeout begins anew with each query."""
+        await self.locks()
+        await self.sleep(1.5)
+        for before in "SAVEPOINT s", "ROLLBACK TO SAVEPOINT s":
+            with suppress(BaseException):
+                await self.sql(before)
+                await self.sql("SELECT pg_sleep(60)")
+
+    async def locks_and_fails_beside_a_query(self):
+        async def fails_later():
+            await self.sleep(0.1)
+            await self.fails()
+
+        await self.locks()
+        await asyncio.gather(self.sql("SELECT pg_sleep(60)"), fails_later())
+
+    async def leaves_its_write_to_a_task(self):
+        async def write():
+            await self.sleep(0.02)
+            await self.sql(f"UPDATE effect SET id = '{self.message.id}' WHERE id = 'unfinished'")
+
+        if hasattr(self.tx, "flush"):
+            await self.tx.flush()
+        await self.sql(f"UPDATE effect SET id = 'unfinished' WHERE id = '{self.message.id}'")
+        asyncio.gather(write())
+
+    async def changes_its_role(self):
+        if hasattr(self.tx, "flush"):
+            await result(self.tx.flush())
+        await self.sql("SET LOCAL ROLE pg_monitor")
+
     async def leaves_a_sibling(self):
         await asyncio.gather(self.write_when_woken(), self.fails())
 

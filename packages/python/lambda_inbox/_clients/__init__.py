@@ -62,6 +62,8 @@ class Connecting(Client):
         self._connect, self._peeked = connect, None
         self._pool: Client | None = None
         self._idle: list[Any] = []
+        # Those that are idle or in use.
+        self._connections: set[Any] = set()
         self._loop: Any = None
         self.is_async = inspect.iscoroutinefunction(connect) or None
 
@@ -77,7 +79,7 @@ class Connecting(Client):
 
             # Connections belong to a loop, and each test may have its own.
             if self._loop is not asyncio.get_running_loop():
-                self._loop, self._pool, self._idle = asyncio.get_running_loop(), None, []
+                self._loop, self._pool, self._idle, self._connections = asyncio.get_running_loop(), None, [], set()
         if self._pool:
             return await self._pool.open()
         made = self._idle.pop() if self._idle else await self._make()
@@ -102,8 +104,17 @@ class Connecting(Client):
         made = await _value(made)
         if getattr(made, "closed", False) is True and not is_a(made, "psycopg_pool", "BasePool"):
             raise Unusable("the function that create_inbox got has returned a closed connection: let it connect anew at each call")
+        if any(made is it for it in self._connections):
+            raise Unusable(
+                "the function that create_inbox got has returned the same connection twice, and each message needs its own: let it "
+                "connect anew at each call, or give create_inbox a pool"
+            )
+        if is_a(made, "psycopg", "BaseConnection") or is_a(made, "asyncpg", "Connection"):
+            self._connections.add(made)
         return made
 
     def _keep(self, connection: Any, is_usable: bool) -> None:
         if is_usable:
             self._idle.append(connection)
+        else:
+            self._connections.discard(connection)

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from .._driver import _first, _value
+from .._driver import _first, _value, is_a
 from .base import Client, Link, enter, leave
 
 
@@ -25,6 +25,8 @@ class Adapted(Client):
 
 class AdaptedLink(Link):
     """An adapter hands out only transactions, so this link begins with an open one."""
+
+    cancels_queries = False
 
     def __init__(self, adapter: Any, transaction: Any, tx: Any):
         self._adapter, self._transaction, self.tx, self.can_discard = adapter, transaction, tx, hasattr(adapter, "discard")
@@ -52,6 +54,9 @@ class AdaptedLink(Link):
                 await _value(self._adapter.discard(self.tx))
         finally:
             await self.release()
+
+    def driver(self) -> Any:
+        return self.tx.connection if is_a(self.tx, "psycopg2", "cursor") else self.tx
 
     async def _end(self, rolls_back: bool) -> None:
         transaction, self._transaction = self._transaction, None

@@ -9,17 +9,17 @@ from typing import Any
 
 from .._driver import _value
 from .._setup import BoundaryViolation
-from .base import Client, Link, PlainLink
-
-# The time for the server to cancel the query of a connection that we close, in seconds.
-CLOSE = 0.2
+from .base import CLOSE, Client, Link, PlainLink
 
 
 class AsyncpgPool(Client):
     is_async = True
 
     def __init__(self, pool: Any):
-        self._pool, self.loop, self.size = pool, pool._loop, pool.get_max_size()
+        self._pool, self.size = pool, pool.get_max_size()
+
+    def loop(self) -> Any:
+        return self._pool._loop
 
     async def open(self) -> Link:
         pool = self._pool
@@ -31,7 +31,15 @@ class AsyncpgPool(Client):
             pool._initialized = pool._closed = False
             pool._holders.clear()
             raise
-        return AsyncpgLink(await pool.acquire(), lambda it, _: pool.release(it))
+        link = AsyncpgLink(await pool.acquire(), lambda it, _: pool.release(it))
+        link.reset_sql = _reset_sql(pool, link._connection)
+        return link
+
+
+def _reset_sql(pool: Any, connection: Any) -> str | None:
+    """A pool resets each connection that it gets back. We can send only the usual reset ourselves, and no function of the user's."""
+    is_usual = not pool._setup and not getattr(pool, "_reset", None) and connection.reset.__module__ == "asyncpg.connection"
+    return f"BEGIN; {connection.get_reset_query()}; COMMIT; " if is_usual and hasattr(connection, "get_reset_query") else None
 
 
 class AsyncpgLink(PlainLink):
@@ -50,6 +58,9 @@ class AsyncpgLink(PlainLink):
     def set_open(self, is_open: bool) -> None:
         # asyncpg has no public way to adopt a transaction, and its own BEGIN would cost a round trip.
         self._connection._top_xact = self._connection.transaction() if is_open else None
+
+    def handles(self) -> list[Any]:
+        return [self.tx, self._connection]
 
     @contextmanager
     def guarded(self) -> Iterator[None]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any
 
 from .._driver import _below_session, _execute, _first, _value, is_a
@@ -14,6 +14,10 @@ from .._setup import BoundaryViolation, Unusable
 KEPT_ID = "current_setting('inbox.transaction', true)"
 
 PSYCOPG2_IDLE = 0
+PSYCOPG_ACTIVE = 1
+
+# The time for the server to cancel the query of a connection that we close, in seconds.
+CLOSE = 0.2
 
 
 class Link:
@@ -22,6 +26,8 @@ class Link:
     # What the handler gets.
     tx: Any = None
     can_discard = True
+    # Whether a query ends on the server if we stop its handler and discard the connection.
+    cancels_queries = True
     # Why we have refused a call of the handler. It may have caught that error.
     violation: BoundaryViolation | None = None
 
@@ -61,6 +67,10 @@ class Link:
     def driver(self) -> Any:
         """The driver's own connection, if we must watch it."""
 
+    def handles(self) -> list[Any]:
+        """The objects through which a task can use the transaction."""
+        return [self.tx]
+
     def guarded(self) -> AbstractContextManager[None]:
         """Keeps the handler from ending the transaction. If it does so by SQL, its further writes must not commit without the key."""
         return nullcontext()
@@ -80,6 +90,9 @@ class Link:
 
 class PlainLink(Link):
     """A driver that takes several statements in one query. BEGIN goes with the claim, and COMMIT with the next claim."""
+
+    # SQL that does between two messages what the pool would do. None if only the pool can do it, so that it must get the connection.
+    reset_sql: str | None = ""
 
     async def script(self, sql: str) -> bool:
         """Whether the last statement has returned a row."""
@@ -102,18 +115,19 @@ class PlainLink(Link):
     async def start(self) -> None:
         await self.script(self.begin_sql())
 
-    async def commit(self, before: str = "", after: str = "") -> None:
+    async def commit(self, before: str = "") -> None:
         self.set_open(False)
-        await self.script(f"{before}COMMIT{after}")
+        await self.script(f"{before}COMMIT")
 
 
 class Client:
     # None until we know.
     is_async: bool | None = None
-    # The event loop to which the client is tied, if any.
-    loop: Any = None
     # How many connections its pool may have, if we know.
     size: int | None = None
+
+    def loop(self) -> Any:
+        """The event loop to which the client is tied, if any."""
 
     def find_mode(self) -> bool:
         """Whether it is asynchronous."""
@@ -141,6 +155,21 @@ def is_asynchronous(value: Any) -> bool:
     """For a connection, a session or a pool, or what will give one."""
     names = (f"{kind.__module__}.{kind.__name__}" for kind in type(value).__mro__)
     return inspect.isawaitable(value) or any(name.startswith("asyncpg.") or ".Async" in name for name in names)
+
+
+async def cancel_query(connection: Any) -> None:
+    """Call it before an asynchronous connection of psycopg is closed. Its query would keep its locks, and the task that waits for the
+    answer would disturb the next connection with the same file descriptor."""
+    if is_a(connection, "psycopg", "AsyncConnection") and connection.pgconn.transaction_status == PSYCOPG_ACTIVE:
+        import asyncio
+
+        async def cancel() -> None:
+            await (connection.cancel_safe() if hasattr(connection, "cancel_safe") else asyncio.to_thread(connection.cancel))
+            async with connection.lock:
+                pass
+
+        with suppress(Exception):
+            await asyncio.wait_for(cancel(), CLOSE)
 
 
 async def query_django(connection: Any, sql: str) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -10,7 +11,8 @@ from typing import Any
 from psycopg import pq, rows
 
 from .._driver import _first, _value, is_a
-from .base import Client, Link, PlainLink, replaced
+from .._setup import Unusable
+from .base import Client, Link, PlainLink, cancel_query, replaced
 
 
 class PsycopgPool(Client):
@@ -18,11 +20,26 @@ class PsycopgPool(Client):
         self._pool, self.is_async = pool, is_a(pool, "psycopg_pool", "AsyncConnectionPool")
         self.size = pool.max_size
 
+    def loop(self) -> Any:
+        loop = self._workers_loop()
+        return loop if loop and not loop.is_closed() else None
+
     async def open(self) -> Link:
         # A pool for asyncio can be opened only within the loop.
         if self._pool.closed:
             await _value(self._pool.open())
-        return await PsycopgLink(await _value(self._pool.getconn()), lambda it, _: self._pool.putconn(it)).prepared()
+        if (loop := self._workers_loop()) and loop is not asyncio.get_running_loop():
+            raise Unusable(
+                "the pool was opened on another event loop, so it cannot replace a connection: make it with open=False, and let the "
+                "inbox open it"
+            )
+        link = PsycopgLink(await _value(self._pool.getconn()), lambda it, _: self._pool.putconn(it))
+        link.reset_sql = None if self._pool._reset else ""
+        return await link.prepared()
+
+    def _workers_loop(self) -> Any:
+        """An open pool for asyncio connects in tasks of its own."""
+        return self._pool._workers[0].get_loop() if self.is_async and self._pool._workers else None
 
 
 class PsycopgLink(PlainLink):
@@ -69,9 +86,12 @@ class PsycopgLink(PlainLink):
         await _value(self._give_back(self.tx, True))
 
     async def discard(self) -> None:
-        # close() may only return it to its pool.
-        self.tx.pgconn.finish()
-        await _value(self._give_back(self.tx, False))
+        try:
+            await cancel_query(self.tx)
+        finally:
+            # close() may only return it to its pool.
+            self.tx.pgconn.finish()
+            await _value(self._give_back(self.tx, False))
 
     async def _set_autocommit(self, value: bool) -> None:
         if inspect.iscoroutinefunction(self.tx.close):

@@ -10,7 +10,7 @@ from sqlalchemy import event
 from .._deadline import Stopped
 from .._driver import _value, is_a
 from .._setup import BoundaryViolation, Unusable
-from .base import Client, Link, enter, leave, replaced
+from .base import Client, Link, cancel_query, enter, leave, replaced
 
 
 class SqlAlchemy(Client):
@@ -48,12 +48,15 @@ class SqlAlchemyLink(Link):
 
     async def start(self) -> None:
         self.tx = self._new_session(bind=self._connection)
+        event.listen(self._session(), "after_begin", self._refuse_another)
         # Within this block SQLAlchemy lets no other transaction begin.
         self._transaction = self.tx.begin()
         await enter(self._transaction)
 
     async def run(self, sql: str) -> Any:
-        return (await self._execute(await _value(self.tx.connection()), sql)).scalar()
+        # The session's own `get_bind` might choose another. From now on it takes this one for all that is bound to our engine.
+        connection = await _value(self.tx.connection(bind_arguments={"bind": self._sync_connection}))
+        return (await self._execute(connection, sql)).scalar()
 
     async def flush(self) -> None:
         if not self._transaction.is_active:
@@ -69,21 +72,43 @@ class SqlAlchemyLink(Link):
         await _value(self._connection.close())
 
     async def discard(self) -> None:
-        await _value(self._connection.invalidate())
-        await _value(self._connection.close())
+        try:
+            await cancel_query(self.driver())
+        finally:
+            await _value(self._connection.invalidate())
+            await _value(self._connection.close())
 
     def driver(self) -> Any:
         return None if self._sync_connection.invalidated else self._sync_connection.connection.driver_connection
 
+    def handles(self) -> list[Any]:
+        return [self.tx, self._sync_connection]
+
     def guarded(self) -> AbstractContextManager[None]:
-        session = getattr(self.tx, "sync_session", self.tx)
+        session = self._session()
+
+        def connection(bind_arguments: Any = None, execution_options: Any = None) -> Any:
+            # A session ignores the options after its first query, and that was the claim.
+            return type(session).connection(session, bind_arguments).execution_options(**execution_options or {})
 
         def begin(nested: bool = False) -> Any:
             return type(session).begin(session, nested=True) if nested else self.refuse()
 
         # The listener ends with this Connection, which we use for one transaction.
         event.listen(self._sync_connection, "before_cursor_execute", lambda *_: self.refuse_if_ended())
-        return replaced(session, commit=self.refuse, rollback=self.refuse, begin=begin)
+        return replaced(session, commit=self.refuse, rollback=self.refuse, begin=begin, connection=connection)
+
+    def _session(self) -> Any:
+        return getattr(self.tx, "sync_session", self.tx)
+
+    def _refuse_another(self, _session: Any, _transaction: Any, connection: Any) -> None:
+        """The session would commit its connections one after the other, and the key could commit without the other's writes."""
+        if connection is not self._sync_connection:
+            self.violation = BoundaryViolation(
+                "the session has taken a second connection, which cannot commit together with the message's key: let `binds` and "
+                "`get_bind` choose only the inbox's engine, and read from another engine in a session of its own"
+            )
+            raise self.violation
 
     async def _execute(self, connection: Any, sql: str) -> Any:
         return await _value(connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))

@@ -1,0 +1,144 @@
+"""In Python's short form, work that a handler leaves behind is never lost, and work that hangs is stopped."""
+
+import asyncio
+import logging
+import os
+import socket
+import threading
+import unittest
+import warnings
+from contextlib import asynccontextmanager, closing, suppress
+from contextvars import Context
+
+import psycopg
+from test_python import BOOKED, Case, Effect, create_inbox
+
+
+class Threaded:
+    """An adapter whose queries run on if their task is cancelled."""
+
+    def __init__(self, url):
+        self.url = url
+
+    @asynccontextmanager
+    async def transaction(self):
+        with closing(psycopg.connect(self.url)) as connection:
+            yield connection
+            connection.commit()
+
+    async def query(self, sql, tx):
+        cursor = await asyncio.to_thread(tx.execute, sql)
+        return cursor.fetchone() if cursor.description else None
+
+    def discard(self, tx):
+        with socket.socket(fileno=os.dup(tx.fileno())) as own:
+            own.shutdown(socket.SHUT_RDWR)
+        # The thread must have left the connection before it is closed.
+        with tx.lock:
+            pass
+
+
+class Tasks(Case):
+    def test_a_task_that_fails_or_does_not_end_fails_its_message(self):
+        async def fails():
+            raise ValueError("declined")
+
+        async def later(step):
+            await asyncio.sleep(60)
+            step()
+
+        @create_inbox("payments", self.async_engine()).handler
+        async def function(message, tx):
+            tx.add(Effect(id=message.id))
+            task = asyncio.create_task(later(lambda: tx.expunge_all()) if message.body == "does not end" else fails())
+            if message.body == "fails early":
+                await asyncio.wait([task])
+            if message.body == "is dealt with":
+                with suppress(ValueError):
+                    await task
+
+        late, early, endless, handled = self.deliver(function, "fails late", "fails early", "does not end", "is dealt with")
+        self.assertEqual([late, early, handled], [("failed", "ValueError: declined", False)] * 2 + [BOOKED])
+        self.assertEqual(endless[::2], ("failed", False))
+        self.assertIn("await that task", endless[1])
+
+    def test_the_background_task_of_a_library_fails_no_message_and_outlives_a_failure(self):
+        tasks, logger = [], logging.getLogger("tasks")
+
+        @create_inbox("payments", self.async_engine(), logger=logger).handler
+        async def function(message, tx):
+            tx.add(Effect(id=message.id))
+            if message.body != "starts none":
+                tasks.append(asyncio.create_task(asyncio.sleep(60)))
+            if message.body == "fails":
+                raise ValueError("declined")
+
+        with self.assertLogs(logger, "WARNING") as logs:
+            self.assertEqual(self.deliver(function, "fails", "starts one", "starts none")[1:], [BOOKED] * 2)
+        self.assertEqual(["left a task running" in line for line in logs.output], [True])
+        self.assertEqual([task.cancel() for task in tasks], [True, True])
+        self.deliver(function, "starts none")
+
+    def test_the_query_of_a_task_that_is_not_the_handler_s_harms_no_other_message(self):
+        @create_inbox("payments", lambda: psycopg.AsyncConnection.connect(self.database.url)).handler
+        async def function(message, tx):
+            await tx.execute("SELECT pg_advisory_xact_lock(1)")
+            await tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
+            if message.body == "fails":
+                query = Context().run(asyncio.ensure_future, tx.execute("SELECT pg_sleep(60)"))
+                query.add_done_callback(lambda it: it.exception())
+                await asyncio.sleep(0.05)
+                raise ValueError("declined")
+
+        self.assertEqual(self.deliver(function, "fails", "")[1], BOOKED)
+
+    def test_a_forgotten_await_fails_only_its_own_message(self):
+        async def credit(tx, id):
+            tx.add(Effect(id=id))
+
+        @create_inbox("payments", self.async_engine(), concurrency=2).handler
+        async def function(message, tx):
+            await asyncio.sleep(0.05)
+            if message.body == "forgets":
+                credit(tx, message.id)
+            else:
+                await credit(tx, message.id)
+            await asyncio.sleep(0.05)
+
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            (outcome, reason, _), other = self.deliver(function, "forgets", "awaits")
+        self.assertEqual((outcome, other), ("failed", BOOKED))
+        self.assertIn("credit has never run: write `await`", reason)
+
+
+class Stops(Case):
+    def test_cleanup_that_blocks_is_stopped_too(self):
+        waited_out = []
+
+        @create_inbox("payments", self.connecting()).handler
+        def function(message, tx):
+            try:
+                threading.Event().wait(message.body)
+            finally:
+                threading.Event().wait(message.body)
+                waited_out.append(message.body)
+            tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
+
+        self.assertEqual((self.deliver(function, 5, 0, seconds=2.5)[1], waited_out), (BOOKED, [0]))
+
+    def test_the_query_of_an_adapter_keeps_no_lock_from_the_next_message(self):
+        adapter = Threaded(self.database.url)
+
+        @create_inbox("payments", adapter).handler
+        async def function(message, tx):
+            await adapter.query(f"SELECT pg_advisory_xact_lock(2); INSERT INTO effect VALUES ('{message.id}')", tx)
+            if message.body == "hangs":
+                await adapter.query("SET statement_timeout = '10s'", tx)
+                await adapter.query("SELECT pg_sleep(60)", tx)
+
+        self.assertEqual(self.deliver(function, "hangs", "", seconds=3)[1], BOOKED)
+
+
+if __name__ == "__main__":
+    unittest.main()
