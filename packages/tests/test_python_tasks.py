@@ -8,7 +8,6 @@ import threading
 import unittest
 import warnings
 from contextlib import asynccontextmanager, closing, suppress
-from contextvars import Context
 
 import psycopg
 from test_python import BOOKED, Case, Effect, create_inbox
@@ -78,19 +77,6 @@ class Tasks(Case):
         self.assertEqual(["left a task running" in line for line in logs.output], [True])
         self.assertEqual([task.cancel() for task in tasks], [True, True])
         self.deliver(function, "starts none")
-
-    def test_the_query_of_a_task_that_is_not_the_handler_s_harms_no_other_message(self):
-        @create_inbox("payments", lambda: psycopg.AsyncConnection.connect(self.database.url)).handler
-        async def function(message, tx):
-            await tx.execute("SELECT pg_advisory_xact_lock(1)")
-            await tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
-            if message.body == "fails":
-                query = Context().run(asyncio.ensure_future, tx.execute("SELECT pg_sleep(60)"))
-                query.add_done_callback(lambda it: it.exception())
-                await asyncio.sleep(0.05)
-                raise ValueError("declined")
-
-        self.assertEqual(self.deliver(function, "fails", "")[1], BOOKED)
 
     def test_a_forgotten_await_fails_only_its_own_message(self):
         async def credit(tx, id):

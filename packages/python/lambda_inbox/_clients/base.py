@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import os
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any
@@ -159,17 +160,27 @@ def is_asynchronous(value: Any) -> bool:
 
 async def cancel_query(connection: Any) -> None:
     """Call it before an asynchronous connection of psycopg is closed. Its query would keep its locks, and the task that waits for the
-    answer would disturb the next connection with the same file descriptor."""
-    if is_a(connection, "psycopg", "AsyncConnection") and connection.pgconn.transaction_status == PSYCOPG_ACTIVE:
-        import asyncio
+    answer would use the closed connection, which can crash the process."""
+    if not is_a(connection, "psycopg", "AsyncConnection") or connection.pgconn.transaction_status != PSYCOPG_ACTIVE:
+        return
+    import asyncio
+    import socket
 
-        async def cancel() -> None:
-            await (connection.cancel_safe() if hasattr(connection, "cancel_safe") else asyncio.to_thread(connection.cancel))
-            async with connection.lock:
-                pass
+    async def wait_for_turn() -> None:
+        async with connection.lock:
+            with suppress(OSError):
+                own.shutdown(socket.SHUT_RDWR)
 
+    with socket.socket(fileno=os.dup(connection.fileno())) as own:
+        # It queues before the handler's next query, which must fail.
+        turn = asyncio.ensure_future(wait_for_turn())
         with suppress(Exception):
-            await asyncio.wait_for(cancel(), CLOSE)
+            cancel = connection.cancel_safe() if hasattr(connection, "cancel_safe") else asyncio.to_thread(connection.cancel)
+            await asyncio.wait_for(cancel, CLOSE)
+        # This wakes the task also if the server does not answer.
+        with suppress(OSError):
+            own.shutdown(socket.SHUT_RDWR)
+        await asyncio.wait([turn], timeout=CLOSE)
 
 
 async def query_django(connection: Any, sql: str) -> Any:
