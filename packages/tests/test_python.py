@@ -135,6 +135,16 @@ class ShortForm(Case):
             self.assertRegex(reason, "^TimeoutError: it was stopped after")
         self.assertNotEqual(*sessions)
 
+    def test_a_handler_that_returns_failures_has_failed(self):
+        @create_inbox("payments", self.engine()).handler
+        def function(message, tx):
+            tx.add(Effect(id=message.id))
+            return {"batchItemFailures": [{"itemIdentifier": message.id}] * message.body}
+
+        (outcome, reason, is_stored), other = self.deliver(function, 1, 0)
+        self.assertEqual((outcome, is_stored, other), ("failed", False, BOOKED))
+        self.assertIn("raise an error instead", reason)
+
     def test_a_session_cannot_end_its_transaction(self):
         def swallows_a_flush(tx):
             tx.add(Effect(id="too much", amount=2**40))

@@ -10,7 +10,9 @@ import warnings
 from contextlib import asynccontextmanager, closing, suppress
 
 import psycopg
+import sqlalchemy
 from test_python import BOOKED, Case, Effect, create_inbox
+from wire import Wire
 
 
 class Threaded:
@@ -112,6 +114,15 @@ class Stops(Case):
             tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
 
         self.assertEqual((self.deliver(function, 5, 0, seconds=2.5)[1], waited_out), (BOOKED, [0]))
+
+    def test_a_connection_that_has_died_without_a_sign_costs_no_message(self):
+        wire = Wire(self.database.url)
+        self.addCleanup(wire.stop)
+        for driver in "psycopg", "psycopg2":
+            engine = sqlalchemy.create_engine(wire.url.replace("postgresql:", f"postgresql+{driver}:"), poolclass=sqlalchemy.NullPool)
+            function = create_inbox("payments", engine).handler(lambda message, tx: tx.add(Effect(id=message.id)))
+            wire.ignores = b"look_up"
+            self.assertEqual(self.deliver(function, "", seconds=4), [BOOKED], driver)
 
     def test_the_query_of_an_adapter_keeps_no_lock_from_the_next_message(self):
         adapter = Threaded(self.database.url)

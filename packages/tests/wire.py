@@ -17,6 +17,8 @@ class Wire:
         self.trips = []
         # The next request with these bytes reaches the server. Then its connection is closed in place of the answer.
         self.loses_answer_to = None
+        # The next request with these bytes never gets an answer, and its connection stays open.
+        self.ignores = None
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):
@@ -34,6 +36,9 @@ class Wire:
                 if not (data := side.recv(65536)):
                     return
                 if side is client:
+                    if self.ignores and self.ignores in data:
+                        self.ignores = None
+                        continue
                     request += data
                     server.sendall(data)
                     continue

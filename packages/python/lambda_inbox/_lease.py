@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import sys
+import time
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from ._clients.base import Client, Link
-from ._deadline import Deadline
+from ._deadline import Deadline, called_after
+from ._driver import is_a
 from ._invocation import RESERVE
 from ._setup import Unusable, sqlstate
 
@@ -19,12 +23,14 @@ class Lease:
     def __init__(self, client: Client, is_async: bool):
         self._client, self._is_async = client, is_async
         self.link: Link | None = None
+        self._driver: Any = None
 
     async def start(self, step: Callable[[Link], Awaitable[Any]]) -> Any:
         """Runs the first step on a connection, and on another one if that was dead."""
         for tries in range(1, TRIES + 1):
             self.link = await self._client.open()
             try:
+                self._driver = self.link.driver()
                 return await step(self.link)
             except Exception as error:
                 state = sqlstate(error)
@@ -69,6 +75,27 @@ class Lease:
 
         return await self._once(seconds, begin, finish)
 
+    def watched(self, deadline: Deadline, cancels: bool) -> AbstractContextManager[None]:
+        """Python sees a signal only after a query of psycopg2 has ended. So another thread shuts the socket a moment later. With
+        `cancels` it first cancels the query, which frees a handler's locks, but blocks if the server is gone."""
+        shuts = not cancels
+
+        def interrupt() -> None:
+            nonlocal shuts
+            if self.link and is_a(self._driver, "psycopg2", "connection") and time.monotonic() >= deadline.until:
+                import socket
+
+                with suppress(Exception):
+                    if cancels:
+                        self._driver.cancel()
+                    if shuts:
+                        with socket.socket(fileno=os.dup(self._driver.fileno())) as own:
+                            own.shutdown(socket.SHUT_RDWR)
+                shuts = True
+
+        is_needed = not self._is_async and "psycopg2" in sys.modules
+        return called_after(deadline.until - time.monotonic() + 0.01, interrupt, repeats=True) if is_needed else nullcontext()
+
     async def _once(self, seconds: float, first: Callable[[Link], Awaitable[Any]], then: Any = None) -> Any:
         async def steps() -> Any:
             try:
@@ -83,8 +110,10 @@ class Lease:
         return await self._within(seconds, steps())
 
     async def _within(self, seconds: float, steps: Any) -> Any:
+        deadline = Deadline(seconds, self._is_async)
         try:
-            return await Deadline(seconds, self._is_async).run(steps)
+            with self.watched(deadline, cancels=False):
+                return await deadline.run(steps)
         finally:
             # We still hold the connection only if the steps were stopped.
             await self.discard()

@@ -6,12 +6,12 @@ from __future__ import annotations
 import inspect
 import time
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from ._clients.base import Link, PlainLink
-from ._deadline import Deadline, called_after
-from ._driver import _value, is_a
+from ._deadline import Deadline
+from ._driver import _value
 from ._invocation import RESERVE, Invocation, Next
 from ._key import is_plain
 from ._lease import Lease
@@ -83,7 +83,8 @@ class _Attempt:
         """Returns the attempt of the next message, if its claim went with this COMMIT."""
         message, deadline = self.message, Deadline(limit, self._handling.is_async)
         try:
-            await deadline.run(self._work(deadline, next))
+            with self.lease.watched(deadline, cancels=True):
+                await deadline.run(self._work(deadline, next))
         except BaseException as error:
             if not deadline.has_stopped or not isinstance(error, TimeoutError):
                 await self.lease.discard()
@@ -143,15 +144,14 @@ class _Attempt:
         return claim_message_sql(self._invocation.consumer, message, limit + RESERVE, wait_ms, caller_commits=False)
 
     async def _handle(self, link: Link, deadline: Deadline) -> None:
-        with _cancelling(link.driver(), deadline):
-            if not self.message.is_ignored:
-                with link.guarded():
-                    await (self._run_async(link, deadline) if self._handling.is_async else self._run(link))
-            if deadline.has_stopped:
-                return
-            if link.violation:
-                raise link.violation
-            await link.flush()
+        if not self.message.is_ignored:
+            with link.guarded():
+                await (self._run_async(link, deadline) if self._handling.is_async else self._run(link))
+        if deadline.has_stopped:
+            return
+        if link.violation:
+            raise link.violation
+        await link.flush()
         if self._invocation.fails_before_commit:
             raise RuntimeError("the test has made it fail before the COMMIT")
 
@@ -160,6 +160,9 @@ class _Attempt:
         result = await _value(result) if self._handling.is_async else result
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise BoundaryViolation("the handler returned work that has not run: is an await missing, or does it have a yield?")
+        # A handler that was written for whole batches reports its failure so.
+        if isinstance(result, dict) and result.get("batchItemFailures"):
+            raise BoundaryViolation("the handler has returned batchItemFailures; raise an error instead")
 
     async def _run_async(self, link: Link, deadline: Deadline) -> None:
         from ._begun import Begun
@@ -223,17 +226,6 @@ class _Attempt:
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
         message.error = error
-
-
-def _cancelling(connection: Any, deadline: Deadline) -> AbstractContextManager[None]:
-    """Python sees the signal only after a query of psycopg2 has ended, so we cancel that query a moment later."""
-
-    def cancel() -> None:
-        with suppress(Exception):
-            connection.cancel()
-
-    is_needed = is_a(connection, "psycopg2", "connection")
-    return called_after(deadline.until - time.monotonic() + 0.01, cancel, repeats=True) if is_needed else nullcontext()
 
 
 def _is_chainable(message: Message) -> bool:
