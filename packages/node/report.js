@@ -16,6 +16,9 @@ const { within } = require('./within');
 /** The other metrics have the names of their outcomes. */
 const METRICS = { duplicate: 'duplicates', mismatch: 'mismatches' };
 
+/** If a large batch does not fit, a line for each message that has not started would use up the reserve. The metric counts all. */
+const NOT_STARTED_LINES_MAX = 100;
+
 /** How long the failure log may delay the response. */
 const FAILURE_LOG_MS = 1000;
 
@@ -26,13 +29,15 @@ async function report(invocation, messages) {
   const { consumer, settings, log, context, runsTransactions } = invocation;
   const judged = messages.map((message) => ({ message, verdict: judge(message, runsTransactions) }));
   const metrics = [];
+  let notStarted = 0;
   for (const { message, verdict } of judged) {
     const { record, key, isParked, isNoted } = message;
     const fields = { message_id: record.messageId, key: key?.id, outcome: verdict.outcome, reason: verdict.reason };
     const [level, text] = (settings.logsText ? sentence : line)(message, verdict);
     // The command `invoke` and the test helper show the outcomes themselves.
     const isShown = context?.printOutcome && (level === 'info' || runsTransactions);
-    if (!isShown) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
+    const isTooMany = verdict.outcome === 'not_started' && level === 'info' && (notStarted += 1) > NOT_STARTED_LINES_MAX;
+    if (!isShown && !isTooMany) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
     if (isParked && isNoted && !isShown) {
       log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
     }

@@ -58,3 +58,10 @@ class Log(SideBySide):
         (line,) = on_lambda.lines("_aws")
         counts = {name.removeprefix("lambda_inbox.inbox."): count for name, count in line.items() if name.startswith("lambda_inbox.")}
         self.assertEqual(counts, {"processed": 1, "duplicates": 1, "failed": 2, "poison": 1, "boundary_violations": 1})
+
+    @for_each
+    def test_only_a_hundred_messages_that_did_not_start_get_a_line(self, function):
+        batch = [message("fails", group="g") for _ in range(150)]
+        self.assert_back(function, batch, batch)
+        outcomes = [line["fields"].get("outcome") for line in function.lines("fields")]
+        self.assertEqual((outcomes.count("failed"), outcomes.count("not_started")), (1, 100))

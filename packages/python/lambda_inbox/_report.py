@@ -24,12 +24,18 @@ REPORTED = "record reported to SQS"
 
 FAILURE_LOG_FIX = "run the migrations (`python -m lambda_inbox migrate`), grant the role INSERT on inbox_failure, or switch the log off"
 
+# If a large batch does not fit, a line for each message that has not started would use up the reserve. The metric counts all.
+NOT_STARTED_LINES_MAX = 100
+
 
 async def report(invocation: Invocation, messages: list[Message]) -> None:
     judged = [(message, judge(message, invocation.runs_transactions)) for message in messages]
-    metrics = []
+    metrics, not_started = [], 0
     for message, verdict in judged:
-        _explain(invocation, message, verdict)
+        waits = verdict.outcome == "not_started" and not message.is_parked
+        not_started += waits
+        if not waits or not_started <= NOT_STARTED_LINES_MAX or hasattr(invocation.context, "print_outcome"):
+            _explain(invocation, message, verdict)
         message.outcome = verdict.outcome
         counts = {
             METRICS.get(verdict.outcome, verdict.outcome): invocation.runs_transactions or not verdict.is_violation,
