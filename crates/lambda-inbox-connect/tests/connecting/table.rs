@@ -74,6 +74,8 @@ fn the_template_and_the_packages_name_only_variables_of_the_table() {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let names: Vec<_> = words
             .filter(|word| word.starts_with("LAMBDA_INBOX_") || word.starts_with("AWS_LAMBDA_"))
+            // The packages look for unknown variables by this prefix.
+            .filter(|word| *word != "LAMBDA_INBOX_")
             .collect();
         assert!(!names.is_empty(), "{place} names no variable");
         for name in names {
