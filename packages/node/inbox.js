@@ -46,10 +46,10 @@ function createInbox(consumer, db, options = {}) {
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
   /**
-   * What `publish` knows of the handler that has a `tx`.
-   * @type {WeakMap<any, { trace?: string, published: Watched[] }>}
+   * What `publish` knows of each handler that runs, by its `tx`.
+   * @type {Map<unknown, { trace?: string, published: Watched[] }>}
    */
-  const runs = new WeakMap();
+  const runs = new Map();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
@@ -64,13 +64,13 @@ function createInbox(consumer, db, options = {}) {
         looksForWrites: true,
         async run(message, tx, { context }) {
           const body = await decode(message, options);
-          /** @type {Watched[]} */
-          const published = [];
-          if (Object(tx) === tx) runs.set(tx, { trace: /** @type {any} */ (message.record.attributes)?.AWSTraceHeader || undefined, published });
-          const result = await handle(messageOf(consumer, message, body, context), tx);
-          if (/** @type {any} */ (result)?.batchItemFailures?.length) throw new Error('the handler has returned batchItemFailures; throw an error instead');
-          // Most clients send a query only when it is awaited, and postgres.js lets a transaction return a list of them.
-          await Promise.all([...(Array.isArray(result) ? result : []), ...published.filter(({ isAwaited }) => !isAwaited)]);
+          const own = { trace: /** @type {any} */ (message.record.attributes)?.AWSTraceHeader || undefined, published: [] };
+          runs.set(tx, own);
+          try {
+            await finish(await handle(messageOf(consumer, message, body, context), tx), own.published);
+          } finally {
+            if (runs.get(tx) === own) runs.delete(tx);
+          }
         },
       };
       return async (event, context) => {
@@ -90,7 +90,8 @@ function createInbox(consumer, db, options = {}) {
     },
 
     publish(tx, destination, body, publishOptions = {}) {
-      const { trace, published } = runs.get(tx) ?? {};
+      // A nested transaction has a `tx` of its own.
+      const { trace, published } = runs.get(tx) ?? (runs.size === 1 ? [...runs.values()][0] : {});
       const store = async () => {
         if (tx === db || tx == null || typeof tx === 'string') throw new TypeError(PUBLISH_TAKES_TX);
         return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, trace);
@@ -105,6 +106,18 @@ function createInbox(consumer, db, options = {}) {
 
     send: () => send(),
   };
+}
+
+/**
+ * Waits for the work that a handler has left behind, and throws if we cannot know whether it was done.
+ * @type {(result: any, published: Watched[]) => Promise<void>}
+ */
+async function finish(result, published) {
+  if (result?.batchItemFailures?.length) throw new Error('the handler has returned batchItemFailures; throw an error instead');
+  // postgres.js lets a transaction return a list of queries. Those of the ORMs are no promises, and most run again at each `await`.
+  const listed = Array.isArray(result) ? result.filter((it) => typeof it?.then === 'function') : [];
+  if (!listed.every((it) => it instanceof Promise)) throw new Error('the handler has returned a list of queries; await them, and return nothing');
+  await Promise.all([...listed, ...published.filter(({ isAwaited }) => !isAwaited)]);
 }
 
 /** @type {(consumer: string, message: Message, body: any, context: any) => InboxMessage<any>} */

@@ -1,6 +1,7 @@
 """In Python's short form, work that a handler leaves behind is never lost, and work that hangs is stopped."""
 
 import asyncio
+import gc
 import logging
 import os
 import socket
@@ -41,7 +42,7 @@ class Threaded:
 
 class Tasks(Case):
     def test_a_task_that_fails_or_does_not_end_fails_its_message(self):
-        async def fails():
+        async def fails(_tx):
             raise ValueError("declined")
 
         async def later(step):
@@ -51,7 +52,7 @@ class Tasks(Case):
         @create_inbox("payments", self.async_engine()).handler
         async def function(message, tx):
             tx.add(Effect(id=message.id))
-            task = asyncio.create_task(later(lambda: tx.expunge_all()) if message.body == "does not end" else fails())
+            task = asyncio.create_task(later(lambda: tx.expunge_all()) if message.body == "does not end" else fails(tx))
             if message.body == "fails early":
                 await asyncio.wait([task])
             if message.body == "is dealt with":
@@ -79,6 +80,36 @@ class Tasks(Case):
         self.assertEqual(["left a task running" in line for line in logs.output], [True])
         self.assertEqual([task.cancel() for task in tasks], [True, True])
         self.deliver(function, "starts none")
+
+    def test_a_call_that_fails_after_its_sibling_was_handled_fails_no_message(self):
+        async def call(seconds):
+            await asyncio.sleep(seconds)
+            raise ConnectionError("the optional service is down")
+
+        @create_inbox("payments", self.async_engine()).handler
+        async def function(message, tx):
+            tx.add(Effect(id=message.id))
+            with suppress(ConnectionError):
+                await asyncio.gather(call(0), call(0.05))
+
+        self.assertEqual(self.deliver(function, ""), [BOOKED])
+
+    def test_the_garbage_of_one_message_fails_no_other(self):
+        kept = []
+
+        @create_inbox("payments", self.async_engine()).handler
+        async def function(message, tx):
+            tx.add(Effect(id=message.id))
+            if message.body == "litters":
+                kept.append([asyncio.sleep(0)])
+                kept[0].append(kept[0])
+            else:
+                kept.clear()
+                gc.collect()
+
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            self.assertEqual(self.deliver(function, "litters", "collects"), [BOOKED] * 2)
 
     def test_a_forgotten_await_fails_only_its_own_message(self):
         async def credit(tx, id):

@@ -22,6 +22,7 @@ WAIT = 0.5
 DEPTH = 4
 
 _current: ContextVar[Begun | None] = ContextVar("begun", default=None)
+_is_collecting = False
 
 
 class Begun:
@@ -56,7 +57,9 @@ class Begun:
             await asyncio.wait(running, timeout=left)
         for task in self._tasks:
             # If somebody has taken the error of a task that ended in time, then the handler has dealt with it.
-            if task.done() and not task.cancelled() and (task not in ended or task._log_traceback):
+            is_open = task.done() and not task.cancelled() and (task not in ended or task._log_traceback)
+            # The error of a task without the transaction has cost no write. The stack of a failed task is its traceback.
+            if is_open and _holds(task.get_stack(), self._handles):
                 task.result()
         if self._holders():
             raise BoundaryViolation("the handler returned while a task that has its tx was still running: await that task")
@@ -76,7 +79,7 @@ class Begun:
             await asyncio.wait(running)
 
     def _holders(self) -> list[Any]:
-        return [task for task in self.running() if _holds(task, self._handles)]
+        return [task for task in self.running() if _holds(_frames(task), self._handles)]
 
 
 def note_publication(stored: Any) -> None:
@@ -90,11 +93,15 @@ def _noting() -> Begun | None:
     return begun if begun and begun._is_noting else None
 
 
-def _holds(task: Any, handles: list[Any]) -> bool:
-    found, coroutine = dict[int, Any](), task.get_coro()
+def _frames(task: Any) -> Iterator[FrameType]:
+    coroutine = task.get_coro()
     while frame := getattr(coroutine, "cr_frame", None):
-        found |= {id(it): it for it in frame.f_locals.values()}
+        yield frame
         coroutine = coroutine.cr_await
+
+
+def _holds(frames: Iterable[FrameType], handles: list[Any]) -> bool:
+    found = {id(it): it for frame in frames for it in frame.f_locals.values()}
     for _ in range(DEPTH):
         found |= {id(it): it for value in found.values() for it in _parts(value)}
     return any(id(it) in found for it in handles)
@@ -119,12 +126,20 @@ class _Factory:
         return task
 
 
+def _note_collection(phase: str, _: object) -> None:
+    global _is_collecting
+    _is_collecting = phase == "start"
+
+
 def _note_dropped(coroutine: Any) -> None:
-    if begun := _noting():
+    # The garbage collector frees the coroutines of any handler, whichever is running.
+    if not _is_collecting and (begun := _noting()):
         begun._dropped.append(coroutine.__qualname__)
     _warn(coroutine)
 
 
-# CPython calls this when it drops a coroutine that was never awaited: at once, in that handler's context, and whatever the filters are.
+gc.callbacks.append(_note_collection)
+
+# CPython calls this when it frees a coroutine that was never awaited, whatever the filters are.
 _warn: Any = vars(warnings).get("_warn_unawaited_coroutine")
 vars(warnings)["_warn_unawaited_coroutine"] = _note_dropped

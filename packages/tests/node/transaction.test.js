@@ -32,6 +32,23 @@ test('a list of queries that the handler returns is run', async (t) => {
   assert.deepEqual(await shop.booked(), ['first', 'second']);
 });
 
+test("a list of an ORM's queries fails its message, because they may have run or not", async (t) => {
+  const { db } = await open(t, 'knex');
+  const handler = inboxOn(db).handler(async (_, tx) => {
+    const queries = [tx.raw(insert('a'))];
+    await Promise.all(queries);
+    return queries;
+  });
+  assert.match((await deliver(handler, orders('a')))[0].reason, /await them, and return nothing/);
+  assert.deepEqual(await shop.booked(), []);
+});
+
+test('a publication without await that fails in a nested transaction fails its message', async (t) => {
+  const inbox = inboxOn((await open(t, 'knex')).db);
+  const handler = inbox.handler((_, tx) => tx.transaction(async (inner) => void inbox.publish(inner, QUEUE, { amount: NaN })));
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['failed, retried']);
+});
+
 test('a query that never runs because its await is missing is named in a warning', async (t) => {
   const { db } = await open(t, 'drizzle on pg');
   await deliver(inboxOn(db).handler(async (_, tx) => void tx.execute(insert('lost'))), orders('a'));
