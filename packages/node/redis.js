@@ -9,7 +9,7 @@ const { textLog } = require('./log');
 const { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, read, readingOf, split } = require('./messages');
 const { mismatchOf, warnOfVariables } = require('./options');
 const { ask, keptMs, nameOf, within } = require('./redis-store');
-const { count, warnOfNil } = require('./report');
+const { count, warnOfLastingId, warnOfNil } = require('./report');
 const { responseOf } = require('./response');
 const { printable, reason } = require('./setup');
 
@@ -68,6 +68,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
       const claim = claimOf.get(message);
       message.done = claim?.state === 'done' && !(reports && isMismatch(message, claim));
       explain(consumer, message, claim, !printOutcome);
+      if (message.outcome === 'duplicates') warnOfLastingId(message, textLog(consumer));
       printOutcome?.(message.record.messageId, message.outcome);
     }
     if (problem) console.error(`lambda-inbox: ${consumer} cannot use Redis: ${problem}`);

@@ -41,6 +41,7 @@ async function report(invocation, messages) {
     if (isParked && isNoted && !isShown) {
       log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
     }
+    if (verdict.outcome === 'duplicate') warnOfLastingId(message, log);
     message.outcome = verdict.outcome;
     context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, withoutStack(verdict), !runsTransactions);
 
@@ -105,6 +106,18 @@ async function writeFailureLog({ consumer, query, rollBack, log, ends }, judged)
   });
 }
 
+/**
+ * For a duplicate. Its sender cannot tell a new event from a second run if both have the same key and body.
+ * @type {(message: Message, log: Log) => void}
+ */
+function warnOfLastingId({ key, record }, log) {
+  if (key?.source !== 'outbox' || !key.id.startsWith('ffff')) return;
+  const text =
+    'a message from an outbox is skipped, because its id is known. That is right after a retry or a restore. If the sender is a clone, or ' +
+    'its producer uses keys again, it may be a new event: see "Copies and restores" in the guide "The outbox"';
+  log('warn', text, { message_id: record.messageId, key: key.id });
+}
+
 /** @type {(consumer: string, messages: Message[], log?: Log) => void} */
 function warnOfNil(consumer, messages, log = textLog(consumer)) {
   for (const advice of new Set(messages.flatMap(({ key }) => key?.advice ?? []))) log('warn', advice);
@@ -129,4 +142,4 @@ function count(consumer, outcomes) {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-module.exports = { count, report, warnOfNil };
+module.exports = { count, report, warnOfLastingId, warnOfNil };

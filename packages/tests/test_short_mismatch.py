@@ -27,6 +27,12 @@ class Mismatch(SideBySide):
             self.assertIn("the producer has changed the message", function.report(other)["reason"])
 
     @for_each
+    def test_a_duplicate_with_a_lasting_id_is_a_warning(self, function):
+        ids = [f"{time}-7abc-8def-0123456789ab" for time in ("ffff1234-5678", "019b8b74-1800")]
+        self.assert_back(function, [message() | {"messageAttributes": {"inbox-id": {"stringValue": id}}} for id in 2 * ids], [])
+        self.assertEqual([it["key"] for it in function.warnings() if "may be a new event" in it["message"]], ids[:1])
+
+    @for_each
     def test_the_reason_says_not_to_resend_a_message_from_an_outbox(self, function):
         attributes = {"inbox-id": {"dataType": "String", "stringValue": "ffff1234-5678-7abc-8def-0123456789ab"}}
         first, rerun = (message(invoice=number) | {"messageAttributes": attributes} for number in (1, 2))

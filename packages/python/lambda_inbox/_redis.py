@@ -27,7 +27,7 @@ from ._messages import Message, _place, read_event
 from ._options import mismatch_of, warn_of_variables
 from ._reading import Envelope, reading_of
 from ._redis_store import ask, kept_ms, name_of
-from ._report import _count, _text, _warn_of_nil
+from ._report import _count, _text, _warn_of_nil, warn_of_lasting_id
 from ._setup import printable
 
 if TYPE_CHECKING:
@@ -128,6 +128,8 @@ def once_on_redis(
                 message.outcome, level, text = _explain(message, claim)
                 if text:
                     log.log(level, "%s, message %s %s", consumer, printable(message.record["messageId"]), text)
+                if message.outcome == "duplicates":
+                    warn_of_lasting_id(message, log_of(consumer))
                 # The command `invoke` has it.
                 if hasattr(context, "print_outcome"):
                     context.print_outcome(message.record["messageId"], message.outcome)

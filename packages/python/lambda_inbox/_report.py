@@ -36,6 +36,8 @@ async def report(invocation: Invocation, messages: list[Message]) -> None:
         not_started += waits
         if not waits or not_started <= NOT_STARTED_LINES_MAX or hasattr(invocation.context, "print_outcome"):
             _explain(invocation, message, verdict)
+        if verdict.outcome == "duplicate":
+            warn_of_lasting_id(message, invocation.log)
         message.outcome = verdict.outcome
         counts = {
             METRICS.get(verdict.outcome, verdict.outcome): invocation.runs_transactions or not verdict.is_violation,
@@ -121,6 +123,16 @@ def _log_failure_sql(consumer: str, message: Message, verdict: Verdict) -> str:
     values = [_literal(consumer), *ids, _literal(verdict.outcome), _literal(state) if state else "NULL"]
     values += [utf8((verdict.reason or "").replace("\0", "")[:2000]), receives if re.fullmatch("[0-9]{1,9}", receives) else "1"]
     return f"CAST({_schema()}.log_failure({', '.join(values)}) AS text)"
+
+
+def warn_of_lasting_id(message: Message, log: Log) -> None:
+    """For a duplicate. Its sender cannot tell a new event from a second run if both have the same key and body."""
+    if message.key and message.key.source == "outbox" and message.key.id.startswith("ffff"):
+        text = (
+            "a message from an outbox is skipped, because its id is known. That is right after a retry or a restore. If the sender is a clone, or "
+            'its producer uses keys again, it may be a new event: see "Copies and restores" in the guide "The outbox"'
+        )
+        log("warn", text, {"message_id": message.record["messageId"], "key": message.key.id})
 
 
 def _warn_of_nil(consumer: str, messages: list[Message], log: Log | None = None) -> None:

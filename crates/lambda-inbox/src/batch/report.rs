@@ -1,5 +1,6 @@
 //! Tells people about a verdict: the log, and the outcome hook.
 
+use crate::key::time_of_a_lasting_id;
 use crate::outcome::{Mark, Outcome, Report, Verdict};
 use crate::process;
 use crate::record::Record;
@@ -35,6 +36,10 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
     let key = record.entry.as_ref().map(|entry| entry.key.id());
     let reason = verdict.reason.as_deref().unwrap_or_default();
     let is_sqs = record.raw.origin.is_none();
+    let has_a_lasting_id = || {
+        let entry = record.entry.as_ref();
+        entry.is_some_and(|entry| time_of_a_lasting_id(&entry.key).is_some())
+    };
     macro_rules! line {
         ($level:ident, $text:literal) => {
             tracing::$level!(consumer, message_id, key, outcome, reason, $text)
@@ -44,6 +49,13 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
         (_, Mark::HandlerBug) => line!(error, "the handler has a bug"),
         (_, Mark::Skipped) => line!(warn, "record skipped"),
         (Outcome::Processed | Outcome::Ignored, _) => line!(debug, "record done"),
+        // The sender cannot tell a new event from a second run if both have the same key and body.
+        (Outcome::Duplicate, _) if has_a_lasting_id() => line!(
+            warn,
+            "a message from an outbox is skipped, because its id is known. That is right after a retry or a restore. If the \
+             sender is a clone, or its producer uses keys again, it may be a new event: see \"Copies and restores\" in the \
+             guide \"The outbox\""
+        ),
         (Outcome::Duplicate, _) => line!(info, "duplicate skipped"),
         (Outcome::Busy | Outcome::NotStarted, _) if !is_sqs => line!(info, "record waits"),
         (_, _) if !is_sqs => line!(warn, "record failed"),

@@ -246,6 +246,27 @@ async fn a_failure_and_a_duplicate_leave_one_line_each_with_key_outcome_and_reas
     }
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn a_duplicate_with_a_lasting_id_is_a_warning() {
+    let world = World::new().await;
+    let lines = Lines::default();
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::WARN)
+        .with_writer(lines.clone())
+        .finish();
+    let _here = tracing::subscriber::set_default(subscriber);
+    let service = world.inbox().build().unwrap().text_handler(by_body);
+    let lasting = "ffff1234-5678-7abc-8def-0123456789ab";
+    let dated = "019b8b74-1800-7abc-8def-0123456789ab";
+    for id in [lasting, lasting, dated, dated] {
+        let record = Record::new(id).attribute("inbox-id", "String", id);
+        let _ = crate::support::invoke(&service, MINUTE, event([record])).await;
+    }
+    let text = lines.text();
+    assert_eq!(text.matches("it may be a new event").count(), 1, "{text}");
+    assert!(text.contains(lasting) && !text.contains(dated), "{text}");
+}
+
 /// One span for the batch, one below it for each message, with OpenTelemetry's names, and a link to
 /// the producer's trace.
 #[cfg(feature = "otel")]
