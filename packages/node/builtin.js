@@ -6,6 +6,9 @@
 /** @type {typeof import('node:crypto')} */
 const crypto = process.getBuiltinModule?.('node:crypto') ?? require('node:crypto');
 
+/** @type {typeof import('node:async_hooks')} */
+const asyncHooks = process.getBuiltinModule?.('node:async_hooks') ?? require('node:async_hooks');
+
 /**
  * A `require` that looks for packages from the working directory, and that no bundler changes.
  * @returns {NodeJS.Require}
@@ -15,4 +18,4 @@ function requireFromHere() {
   return createRequire(`${process.cwd()}/`);
 }
 
-module.exports = { crypto, requireFromHere };
+module.exports = { asyncHooks, crypto, requireFromHere };

@@ -4,6 +4,7 @@
 
 const { run } = require('./batch');
 const { attributesOf, checkSchema, decode } = require('./body');
+const { AsyncLocalStorage } = require('./builtin').asyncHooks;
 const { clientOf } = require('./clients');
 const { inATransaction, isDriver, query } = require('./clients/own');
 const { begin } = require('./invocation');
@@ -21,6 +22,15 @@ const { adapterWorker, driverWorker } = require('./transaction');
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;
 
+/**
+ * What `publish` knows of one run of a handler.
+ * @typedef {object} Run
+ * @property {string} [trace]
+ * @property {Watched[]} published
+ * @property {string} [endedId] The id of its message, once the handler has ended.
+ */
+
+const PUBLISHED_LATE = 'a publication came after its handler had ended, and was not stored: await the code that calls publish';
 const PUBLISH_TAKES_TX = 'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
 
 /**
@@ -45,11 +55,13 @@ function createInbox(consumer, db, options = {}) {
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
+  /** @type {WeakMap<any, Run>} */
+  const byTx = new WeakMap();
   /**
-   * What `publish` knows of each handler that runs, by its `tx`.
-   * @type {Map<unknown, { trace?: string, published: Watched[] }>}
+   * A nested transaction has a `tx` of its own, so we find its handler by the asynchronous context.
+   * @type {import('node:async_hooks').AsyncLocalStorage<Run>}
    */
-  const runs = new Map();
+  const byContext = new AsyncLocalStorage();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
@@ -64,12 +76,14 @@ function createInbox(consumer, db, options = {}) {
         looksForWrites: true,
         async run(message, tx, { context }) {
           const body = await decode(message, options);
+          /** @type {Run} */
           const own = { trace: /** @type {any} */ (message.record.attributes)?.AWSTraceHeader || undefined, published: [] };
-          runs.set(tx, own);
+          if (Object(tx) === tx) byTx.set(tx, own);
           try {
-            await finish(await handle(messageOf(consumer, message, body, context), tx), own.published);
+            const result = await byContext.run(own, async () => handle(messageOf(consumer, message, body, context), tx));
+            await finish(result, own.published);
           } finally {
-            if (runs.get(tx) === own) runs.delete(tx);
+            own.endedId = message.record.messageId;
           }
         },
       };
@@ -90,17 +104,18 @@ function createInbox(consumer, db, options = {}) {
     },
 
     publish(tx, destination, body, publishOptions = {}) {
-      // A nested transaction has a `tx` of its own.
-      const { trace, published } = runs.get(tx) ?? (runs.size === 1 ? [...runs.values()][0] : {});
+      const own = byTx.get(tx) ?? byContext.getStore();
       const store = async () => {
         if (tx === db || tx == null || typeof tx === 'string') throw new TypeError(PUBLISH_TAKES_TX);
-        return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, trace);
+        return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, own?.trace);
       };
-      if (!published) return store();
+      if (!own) return store();
       const stored = new Watched((resolve) => resolve(store()));
       // If nobody awaits it, its error fails the message and must not end the process.
-      Promise.prototype.then.call(stored, undefined, () => {});
-      published.push(stored);
+      Promise.prototype.then.call(stored, undefined, () => {
+        if (own.endedId && !stored.isAwaited) settings.log('error', PUBLISHED_LATE, { message_id: own.endedId });
+      });
+      own.published.push(stored);
       return stored;
     },
 
@@ -114,9 +129,11 @@ function createInbox(consumer, db, options = {}) {
  */
 async function finish(result, published) {
   if (result?.batchItemFailures?.length) throw new Error('the handler has returned batchItemFailures; throw an error instead');
-  // postgres.js lets a transaction return a list of queries. Those of the ORMs are no promises, and most run again at each `await`.
+  // postgres.js lets a transaction return a list of queries. Those of the ORMs are no promises, and all but Prisma's run again at each `await`.
   const listed = Array.isArray(result) ? result.filter((it) => typeof it?.then === 'function') : [];
-  if (!listed.every((it) => it instanceof Promise)) throw new Error('the handler has returned a list of queries; await them, and return nothing');
+  if (!listed.every((it) => it instanceof Promise || it[Symbol.toStringTag] === 'PrismaPromise')) {
+    throw new Error('the handler has returned a list of queries; await them, and return nothing');
+  }
   await Promise.all([...listed, ...published.filter(({ isAwaited }) => !isAwaited)]);
 }
 

@@ -81,6 +81,19 @@ class Tasks(Case):
         self.assertEqual([task.cancel() for task in tasks], [True, True])
         self.deliver(function, "starts none")
 
+    def test_a_forgotten_task_whose_write_times_out_fails_its_message(self):
+        async def credit(tx):
+            await asyncio.sleep(60)
+            tx.add(Effect(id="credit"))
+
+        @create_inbox("payments", self.async_engine()).handler
+        async def function(message, tx):
+            tx.add(Effect(id=message.id))
+            tasks.append(asyncio.create_task(asyncio.wait_for(credit(tx), 0.05)))
+
+        tasks = []
+        self.assertEqual(self.deliver(function, "")[0][::2], ("failed", False))
+
     def test_a_call_that_fails_after_its_sibling_was_handled_fails_no_message(self):
         async def call(seconds):
             await asyncio.sleep(seconds)

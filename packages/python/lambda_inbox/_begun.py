@@ -58,8 +58,9 @@ class Begun:
         for task in self._tasks:
             # If somebody has taken the error of a task that ended in time, then the handler has dealt with it.
             is_open = task.done() and not task.cancelled() and (task not in ended or task._log_traceback)
-            # The error of a task without the transaction has cost no write. The stack of a failed task is its traceback.
-            if is_open and _holds(task.get_stack(), self._handles):
+            # An error that nobody has taken may have cost a write, because a task can reach the transaction in ways that we do not see.
+            # `gather` takes the errors of late siblings, so for those we look at the traceback, which is a failed task's stack.
+            if is_open and (task._log_traceback or _holds(task.get_stack(), self._handles)):
                 task.result()
         if self._holders():
             raise BoundaryViolation("the handler returned while a task that has its tx was still running: await that task")

@@ -3,7 +3,7 @@
 // Handlers and setups that only Node's clients allow. test_node_transactions.py runs this file.
 
 const assert = require('node:assert/strict');
-const { once } = require('node:events');
+const { EventEmitter, once } = require('node:events');
 const { connect, createServer } = require('node:net');
 const { test } = require('node:test');
 const { createInbox } = require('lambda-inbox');
@@ -47,6 +47,41 @@ test('a publication without await that fails in a nested transaction fails its m
   const inbox = inboxOn((await open(t, 'knex')).db);
   const handler = inbox.handler((_, tx) => tx.transaction(async (inner) => void inbox.publish(inner, QUEUE, { amount: NaN })));
   assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['failed, retried']);
+});
+
+test('such a publication fails only its own message, also beside another handler', async (t) => {
+  const inbox = createInbox('short', (await open(t, 'knex')).db, { logger: console, concurrency: 2 });
+  const [started, published] = [new EventEmitter(), new EventEmitter()];
+  const isRunning = once(started, 'done');
+  const handler = inbox.handler(async ({ body }, tx) => {
+    if (body.id === 'waits') return void (await Promise.all([once(published, 'done'), started.emit('done')]));
+    await isRunning;
+    await tx.transaction(async (inner) => void inbox.publish(inner, QUEUE, { amount: NaN }));
+    published.emit('done');
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('publishes', 'waits'))), ['failed, retried', 'processed']);
+});
+
+test('a publication that comes after its handler has ended is logged, and harms no other message', async (t) => {
+  const inbox = inboxOn((await open(t, 'knex')).db);
+  let late;
+  const handler = inbox.handler(async ({ body }, tx) => {
+    late?.();
+    late ??= () => void inbox.publish(tx, QUEUE, {});
+    await tx.raw(insert(body.id));
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
+  assert.match(shop.logged, /after its handler had ended/);
+});
+
+test("a list of Prisma's queries runs once, whether the handler has awaited it or not", async (t) => {
+  const handler = inboxOn((await open(t, 'prisma')).db).handler(async ({ body }, tx) => {
+    const queries = [tx.$executeRawUnsafe(insert(body.id))];
+    if (body.id === 'awaited') await Promise.all(queries);
+    return queries;
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('awaited', 'returned'))), ['processed', 'processed']);
+  assert.deepEqual(await shop.booked(), ['awaited', 'returned']);
 });
 
 test('a query that never runs because its await is missing is named in a warning', async (t) => {
