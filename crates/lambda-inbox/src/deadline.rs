@@ -56,9 +56,6 @@ const PAST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// The most time that is kept for parking records.
 const PARKING_MAX: Duration = Duration::from_secs(2);
 
-/// For each waiting message we keep the function's time divided by this.
-const WAITING_SHARE: u32 = 10;
-
 impl Deadline {
     /// `epoch_milliseconds` is the deadline in Lambda's context. 0 and times long ago mean that there is none.
     pub(crate) fn new(epoch_milliseconds: u64, mut timing: Timing) -> Self {
@@ -96,50 +93,25 @@ impl Deadline {
         self.settle_until() + self.for_parking
     }
 
-    /// When to stop a handler that began at `began`, if other messages wait. We keep a tenth of the function's time for
-    /// each of them, or at least the reserve that one needs to start. But the handler gets half of the time that
-    /// was left when it began, or less if its turn ends before. Without a deadline each handler has its own time.
-    pub(crate) fn stop_at(
-        &self,
-        began: Instant,
-        waiting: usize,
-        turn_ends: Option<Instant>,
-    ) -> Instant {
-        if self.lambda.is_none() {
-            return began + self.timing.limit;
-        }
-        let stop = self.handler_until();
-        if waiting == 0 {
-            return stop;
-        }
-        let half = self.half_time(began);
-        let earliest = turn_ends.map_or(half, |at| at.min(half));
-        let waiting = u32::try_from(waiting).unwrap_or(u32::MAX);
-        let kept = (self.total / WAITING_SHARE).max(self.timing.reserve);
-        let kept = kept.saturating_mul(waiting);
-        stop.checked_sub(kept)
-            .map_or(earliest, |at| at.max(earliest))
+    /// How much time the invocation had when it began; `None` without a deadline.
+    pub(crate) fn total(&self) -> Option<Duration> {
+        self.lambda.map(|_| self.total)
     }
 
-    /// When half of the handlers' time that was left at `began` is over.
-    pub(crate) fn half_time(&self, began: Instant) -> Instant {
-        began + self.handler_until().saturating_duration_since(began) / 2
-    }
-
-    /// The last moment at which a record may start; `None` without a deadline.
-    pub(crate) fn last_start(&self) -> Option<Instant> {
-        self.lambda?.checked_sub(self.timing.reserve)
-    }
-
-    /// How much time the invocation had when it began.
-    pub(crate) fn total(&self) -> Duration {
-        self.total
+    /// The settings as they hold for this invocation.
+    pub(crate) fn timing(&self) -> &Timing {
+        &self.timing
     }
 
     /// A third of the time that handlers have in an invocation. The first to start gets more, unless it starts late.
     pub(crate) fn fair_turn(&self) -> Duration {
+        self.for_handlers() / 3
+    }
+
+    /// The part of the whole time in which handlers may run.
+    pub(crate) fn for_handlers(&self) -> Duration {
         let kept = self.timing.settle_margin + self.for_parking;
-        self.total.saturating_sub(kept) / 3
+        self.total.saturating_sub(kept)
     }
 
     /// When a handler that begins now is stopped at the latest.
@@ -183,7 +155,7 @@ impl Deadline {
         }
     }
 
-    /// Whether there is enough time left to start a record.
+    /// Whether the reserve is left, and the process is not stopping. No work starts otherwise.
     pub(crate) fn may_start(&self) -> bool {
         #[cfg(feature = "poll")]
         if crate::process::stop::is_stopping() {
@@ -269,33 +241,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_handler_gives_way_to_those_that_wait_but_not_before_half_of_its_time() {
-        let deadline = deadline(130_000, 100_000);
-        let began = Instant::now();
-        for (waiting, seconds) in [(0, 29.5), (1, 26.5), (3, 20.5), (9, 14.75), (10_000, 14.75)] {
-            let until = deadline.stop_at(began, waiting, None);
-            assert_eq!((until - began).as_secs_f64(), seconds, "{waiting} wait");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn in_a_short_function_too_another_message_can_start_after_one_that_was_stopped() {
-        let deadline = deadline(103_000, 100_000);
-        let until = deadline.stop_at(Instant::now(), 1, None);
-        sleep_until(until).await;
-        assert!(deadline.may_start());
-    }
-
-    #[tokio::test(start_paused = true)]
     async fn without_a_deadline_each_message_has_a_time_limit_of_its_own() {
         let deadline = deadline(0, 100_000);
         sleep_until(Instant::now() + Duration::from_secs(3600)).await;
         assert!(deadline.may_start());
-        let began = Instant::now();
-        for waiting in [0, 9] {
-            let until = deadline.stop_at(began, waiting, None);
-            assert_eq!(until - began, Duration::from_secs(30));
-        }
+        assert!(deadline.total().is_none());
         assert_eq!(deadline.limits().statement, Duration::from_secs(30));
     }
 

@@ -19,7 +19,8 @@ pub enum Outcome {
     Mismatch,
     /// Another delivery holds the key.
     Busy,
-    /// The record was not touched: no time, no connection, or an earlier record of its group failed.
+    /// The record was not touched: no time, no connection, an earlier record of its group failed, or finished records are
+    /// acknowledged first.
     NotStarted,
     /// The handler or the database failed, and the transaction was rolled back.
     Failed,
@@ -146,6 +147,13 @@ impl Verdict {
 
     pub(crate) fn behind_a_failure() -> Self {
         Self::not_started("an earlier message of its group did not finish, and order is kept")
+    }
+
+    pub(crate) fn held() -> Self {
+        Self::not_started(
+            "it is delivered again, so that finished messages of its batch are acknowledged first; an earlier invocation \
+             has probably timed out or crashed",
+        )
     }
 
     pub(crate) fn no_time() -> Self {

@@ -92,7 +92,8 @@ impl InboxService {
 
     /// Gives each record its verdict, and does what follows from the verdicts.
     async fn run(&self, records: Vec<Record>, deadline: &Deadline) -> Batch {
-        let batch = Batch::new(Arc::clone(&self.settings), deadline.clone(), records);
+        let (settings, rolls_back) = (Arc::clone(&self.settings), self.engine.rolls_back());
+        let batch = Batch::new(settings, deadline.clone(), records, rolls_back);
         let run = async {
             let ran = self.engine.run(&batch).await;
             batch.close(ran.err());

@@ -7,11 +7,14 @@ use crate::record::{Delivery, Record};
 use crate::settings::Settings;
 use futures_util::future::BoxFuture;
 
-/// A handler, together with the store of its keys. An engine that reads only SQS needs the first two methods.
+/// A handler, together with the store of its keys. An engine that reads only SQS needs the first three methods.
 pub(crate) trait Engine: Send + Sync {
     /// Refuses an event that it cannot run safely, before any record runs. An engine that parks no records must refuse
     /// [`Delivery::Whole`], because one bad record would hold up its shard for ever.
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError>;
+
+    /// Whether the work of a handler that is stopped is taken back.
+    fn rolls_back(&self) -> bool;
 
     /// Claims, runs and settles the records, and gives each its verdict with [`Batch::decide`]. A record without a
     /// verdict counts as not started. The engine must:
@@ -20,8 +23,9 @@ pub(crate) trait Engine: Send + Sync {
     /// - run the records of a [lane](Batch::make_lanes) one after the other;
     /// - give a record with a [refusal](Record::refusal) that verdict, and never run it;
     /// - run no record behind one of its [group](Record::group) that [goes back](Record::goes_back);
-    /// - start a record only if the deadline [allows it](Deadline::may_start);
-    /// - run each handler under [`supervise`](super::supervise::supervise) until [`Batch::stop_at`], and that within
+    /// - [acknowledge first](Batch::acknowledge_first) if the batch [may hold](Batch::may_hold) records;
+    /// - start a record only if [`Batch::turns`] allows it;
+    /// - run each handler under [`supervise`](super::supervise::supervise) until its turn ends, and that within
     ///   [`span::around`](super::span::around).
     ///
     /// # Errors

@@ -9,6 +9,7 @@ mod report;
 mod response;
 pub(crate) mod span;
 pub(crate) mod supervise;
+pub(crate) mod timekeeper;
 pub(crate) mod turns;
 mod verdicts;
 
@@ -16,7 +17,8 @@ pub(crate) use self::engine::Engine;
 pub(crate) use self::response::response;
 
 use self::report::report;
-use self::turns::{SUSPECT_FROM, Turn, Turns};
+use self::timekeeper::Timekeeper;
+use self::turns::{Demand, Found, RANDOM_FROM, Seen};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
@@ -24,11 +26,8 @@ use crate::outbox::Published;
 use crate::outcome::Verdict;
 use crate::record::Record;
 use crate::settings::{OutagePolicy, Settings};
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::time::Instant;
 use tracing::Span;
 
 /// The state of one invocation. Nothing of it is kept after the response.
@@ -38,26 +37,33 @@ pub(crate) struct Batch {
     /// In the order of arrival. A record's index is its position.
     pub(crate) records: Vec<Record>,
     pub(crate) span: Span,
-    pub(crate) turns: Turns,
+    pub(crate) turns: Timekeeper,
     /// What its handlers have put into the outbox.
     pub(crate) published: Arc<Published>,
     /// The lanes that no worker has taken.
     lanes: Mutex<VecDeque<VecDeque<usize>>>,
-    /// How many records are in these lanes.
-    waiting: AtomicUsize,
+    /// The records in these lanes whose handler may have to run.
+    waiting: Mutex<HashSet<usize>>,
 }
 
 impl Batch {
-    pub(crate) fn new(settings: Arc<Settings>, deadline: Deadline, records: Vec<Record>) -> Self {
+    pub(crate) fn new(
+        settings: Arc<Settings>,
+        deadline: Deadline,
+        records: Vec<Record>,
+        rolls_back: bool,
+    ) -> Self {
+        let unparked = records.iter().filter(|it| !it.row.is_parked());
+        let is_patient = turns::is_patient(rolls_back, unparked.map(|it| it.receives));
         Self {
+            turns: Timekeeper::new(deadline.clone(), is_patient),
             span: span::batch(&settings.consumer, &records),
             published: Published::new(&settings.table),
             settings,
             deadline,
             records,
-            turns: Turns::default(),
             lanes: Mutex::default(),
-            waiting: AtomicUsize::new(0),
+            waiting: Mutex::default(),
         }
     }
 
@@ -80,79 +86,108 @@ impl Batch {
             .is_some_and(|it| it.row.start.is_watched)
     }
 
-    /// Sorts the records into lanes, and returns how many there are.
+    /// Whether the engine must look up all keys and call [`acknowledge_first`](Self::acknowledge_first).
+    pub(crate) fn may_hold(&self) -> bool {
+        let of_sqs = self.records.iter().filter(|it| it.raw.origin.is_none());
+        turns::may_hold(of_sqs.map(|it| it.receives))
+    }
+
+    /// Gives their verdicts to the finished records, and to those that are held for them. `found` has an item for each record.
     ///
-    /// Lanes with the highest receive count come first. Otherwise a batch that runs out of time could leave the same
-    /// records behind each time, until they land in the dead-letter queue untouched. But records received [`SUSPECT_FROM`]
-    /// times or more come last, in random order: one that never ends must not take the time of the same others each time.
-    /// So do records that may kill the process.
+    /// Only a response acknowledges. If one handler ends each invocation, finished records would follow it to the dead-letter queue.
+    pub(crate) fn acknowledge_first(&self, found: &[Found]) {
+        let seen = self.records.iter().zip(found).map(|(record, &found)| Seen {
+            receives: record.receives,
+            group: record.group.as_deref(),
+            found,
+        });
+        let seen: Vec<_> = seen.collect();
+        for position in turns::finished(&seen) {
+            self.decide(position, Verdict::duplicate());
+        }
+        let mut held = turns::held(&seen);
+        held.retain(|&it| self.records[it].is_open());
+        if !held.is_empty() {
+            tracing::warn!(
+                consumer = self.settings.consumer.as_str(),
+                held = held.len(),
+                "finished messages have come back twice, so an earlier invocation has probably timed out or crashed; they \
+                 are acknowledged first, and the other messages that have come back run at their next delivery"
+            );
+        }
+        for position in held {
+            self.decide(position, Verdict::held());
+        }
+    }
+
+    /// Sorts the records into lanes, and returns how many there are. A lane whose records all have a verdict is left out.
+    /// Records that may kill the process come last, in random order.
     pub(crate) fn make_lanes(&self) -> usize {
         let mut lanes = lanes(&self.records);
-        let random = RandomState::new();
-        let place = |(index, lane): (usize, &VecDeque<usize>)| {
+        lanes.retain(|lane| {
+            lane.iter()
+                .any(|&it| self.records[it].verdict.get().is_none())
+        });
+        let highest = |lane: &VecDeque<usize>| {
             let records = lane.iter().map(|&position| &self.records[position]);
             let receives = records.filter(|it| it.refusal.is_none()).map(|it| {
                 match it.row.start.is_suspect() {
-                    true => SUSPECT_FROM,
+                    true => RANDOM_FROM,
                     false => it.receives,
                 }
             });
-            match receives.max().unwrap_or_default() {
-                SUSPECT_FROM.. => (SUSPECT_FROM, Some(random.hash_one(index)), index),
-                receives => (SUSPECT_FROM - 1 - receives, None, index),
-            }
+            receives.max().unwrap_or_default()
         };
-        let mut order: Vec<_> = lanes.iter().enumerate().map(place).collect();
-        order.sort_unstable();
-        self.waiting.store(self.records.len(), Relaxed);
-        *self.lanes() = order
-            .iter()
-            .map(|it| std::mem::take(&mut lanes[it.2]))
-            .collect();
-        self.lanes().len()
+        let receives: Vec<_> = lanes.iter().map(highest).collect();
+        for index in turns::order(&receives).into_iter().rev() {
+            self.put_lane(std::mem::take(&mut lanes[index]));
+        }
+        lanes.len()
     }
 
     /// The next lane; empty if none is left.
     pub(crate) fn take_lane(&self) -> VecDeque<usize> {
-        let lane = self.lanes().pop_front().unwrap_or_default();
-        self.waiting.fetch_sub(lane.len(), Relaxed);
+        let lane = lock(&self.lanes).pop_front().unwrap_or_default();
+        for &position in &lane {
+            self.stop_waiting(position);
+        }
         lane
     }
 
     /// Gives a lane back that was not begun.
     pub(crate) fn put_lane(&self, lane: VecDeque<usize>) {
         if !lane.is_empty() {
-            self.waiting.fetch_add(lane.len(), Relaxed);
-            self.lanes().push_front(lane);
+            let open = lane.iter().filter(|&&it| self.records[it].is_open());
+            lock(&self.waiting).extend(open);
+            lock(&self.lanes).push_front(lane);
         }
     }
 
     /// The first `count` records that wait for a worker, without the lanes that the other workers take next.
     pub(crate) fn next_waiting(&self, count: usize) -> Vec<usize> {
-        let lanes = self.lanes();
+        let lanes = lock(&self.lanes);
         let later = lanes.iter().skip(self.settings.connections.get() - 1);
         later.flatten().copied().take(count).collect()
     }
 
-    /// How many records wait for a worker.
-    pub(crate) fn waiting(&self) -> usize {
-        self.waiting.load(Relaxed)
+    /// No handler is stopped for this record from now on, for example because it is known to be a duplicate.
+    pub(crate) fn stop_waiting(&self, position: usize) {
+        lock(&self.waiting).remove(&position);
     }
 
-    /// When to stop the handler of a single message, if `waiting` others want a worker.
-    pub(crate) fn stop_at(&self, turn: Turn, waiting: usize, is_suspect: bool) -> Instant {
-        let for_this_worker = waiting.div_ceil(self.settings.connections.get());
-        let turn_ends = is_suspect.then(|| {
-            self.turns
-                .suspect_until(turn, for_this_worker, &self.deadline)
-        });
-        self.deadline
-            .stop_at(turn.began, waiting, turn_ends.flatten())
+    /// Who wants to run now, as seen by a record whose lane a worker has taken.
+    pub(crate) fn demand(&self, receives: u32) -> Demand {
+        Demand {
+            receives,
+            waiting: lock(&self.waiting).len(),
+            workers: self.settings.connections.get(),
+        }
     }
 
     /// Gives a record its verdict, unless it has one. Logs it and calls the outcome hook.
     pub(crate) fn decide(&self, position: usize, verdict: Verdict) {
         let record = &self.records[position];
+        self.stop_waiting(position);
         record.verdict.get_or_init(|| {
             report(&self.settings, position, record, &verdict);
             verdict
@@ -212,10 +247,10 @@ impl Batch {
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = &Verdict> {
         self.records.iter().filter_map(|it| it.verdict.get())
     }
+}
 
-    fn lanes(&self) -> MutexGuard<'_, VecDeque<VecDeque<usize>>> {
-        self.lanes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Puts records with the same key or the same group into one lane.

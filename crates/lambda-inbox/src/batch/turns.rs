@@ -1,84 +1,193 @@
-//! How long a handler may run while others wait.
-//!
-//! Usually it gets half of the time that is left. But messages that never end come back together, and a few halves use
-//! up any invocation. So messages that have come back twice share the time in which another can still start.
+//! The rule for time: which message runs next, whether it may start, and for how long. `docs/guide/time.md` has the rule
+//! in words, and `tests/conformance/time` has its cases. Nothing here reads a clock or needs the rest of the crate.
 //!
 //! A table that remembers who was stopped would help long messages a little, but would need its own grant and prune. We never
 //! run on behind a stuck message of a FIFO group: that needs `maxReceiveCount`, and a wrong value would break the order.
 
-use crate::deadline::Deadline;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// From this receive count on, a message is a suspect. It has failed twice or never had its turn, and its handler may
 /// never end.
 pub(crate) const SUSPECT_FROM: u32 = 3;
 
+/// From this receive count on, messages run in random order.
+pub(crate) const RANDOM_FROM: u32 = 4;
+
+/// On Postgres, batches are patient after so many receives, except at each multiple of it.
+const PATIENT_AFTER: u32 = 5;
+
 /// A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 const TURNS_MAX: u32 = 100;
 
-/// How much of its usual half a suspect loses at most, as long as no handler was stopped. This matters if the reserve is
-/// large, which means that good messages take long.
+/// For each waiting message we keep the function's time divided by this.
+const WAITING_SHARE: u32 = 10;
+
+/// How much of its half a suspect loses at most to the reserve. A large reserve means that good messages take long.
 const FIRST_LOSS_MAX: Duration = Duration::from_millis(250);
 
-/// What the handlers of one invocation have shown so far.
-#[derive(Default)]
-pub(crate) struct Turns(Mutex<Shown>);
-
-#[derive(Clone, Copy, Default)]
-struct Shown {
-    longest_success: Duration,
-    was_any_stopped: bool,
-}
-
-/// A handler's turn.
+/// The time of one invocation.
 #[derive(Clone, Copy)]
-pub(crate) struct Turn {
-    pub(crate) began: Instant,
-    /// Whether it follows a handler that was stopped. One that is stopped later does not shorten it.
-    is_after_a_stop: bool,
+pub(crate) struct Budget {
+    /// How much time the invocation had when it began.
+    pub(crate) total: Duration,
+    /// The part of it in which handlers may run.
+    pub(crate) for_handlers: Duration,
+    /// The least time that we keep for a waiting message.
+    pub(crate) reserve: Duration,
+    /// The end of the handlers' time, in which the reserve lets no message start.
+    pub(crate) closed: Duration,
 }
 
-impl Turns {
-    pub(crate) fn begin(&self) -> Turn {
-        Turn {
-            began: Instant::now(),
-            is_after_a_stop: self.shown().was_any_stopped,
+/// What the handlers of one invocation have shown so far.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Shown {
+    pub(crate) longest_success: Option<Duration>,
+    pub(crate) has_any_started: bool,
+    pub(crate) was_any_stopped: bool,
+}
+
+/// Who wants to run: one message, and the open messages of other lanes that wait for a worker.
+#[derive(Clone, Copy)]
+pub(crate) struct Demand {
+    pub(crate) receives: u32,
+    pub(crate) waiting: usize,
+    pub(crate) workers: usize,
+}
+
+/// The state of an invocation at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct Moment {
+    pub(crate) budget: Budget,
+    /// What is left of the handlers' time.
+    pub(crate) left: Duration,
+    pub(crate) shown: Shown,
+    pub(crate) is_patient: bool,
+}
+
+impl Moment {
+    pub(crate) fn may_start(&self) -> bool {
+        !self.left.is_zero() && (!self.shown.has_any_started || self.left >= self.needed_to_start())
+    }
+
+    /// How long a handler may run if it starts at this moment.
+    pub(crate) fn turn(&self, demand: Demand) -> Duration {
+        if demand.waiting == 0 || self.is_patient && self.shown.longest_success.is_none() {
+            return self.left;
+        }
+        let turn = self.share(demand).max(self.least_turn());
+        let afterwards = self.left.saturating_sub(turn);
+        // A stop helps nobody if no message could start after it.
+        match afterwards < self.needed_to_start().max(self.budget.closed) {
+            true => self.left,
+            false => turn,
         }
     }
 
-    pub(crate) fn succeeded(&self, turn: Turn) {
-        let mut shown = self.shown();
-        shown.longest_success = shown.longest_success.max(turn.began.elapsed());
-    }
-
-    pub(crate) fn stopped(&self) {
-        self.shown().was_any_stopped = true;
-    }
-
-    /// When a suspect's turn ends, if `waiting` others want its connection. It gets half of the time in which they can
-    /// start, or an equal part once a handler was stopped. It always gets twice what another has needed to succeed.
-    /// `None` if there is no reason to shorten the turn.
-    pub(crate) fn suspect_until(
-        &self,
-        turn: Turn,
-        waiting: usize,
-        deadline: &Deadline,
-    ) -> Option<Instant> {
-        let last_start = deadline.last_start().filter(|_| waiting > 0)?;
-        let shared = last_start.saturating_duration_since(turn.began);
-        let part = if turn.is_after_a_stop {
-            shared / u32::try_from(waiting + 1).unwrap_or(u32::MAX)
+    /// What a handler gets if we keep time for those that wait.
+    fn share(&self, demand: Demand) -> Duration {
+        let Self { budget, left, .. } = *self;
+        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        let ahead = count(demand.waiting.div_ceil(demand.workers));
+        let tenth = budget.total / WAITING_SHARE;
+        if self.is_patient && !self.shown.was_any_stopped {
+            let kept = self.least_turn().saturating_mul(ahead) + tenth;
+            return left.saturating_sub(kept).max(budget.for_handlers / 2);
+        }
+        let kept = tenth
+            .max(budget.reserve)
+            .saturating_mul(count(demand.waiting));
+        let all_but_kept = left.saturating_sub(kept);
+        // Suspects share only the time in which another message can still start.
+        let open = left.saturating_sub(budget.closed);
+        if demand.receives < SUSPECT_FROM {
+            all_but_kept.max(left / 2)
+        } else if self.shown.was_any_stopped {
+            open / ahead.saturating_add(1)
         } else {
-            let usual = deadline.half_time(turn.began) - turn.began;
-            (shared / 2).max(usual.saturating_sub(FIRST_LOSS_MAX))
-        };
-        let least = (self.shown().longest_success * 2).max(deadline.total() / TURNS_MAX);
-        Some(turn.began + part.max(least))
+            let half = (open / 2).max((left / 2).saturating_sub(FIRST_LOSS_MAX));
+            all_but_kept.max(half)
+        }
     }
 
-    fn shown(&self) -> MutexGuard<'_, Shown> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn least_turn(&self) -> Duration {
+        let longest = self.shown.longest_success.unwrap_or_default();
+        (longest * 2).max(self.budget.total / TURNS_MAX)
     }
+
+    fn needed_to_start(&self) -> Duration {
+        match (self.is_patient, self.shown.longest_success) {
+            (false, _) => self.budget.total / TURNS_MAX,
+            (true, None) => self.budget.for_handlers / 2,
+            (true, Some(_)) => self.least_turn(),
+        }
+    }
+}
+
+/// Whether a batch starts only the messages that can finish. It always does if a stop is not rolled back.
+pub(crate) fn is_patient(rolls_back: bool, receives: impl Iterator<Item = u32>) -> bool {
+    let highest = receives.max().unwrap_or_default();
+    !rolls_back || highest > PATIENT_AFTER && !highest.is_multiple_of(PATIENT_AFTER)
+}
+
+/// The indices of the lanes in the order in which they run, from the highest receive count of each.
+pub(crate) fn order(receives: &[u32]) -> Vec<usize> {
+    let random = RandomState::new();
+    let mut order: Vec<usize> = (0..receives.len()).collect();
+    order.sort_by_cached_key(|&index| match receives[index] {
+        2 => (0, u64::MAX - index as u64),
+        0 | 1 => (1, index as u64),
+        SUSPECT_FROM => (2, u64::MAX - index as u64),
+        RANDOM_FROM.. => (3, random.hash_one(index)),
+    });
+    order
+}
+
+/// What the store says about a message's key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Found {
+    /// The key is not known to be done.
+    Nothing,
+    /// The key is done, and on disk.
+    Duplicate,
+    /// The key is done for another body.
+    Mismatch,
+}
+
+/// A message of SQS whose key we have looked up.
+pub(crate) struct Seen<'a> {
+    pub(crate) receives: u32,
+    pub(crate) group: Option<&'a str>,
+    pub(crate) found: Found,
+}
+
+/// Whether [`held`] can name a message, whatever a look-up finds.
+pub(crate) fn may_hold(receives: impl Iterator<Item = u32> + Clone) -> bool {
+    receives.clone().any(|it| it >= SUSPECT_FROM) && receives.filter(|it| *it > 1).count() > 1
+}
+
+/// The positions of the duplicates that can be acknowledged, whatever happens to the other messages.
+pub(crate) fn finished(messages: &[Seen<'_>]) -> Vec<usize> {
+    let (mut finished, mut open_groups) = (Vec::new(), HashSet::new());
+    for (position, message) in messages.iter().enumerate() {
+        if message.found != Found::Duplicate {
+            open_groups.extend(message.group);
+        } else if message.group.is_none_or(|it| !open_groups.contains(it)) {
+            finished.push(position);
+        }
+    }
+    finished
+}
+
+/// The positions of the messages that do not start, so that the finished ones are acknowledged first.
+pub(crate) fn held(messages: &[Seen<'_>]) -> Vec<usize> {
+    let is_suspect = |position: usize| messages[position].receives >= SUSPECT_FROM;
+    if !finished(messages).into_iter().any(is_suspect) {
+        return Vec::new();
+    }
+    let is_held = |it: &Seen<'_>| it.found == Found::Nothing && it.receives > 1;
+    (0..messages.len())
+        .filter(|&position| is_held(&messages[position]))
+        .collect()
 }

@@ -6,7 +6,7 @@ use super::verdicts;
 use super::worker::Worker;
 use crate::batch::Batch;
 use crate::batch::supervise::Fault;
-use crate::batch::turns::Turn;
+use crate::batch::timekeeper::Turn;
 use crate::handler::{BulkError, HandlerError};
 use crate::outcome::Verdict;
 use lambda_inbox_connect::chain;

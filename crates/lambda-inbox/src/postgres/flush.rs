@@ -28,14 +28,11 @@ impl Worker<'_> {
         if self.unflushed.is_empty() {
             return;
         }
-        let mut rows = Box::pin(self.read_unflushed()).await;
-        if rows
-            .as_ref()
-            .is_err_and(|error| error.kind() == ErrorKind::Connection)
-        {
-            self.renew();
-            rows = Box::pin(self.read_unflushed()).await;
-        }
+        let batch = self.batch;
+        let entry = |it: &Unflushed| Arc::clone(batch.records[it.position].entry());
+        let entries = self.unflushed.iter().map(entry).collect();
+        // This is the last part of a COMMIT, so it may use the time that is kept for one.
+        let rows = self.read(entries, batch.deadline.settle_until()).await;
         for (index, mut it) in std::mem::take(&mut self.unflushed).into_iter().enumerate() {
             let is_mismatch = it.verdict.outcome == Outcome::Mismatch;
             it.verdict = match rows.as_ref().map(|rows| rows.get(index)) {
@@ -51,16 +48,22 @@ impl Worker<'_> {
         }
     }
 
-    /// This is the last part of a COMMIT, so it may use the time that is kept for one.
-    async fn read_unflushed(&mut self) -> Result<Vec<RowClaim>, StoreError> {
-        let batch = self.batch;
-        let entry = |it: &Unflushed| Arc::clone(batch.records[it.position].entry());
-        let entries = self.unflushed.iter().map(entry).collect();
-        self.read(entries, batch.deadline.settle_until()).await
+    /// Reads the rows of `entries`, and waits until those that are there are on disk. If the connection fails, we try a new one.
+    pub(super) async fn read(
+        &mut self,
+        entries: Vec<Arc<Entry>>,
+        until: Instant,
+    ) -> Result<Vec<RowClaim>, StoreError> {
+        match Box::pin(self.read_once(entries.clone(), until)).await {
+            Err(error) if error.kind() == ErrorKind::Connection => {
+                self.renew();
+                Box::pin(self.read_once(entries, until)).await
+            }
+            rows => rows,
+        }
     }
 
-    /// Reads the rows of `entries`, and waits until those that are there are on disk.
-    pub(super) async fn read(
+    async fn read_once(
         &mut self,
         entries: Vec<Arc<Entry>>,
         until: Instant,

@@ -4,16 +4,16 @@
 //! apart from them, in sets that get four times smaller with each receive. A set that fails or takes too long is
 //! halved, down to single messages, which then get their verdict.
 
-use super::parking;
 use super::retry::{self, Attempt};
 use super::set::Set;
 use super::worker::Worker;
+use super::{finished, parking};
 use crate::batch::Batch;
 use crate::batch::turns::SUSPECT_FROM;
 use crate::error::Outage;
 use crate::outcome::Verdict;
 use crate::record::Record;
-use lambda_inbox_store::{RowClaim, Store};
+use lambda_inbox_store::Store;
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use tokio::time::Instant;
@@ -33,19 +33,19 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
     let mut waves = waves(&batch.records);
     let is_whole = batch.records.iter().any(|it| it.raw.origin.is_some());
     if is_whole && (waves.len() > 1 || batch.records.iter().any(|it| it.receives > 1)) {
-        skip_duplicates(&mut worker).await;
+        finished::skip_duplicates(&mut worker).await;
         waves = self::waves(&batch.records);
     }
     while let Some(wave) = waves.pop_front() {
         let mut sets = sets(&worker, &wave);
         while let Some(mut set) = sets.pop_front() {
-            if !batch.deadline.may_start() {
+            if !batch.turns.may_start() {
                 let verdict = set.last_verdict.take().unwrap_or_else(Verdict::no_time);
                 set.give_up(batch, &verdict);
                 continue;
             }
-            let sets_waiting = sets.len() + usize::from(!waves.is_empty());
-            set.limit = Some((latest(batch, &set, sets_waiting), sets_waiting));
+            let waiting = sets.len() + waiting_in(&waves, batch, &set);
+            set.limit = Some((latest(batch, &set, waiting), waiting));
             if let Err(setback) = handler.attempt(&mut worker, &mut set).await {
                 sets.extend(retry::run(setback, handler, &mut worker, set).await?);
             }
@@ -59,35 +59,30 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
     Ok(())
 }
 
-/// A source that repeats whole batches needs all records proven in one invocation. If duplicates took their turns in many small sets,
-/// a large batch might never end. If this fails, they do take them.
-pub(crate) async fn skip_duplicates(worker: &mut Worker<'_>) {
-    let batch = worker.batch;
-    let keyed = batch.records.iter().enumerate();
-    let (positions, entries): (Vec<_>, Vec<_>) = keyed
-        .filter_map(|(at, it)| Some((at, it.entry.clone()?)))
-        .unzip();
-    let rows = Box::pin(worker.read(entries, batch.deadline.before_handler())).await;
-    for (position, row) in positions.into_iter().zip(rows.unwrap_or_default()) {
-        if matches!(
-            row,
-            RowClaim::Existing {
-                other_body: None,
-                ..
-            }
-        ) {
-            batch.decide(position, Verdict::duplicate());
-        }
-    }
+/// How many turns the later waves want. A single message is not stopped for those that cannot run without it.
+fn waiting_in(waves: &VecDeque<Vec<usize>>, batch: &Batch, set: &Set) -> usize {
+    let [only] = set.positions[..] else {
+        return usize::from(!waves.is_empty());
+    };
+    let only = &batch.records[only];
+    let is_behind_it = |it: &Record| {
+        it.group.is_some() && it.group == only.group || it.entry().key == only.entry().key
+    };
+    let later = waves.iter().flatten().map(|&it| &batch.records[it]);
+    later.filter(|it| it.is_open() && !is_behind_it(it)).count()
 }
 
-/// A set gets half of the remaining time, so that its parts and other sets can still run. A new set or a single message
-/// gets all of it if nothing else waits.
-fn latest(batch: &Batch, set: &Set, sets_waiting: usize) -> Instant {
-    let has_all = sets_waiting == 0 && (set.is_new || set.positions.len() == 1);
+/// A set gets at most half of the remaining time, so that its parts and other sets can still run. A new set or a single message
+/// gets all of it if nothing else waits. If there is a deadline, only the rule for time limits a single message.
+fn latest(batch: &Batch, set: &Set, waiting: usize) -> Instant {
+    let has_all = match set.positions.len() {
+        1 => waiting == 0 || batch.deadline.total().is_some(),
+        _ => waiting == 0 && set.is_new,
+    };
+    let (now, until) = (Instant::now(), batch.deadline.handler_until());
     match has_all {
-        true => batch.deadline.handler_until(),
-        false => batch.deadline.half_time(Instant::now()),
+        true => until,
+        false => now + until.saturating_duration_since(now) / 2,
     }
 }
 

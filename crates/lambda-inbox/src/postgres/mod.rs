@@ -6,6 +6,7 @@
 mod after;
 mod database;
 mod failed;
+mod finished;
 mod flush;
 mod in_sets;
 pub(crate) mod jsonb;
@@ -16,7 +17,6 @@ mod retry;
 mod rust_handler;
 mod set;
 mod statement;
-mod stop;
 #[cfg(feature = "poll")]
 mod sweep;
 mod verdicts;
@@ -62,12 +62,21 @@ impl Engine for Postgres {
         Ok(())
     }
 
+    fn rolls_back(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         let (store, handler) = (&self.database.store, &*self.handler);
-        match handler.takes_many() && !batch.are_due() && !batch.is_watched() {
-            true => Box::pin(in_sets::run(store, handler, batch)),
-            false => Box::pin(one_by_one::run(store, handler, batch)),
-        }
+        Box::pin(async move {
+            if batch.may_hold() {
+                Box::pin(finished::acknowledge_first(store, batch)).await?;
+            }
+            match handler.takes_many() && !batch.are_due() && !batch.is_watched() {
+                true => Box::pin(in_sets::run(store, handler, batch)).await,
+                false => Box::pin(one_by_one::run(store, handler, batch)).await,
+            }
+        })
     }
 
     fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {

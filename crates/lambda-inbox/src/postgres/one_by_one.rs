@@ -4,7 +4,7 @@ use super::parking::crashes;
 use super::retry::{self, Attempt};
 use super::set::Set;
 use super::worker::Worker;
-use super::{in_sets, parking};
+use super::{finished, parking};
 use crate::batch::{Batch, span};
 use crate::error::Outage;
 use crate::outcome::Verdict;
@@ -45,7 +45,7 @@ async fn run_worker(
         return if is_first { Err(outage) } else { Ok(()) };
     }
     if batch.is_watched() {
-        in_sets::skip_duplicates(&mut worker).await;
+        finished::skip_duplicates(&mut worker).await;
     }
     let mut ran = Ok(());
     while ran.is_ok()
@@ -56,7 +56,7 @@ async fn run_worker(
             batch.decide(position, refusal.clone());
         } else if worker.is_behind_a_failure(record) {
             batch.decide(position, Verdict::behind_a_failure());
-        } else if !batch.deadline.may_start() {
+        } else if !batch.turns.may_start() {
             batch.decide(position, Verdict::no_time());
         } else if record.verdict.get().is_none() && crashes::begin(&mut worker, position).await {
             ran = span::around(record, run_message(handler, &mut worker, position)).await;

@@ -1,7 +1,6 @@
 //! What happens if an attempt fails: verdicts, another attempt, or two smaller sets.
 
 use super::set::Set;
-use super::stop::stop_at;
 use super::worker::Worker;
 use super::{no_partition, verdicts};
 use crate::batch::Batch;
@@ -11,7 +10,7 @@ use futures_util::future::BoxFuture;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{ErrorKind, Stage, StoreError};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// How often messages run again at once after a deadlock or a serialisation failure.
 const CONFLICT_RETRIES_MAX: u32 = 3;
@@ -71,8 +70,8 @@ pub(crate) async fn run(
     // The verdict to use if there is no other connection to retry on.
     let mut leftover = None;
     loop {
-        let turn = batch.turns.begin();
-        let has_time = batch.deadline.may_start() && stop_at(worker, &set, turn) > turn.began;
+        let is_in_time = set.limit.is_none_or(|(latest, _)| latest > Instant::now());
+        let has_time = batch.deadline.may_start() && is_in_time;
         let may_reconnect = has_time && !is_fresh;
         if let Setback::Database(error) = &setback
             && error.kind() == ErrorKind::Conflict

@@ -2,7 +2,6 @@
 
 use super::retry::{Attempt, Setback};
 use super::set::Set;
-use super::stop::{stop_at, until_idle};
 use super::worker::{Unflushed, Worker};
 use super::{failed, verdicts};
 use crate::batch::supervise::supervise;
@@ -14,7 +13,7 @@ use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_store::{Claim, Claimed, Held, Settled};
-use sqlx::PgConnection;
+use sqlx::{Connection, PgConnection};
 use std::sync::Arc;
 use tracing::Span;
 
@@ -62,10 +61,12 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             }
             Ok(())
         };
-        if let Err(fault) = supervise(|| stop_at(worker, set, turn), work).await {
+        if let Err(fault) = supervise(|| worker.stop_at(set, turn), work).await {
             return Err(failed::roll_back(worker, claim, set, fault, turn).await);
         }
-        batch.turns.succeeded(turn);
+        if !messages.is_empty() {
+            batch.turns.succeeded(turn);
+        }
         match worker.settle(claim, set).await {
             Settled::Committed(carried_over) => {
                 worker.carried_over = carried_over;
@@ -197,6 +198,19 @@ impl<T: Send + Sync + 'static, H: BulkHandler<T>> RustHandler<T, H> {
                 })
             },
             takes_many: true,
+        }
+    }
+}
+
+/// Waits for answers that the handler no longer waits for, such as to a query in a timeout of its own. Otherwise the
+/// COMMIT would have to wait for them, without a limit. Costs nothing if there are none.
+async fn until_idle(connection: &mut PgConnection) {
+    // Do not flush a queued ROLLBACK: it shows that a nested transaction was dropped.
+    while !connection.should_flush() {
+        match connection.flush().await {
+            // The server's answer to one query; there may be more.
+            Err(sqlx::Error::Database(_)) => {}
+            Ok(()) | Err(_) => return,
         }
     }
 }

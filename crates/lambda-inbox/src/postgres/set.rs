@@ -16,7 +16,7 @@ pub(crate) struct Set {
     pub(super) last_verdict: Option<Verdict>,
     /// Whether SQS delivers all of them for the first time and they have not failed together.
     pub(super) is_new: bool,
-    /// For handlers of many messages: when it is stopped at the latest, and how many sets wait behind it.
+    /// For handlers of many messages: when it is stopped at the latest, and how many others wait behind it.
     pub(super) limit: Option<(Instant, usize)>,
 }
 

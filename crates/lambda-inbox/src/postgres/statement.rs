@@ -6,7 +6,6 @@
 use super::jsonb::for_jsonb;
 use super::retry::{Attempt, Setback};
 use super::set::Set;
-use super::stop::stop_at;
 use super::verdicts;
 use super::worker::Worker;
 use crate::outcome::Verdict;
@@ -14,7 +13,9 @@ use crate::record::Record;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::chain;
-use lambda_inbox_store::{ErrorKind, FreshRow, Held, Limits, Stage, Statement, Status, StoreError};
+use lambda_inbox_store::{
+    ErrorKind, FreshRow, Held, Limits, RowClaim, Stage, Statement, Status, StoreError,
+};
 use tokio::time::Instant;
 
 impl Attempt for Statement {
@@ -42,7 +43,7 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
     let turn = batch.turns.begin();
     let limits = Limits {
         claim_wait: set.claim_wait,
-        until: stop_at(worker, set, turn),
+        until: worker.stop_at(set, turn),
         ..batch.deadline.limits()
     };
     let rows: Vec<FreshRow<'_>> = set.records(batch).map(row).collect();
@@ -53,12 +54,14 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
     match sent.await {
         Ok((claims, connection)) => {
             worker.put_back(connection);
+            if claims.contains(&RowClaim::Won) {
+                batch.turns.succeeded(turn);
+            }
             for (&position, claim) in set.positions.iter().zip(claims) {
                 let committed = || verdicts::committed(&batch.records[position]);
                 let verdict = verdicts::not_won(batch, set, position, claim);
                 batch.decide(position, verdict.unwrap_or_else(committed));
             }
-            batch.turns.succeeded(turn);
             Ok(())
         }
         // The time is up, but the statement may have committed. If so, the halves turn out to be duplicates.

@@ -2,6 +2,7 @@
 
 use super::set::Set;
 use crate::batch::Batch;
+use crate::batch::timekeeper::Turn;
 use crate::batch::turns::SUSPECT_FROM;
 use crate::error::Outage;
 use crate::metrics;
@@ -176,9 +177,15 @@ impl<'a> Worker<'a> {
         let claimed = connection.claim(&entries, hints, &limits).await;
         metrics::claim_duration(&self.batch.settings.consumer, started.elapsed());
         let claimed = claimed.map_err(|failure| self.recover(*failure))?;
-        for (record, row) in later.iter().zip(claimed.rows.iter().skip(entries.len())) {
+        for (position, row) in later
+            .into_iter()
+            .zip(claimed.rows.iter().skip(entries.len()))
+        {
             if matches!(row, RowClaim::Existing { .. }) {
-                record.stored.get_or_init(|| row.clone());
+                self.batch.records[position]
+                    .stored
+                    .get_or_init(|| row.clone());
+                self.batch.stop_waiting(position);
             }
         }
         Ok(claimed)
@@ -186,18 +193,30 @@ impl<'a> Worker<'a> {
 
     /// The records that run next. A key outside of ASCII is left out: if the database's encoding lacks a character, it would
     /// fail another message's query.
-    fn upcoming(&self) -> impl Iterator<Item = (&'a Record, Arc<Entry>)> {
+    fn upcoming(&self) -> impl Iterator<Item = (usize, Arc<Entry>)> {
         let positions = self
             .lane
             .iter()
             .copied()
             .chain(self.batch.next_waiting(UPCOMING_MAX));
-        let records = positions
+        positions
             .take(UPCOMING_MAX)
-            .map(|it| &self.batch.records[it]);
-        records
-            .filter_map(|record| Some((record, record.entry.clone()?)))
+            .filter_map(|it| Some((it, self.batch.records[it].entry.clone()?)))
             .filter(|(_, entry)| entry.key.source().is_ascii() && entry.key.id().is_ascii())
+    }
+
+    /// When to stop a set's handler.
+    pub(super) fn stop_at(&self, set: &Set, turn: Turn) -> Instant {
+        let batch = self.batch;
+        let receives = set.records(batch).map(|it| it.receives).min();
+        let mut demand = batch.demand(receives.unwrap_or_default());
+        if let Some((latest, waiting)) = set.limit {
+            (demand.waiting, demand.workers) = (waiting, 1);
+            return batch.turns.stop_at(turn, demand).min(latest);
+        }
+        // If this handler is stopped, verdicts that wait for the disk may need a new connection. They get the time of one message.
+        demand.waiting += usize::from(!self.unflushed.is_empty());
+        batch.turns.stop_at(turn, demand)
     }
 
     /// Commits the claim of a set, and claims the next message in the same round trip.
@@ -239,7 +258,7 @@ impl<'a> Worker<'a> {
     }
 
     fn fill_lane(&mut self) {
-        if self.lane.is_empty() && self.batch.deadline.may_start() {
+        if self.lane.is_empty() && self.batch.turns.may_start() {
             self.lane = self.batch.take_lane();
         }
     }
@@ -248,8 +267,8 @@ impl<'a> Worker<'a> {
     fn next_record(&mut self) -> Option<&'a Record> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
-        let runs = self.batch.deadline.may_start() && !self.is_behind_a_failure(next);
-        (runs && next.entry.is_some() && next.stored.get().is_none()).then_some(next)
+        let runs = self.batch.turns.may_start() && !self.is_behind_a_failure(next);
+        (runs && next.is_open()).then_some(next)
     }
 
     /// The connection of the previous set. Gives up a claim that was made in advance and is not needed.

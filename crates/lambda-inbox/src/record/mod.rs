@@ -76,6 +76,11 @@ impl Record {
         self.entry.as_ref().expect("a record that runs has a key")
     }
 
+    /// Whether its handler may still have to run.
+    pub(crate) fn is_open(&self) -> bool {
+        self.refusal.is_none() && self.stored.get().is_none() && self.verdict.get().is_none()
+    }
+
     /// Whether the database is proven to hold its key and its effect.
     pub(crate) fn is_committed(&self) -> bool {
         self.verdict

@@ -2,7 +2,6 @@
 
 use crate::batch::Batch;
 use crate::batch::supervise::{Fault, supervise};
-use crate::batch::turns::SUSPECT_FROM;
 use crate::handler::HandlerError;
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
@@ -106,7 +105,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Run for Decoding<T, H> {
     ) -> BoxFuture<'a, Verdict> {
         async move {
             // Another handler may have blocked the thread since the claim, or the process was frozen.
-            if latest <= Instant::now() || !batch.deadline.may_start() {
+            if latest <= Instant::now() || !batch.turns.may_start() {
                 return Verdict::no_time();
             }
             match record.message(self.decode, &batch.settings, &batch.deadline) {
@@ -129,8 +128,12 @@ async fn take_turn(
     work: impl Future<Output = Result<(), HandlerError>>,
 ) -> Verdict {
     let turn = batch.turns.begin();
-    let is_suspect = record.receives >= SUSPECT_FROM;
-    let until = || batch.stop_at(turn, batch.waiting(), is_suspect).min(latest);
+    let until = || {
+        batch
+            .turns
+            .stop_at(turn, batch.demand(record.receives))
+            .min(latest)
+    };
     match supervise(until, work).await {
         Ok(()) => {
             batch.turns.succeeded(turn);

@@ -76,6 +76,10 @@ impl Engine for Rounds {
         }
     }
 
+    fn rolls_back(&self) -> bool {
+        false
+    }
+
     fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         Box::pin(self.run_rounds(batch))
     }
@@ -250,7 +254,7 @@ impl<'a> State<'a> {
         if group.is_some_and(|group| worker.failed_groups.contains(group)) {
             return Some(Verdict::behind_a_failure());
         }
-        let no_time = || (!self.batch.deadline.may_start()).then(Verdict::no_time);
+        let no_time = || (!self.batch.turns.may_start()).then(Verdict::no_time);
         self.done.remove(&position).or_else(no_time)
     }
 

@@ -1,0 +1,46 @@
+//! Looks for messages that an earlier delivery has finished, before any handler runs.
+
+use super::worker::Worker;
+use crate::batch::Batch;
+use crate::batch::turns::Found;
+use crate::error::Outage;
+use crate::outcome::Verdict;
+use lambda_inbox_store::{RowClaim, Store};
+
+/// On SQS: see [`Batch::acknowledge_first`]. The connection is kept for the batch's first worker.
+pub(super) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<(), Outage> {
+    let Some(mut worker) = Worker::up_to(1, store, batch).await.pop() else {
+        return Ok(());
+    };
+    worker.connect(true).await?;
+    batch.acknowledge_first(&look_up(&mut worker).await);
+    worker.leave().await;
+    Ok(())
+}
+
+/// A source that repeats whole batches needs all records proven in one invocation. If duplicates took their turns in many small sets,
+/// a large batch might never end. If this fails, they do take them.
+pub(super) async fn skip_duplicates(worker: &mut Worker<'_>) {
+    for (position, found) in look_up(worker).await.into_iter().enumerate() {
+        if found == Found::Duplicate {
+            worker.batch.decide(position, Verdict::duplicate());
+        }
+    }
+}
+
+/// Reads the key of each record, and waits until those that exist are on disk. If that fails, nothing is found.
+async fn look_up(worker: &mut Worker<'_>) -> Vec<Found> {
+    let batch = worker.batch;
+    let keyed = batch.records.iter().enumerate();
+    let (positions, entries): (Vec<_>, Vec<_>) = keyed
+        .filter_map(|(at, it)| Some((at, it.entry.clone()?)))
+        .unzip();
+    let rows = worker.read(entries, batch.deadline.before_handler()).await;
+    let mut found = vec![Found::Nothing; batch.records.len()];
+    for (position, row) in positions.into_iter().zip(rows.unwrap_or_default()) {
+        if let RowClaim::Existing { other_body, .. } = row {
+            found[position] = other_body.map_or(Found::Duplicate, |_| Found::Mismatch);
+        }
+    }
+    found
+}
