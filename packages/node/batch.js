@@ -10,6 +10,7 @@ const { report, warnOfNil } = require('./report');
 const { responseOf } = require('./response');
 const { printable } = require('./setup');
 const { checkName } = require('./shared-name');
+const { hold } = require('./turns');
 
 /** @import { Response } from './index.js' */
 /** @import { Invocation } from './invocation.js' */
@@ -74,6 +75,7 @@ async function runBatch(invocation, messages, parking, wereDue = false) {
   // What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
   await findDuplicates(invocation, messages);
   await checkName(invocation, messages[0]?.record.eventSourceARN);
+  if (!parking) hold(messages, invocation.log);
   await runLanes(invocation, messages, parking, wereDue);
   await parking?.close(messages, wereDue);
   await report(invocation, messages);

@@ -3,11 +3,11 @@
 // The form in which the handler runs its own transaction, and calls `claim` in it.
 
 const { run } = require('./batch');
+const { Guard } = require('./guard');
 const { attempt } = require('./handler');
 const { begin } = require('./invocation');
 const { settingsOf } = require('./options');
 const { canCompareBodies } = require('./postgres');
-const { rollBack } = require('./sql');
 
 /** @import { Invocation } from './invocation.js' */
 
@@ -28,6 +28,7 @@ function exactlyOnce(consumer, query, handler, options = {}) {
     throw new TypeError('exactlyOnce takes a name, a function that runs SQL, and a handler');
   }
   let [comparesBodies, askAt] = [false, 0];
+  const guard = new Guard(query, settings.log);
 
   /** The function must go on working if the package is upgraded before the tables. @param {Invocation} invocation */
   const prepare = async (invocation) => {
@@ -45,9 +46,10 @@ function exactlyOnce(consumer, query, handler, options = {}) {
       ...begin(settings, context),
       runsTransactions: false,
       comparesBodies,
-      query,
-      rollBack: () => rollBack(query),
-      worker: () => ({ attempt: (message, limit) => attempt(invocation, message, handler, limit), close: async () => {} }),
+      guard,
+      query: (sql) => guard.query(sql, invocation.ends),
+      rollBack: () => guard.rollBack(invocation.ends),
+      worker: () => ({ attempt: (message, limit) => attempt(invocation, guard, message, handler, limit), close: async () => {} }),
     };
     return run(invocation, event, prepare);
   };

@@ -13,11 +13,14 @@ const { Duplicate } = require('./verdict');
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
 
-/** @type {(invocation: Invocation, message: Message, handler: (record: any, claim: ClaimOfMessage) => unknown, limit: number) => Promise<void>} */
-async function attempt({ consumer, settings, context, comparesBodies }, message, handler, limit) {
+/** @typedef {(record: any, claim: ClaimOfMessage) => unknown} Handler */
+
+/** @type {(invocation: Invocation, guard: NonNullable<Invocation['guard']>, message: Message, handler: Handler, limit: number) => Promise<void>} */
+async function attempt(invocation, guard, message, handler, limit) {
+  const { consumer, settings, context, comparesBodies } = invocation;
   const { record } = message;
-  // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
-  const ends = Date.now() + limit + RESERVE_MS;
+  const turnEnds = Date.now() + limit;
+  let isRefused = false;
   // The test helper can have the server refuse the COMMIT.
   const callerCommits = !context?.lambdaInbox?.failsBeforeCommit;
   /** @param {Run} run */
@@ -25,13 +28,19 @@ async function attempt({ consumer, settings, context, comparesBodies }, message,
     if (typeof run !== 'function') {
       throw new TypeError('claim takes a function that runs SQL in your transaction, such as (sql) => client.query(sql)');
     }
-    // Its record may be parked by now, and its group may have gone on.
-    if (message.item && message.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
+    // Without a question, the claim is sent at once. So it comes before the work even if the handler forgets to await it.
+    if (guard.mustCompare(settings.concurrency > 1 || Boolean(message.wasStopped))) await guard.compare(run);
+    isRefused = guard.isCrowded;
+    if (isRefused) throw new Error('another handler runs on the same connection, so this one cannot claim its message');
+    // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
+    const leftMs = (guard.isUnsafe ? invocation.ends : turnEnds) + RESERVE_MS - Date.now();
+    // A record of a stream may be parked by now, and its group may have gone on.
+    if (message.wasStopped && (message.item || leftMs <= 0)) throw new Error('this handler was stopped, so it cannot claim its record any more');
     message.claimed = 'asked';
-    const how = { leftMs: ends - Date.now(), waitMs: settings.claimWaitMs, callerCommits };
+    const how = { leftMs, waitMs: settings.claimWaitMs, callerCommits };
     let answer;
     try {
-      answer = first(await run((comparesBodies ? claimMessageSql : claimSql)(consumer, message, how)));
+      answer = first(guard.notice(await run((comparesBodies ? claimMessageSql : claimSql)(consumer, message, how))));
     } catch (error) {
       message.claimError = error;
       throw error;
@@ -54,7 +63,7 @@ async function attempt({ consumer, settings, context, comparesBodies }, message,
   claim.context = context;
   // Few handlers read it, and nothing else may need the module crypto.
   Object.defineProperty(claim, 'idempotencyKey', { enumerable: true, get: () => idempotencyKey(consumer, /** @type {Key} */ (message.key)) });
-  Object.assign(message, { claimed: 'no', isRunning: true });
+  message.claimed = 'no';
   let timer;
   const late = new Promise((_, reject) => {
     timer = setTimeout(() => {
@@ -63,18 +72,18 @@ async function attempt({ consumer, settings, context, comparesBodies }, message,
     }, limit);
   });
   const handle = async () => {
-    try {
-      await (message.isIgnored ? claim.nothing() : handler(record, claim));
-    } finally {
-      message.isRunning = false;
-    }
+    await (message.isIgnored ? claim.nothing() : handler(record, claim));
+    // A handler that was stopped may still succeed.
+    if (message.claimed === 'yes') message.error = undefined;
   };
   try {
-    await Promise.race([handle(), late]);
+    await Promise.race([guard.watch(message, handle), late]);
   } catch (error) {
     message.error = error ?? new Error('it was rejected without a reason');
   }
   clearTimeout(timer);
+  if (isRefused) Object.assign(message, { outcome: 'not_started', error: undefined });
+  await guard.makeWay(invocation.ends, message);
 }
 
 module.exports = { attempt };

@@ -62,6 +62,8 @@ function createInbox(consumer, db, options = {}) {
    * @type {import('node:async_hooks').AsyncLocalStorage<Run>}
    */
   const byContext = new AsyncLocalStorage();
+  /** @type {Set<Message>} */
+  const undiscarded = new Set();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
@@ -74,6 +76,7 @@ function createInbox(consumer, db, options = {}) {
       /** @type {import('./transaction.js').Handler} */
       const handler = {
         looksForWrites: true,
+        undiscarded,
         async run(message, tx, { context }) {
           const body = await decode(message, options);
           /** @type {Run} */
@@ -95,6 +98,7 @@ function createInbox(consumer, db, options = {}) {
           comparesBodies: true,
           query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
           rollBack: async () => {},
+          lacksConnections: () => undiscarded.size > 0,
           worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
           // The test helper never sends.
           send: /** @type {any} */ (context)?.lambdaInbox ? undefined : () => send(invocation.ends),

@@ -106,8 +106,10 @@ export interface Options extends ReadingOptions {
  * Other sources than SQS take no single record back, so there the function fails unless each record has committed or is parked.
  * The query that notes such a failure contains the record's body, so do not let your client log queries.
  *
- * The function stops a second before Lambda would. A handler that takes too long cannot be stopped: its message is retried, and the
- * server ends its transaction. If `query` fails twice, the process ends on purpose, so that the next one has new connections.
+ * The function answers a second before Lambda's timeout. Nothing can stop a handler that takes too long: its message is retried, and the
+ * server ends its transaction. If that is not safe, as with one shared client or postgres.js 3, a warning says so, and the others wait for it.
+ *
+ * On Lambda the process ends on purpose if `query` fails twice, or if the time is up and a handler still runs that we had to wait for.
  *
  * @param consumer The name of what processes the message. Never change it: it is part of what the inbox remembers.
  * @param query Runs a text of SQL outside of any transaction, on a pool. Never share one client among all messages.
@@ -128,7 +130,7 @@ export interface RedisClient {
 }
 
 export interface RedisOptions extends ReadingOptions, Pick<Options, 'mismatch'> {
-  /** How many messages run at once. The default is LAMBDA_INBOX_CONCURRENCY, or else 100. */
+  /** How many messages run at once, besides those that have outlasted their turn. The default is LAMBDA_INBOX_CONCURRENCY, or else 100. */
   concurrency?: number;
   /** How long a key is kept, such as `14d` or `1d 12h`; we add 12 hours. The default is LAMBDA_INBOX_RETENTION, or else `14d`. */
   retention?: string;
@@ -137,13 +139,13 @@ export interface RedisOptions extends ReadingOptions, Pick<Options, 'mismatch'> 
 /**
  * Turns a handler of one message into a Lambda function for SQS, with the inbox on Redis or Valkey.
  *
- * A message that is done never runs again while its key is kept, and two deliveries never run at once. After a crash between the
+ * A message that is done never runs again while its key is kept, and two deliveries do not run at once. After a crash between the
  * effect and the mark in Redis, the message runs again. So give `idempotencyKey` to the services that you call. If the effect is
  * in Postgres, use `createInbox` instead.
  *
- * Nothing can stop a handler. If one still runs a second before the function's timeout, it keeps its claim, and on Lambda the
- * process ends, so that the handler cannot go on in a later invocation. The process also ends if Redis cannot be used. The whole
- * batch then comes again, and what is done is skipped.
+ * A message starts only if it can probably finish. Nothing can stop a handler: if one still runs a second before the function's
+ * timeout, its message is retried, and it keeps its claim until the timeout. It may then go on beside a later delivery, and it is marked
+ * if it succeeds. On Lambda the process ends if Redis cannot be used and no message of the batch is done.
  *
  * @param consumer The name of what processes the message. Never change it: it is part of what the inbox remembers.
  * @param client With node-redis, call `connect()` and listen for `error` yourself.

@@ -17,10 +17,13 @@ const { OUTSIDE_OF_LAMBDA_MS } = require('./messages');
  * @property {any} context Lambda's. The command `invoke` adds `printOutcome`, and the test helper also `lambdaInbox`.
  * @property {number} time How long it may take.
  * @property {number} ends
+ * @property {import('./turns.js').Progress} progress
  * @property {boolean} runsTransactions Whether the package begins and commits them, and not the handler.
  * @property {boolean} comparesBodies False on tables that were not migrated.
  * @property {Run} query Runs SQL outside of any transaction.
  * @property {() => Promise<void>} rollBack Ends what a handler may have left open on the connection of `query`.
+ * @property {InstanceType<typeof import('./guard.js').Guard>} [guard] Only exactlyOnce needs it.
+ * @property {() => boolean} [lacksConnections] Whether stopped handlers of createInbox hold connections that we could not close.
  * @property {() => Worker} worker
  * @property {() => Promise<void>} [send] Sends what the handlers have published.
  */
@@ -34,10 +37,10 @@ const { OUTSIDE_OF_LAMBDA_MS } = require('./messages');
 
 /** @typedef {() => { message: Message, limit: number } | undefined} Next The message that a worker runs next if this one commits. */
 
-/** @type {(settings: Settings, context: any) => Pick<Invocation, 'consumer' | 'settings' | 'log' | 'context' | 'time' | 'ends'>} */
+/** @type {(settings: Settings, context: any) => Pick<Invocation, 'consumer' | 'settings' | 'log' | 'context' | 'time' | 'ends' | 'progress'>} */
 function begin(settings, context) {
   const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
-  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time };
+  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time, progress: {} };
 }
 
 module.exports = { begin };

@@ -1,17 +1,15 @@
 'use strict';
 
-// Runs the messages of a batch: their order, and their share of the time.
+// Runs the messages of a batch on Postgres, by the rule for time.
 
 const { Permanent } = require('./item');
-const { RESERVE_MS, isOpen, isSuspect, share, split } = require('./messages');
+const { RESERVE_MS, isOpen, receivesOf } = require('./messages');
 const { settle } = require('./postgres');
 const { isUnstorable, unlisted } = require('./setup');
+const { isPatient, lanesOf, turnOf } = require('./turns');
 
 /** @import { Invocation, Worker } from './invocation.js' */
 /** @import { Message } from './messages.js' */
-
-/** An equal part is at least the function's time divided by this. Otherwise no message of a large batch could finish. */
-const TURNS_MAX = 100;
 
 /** A handler that is stopped has failed only if it had the function's time divided by this. Otherwise no record is parked for it. */
 const TURNS_FAIR = 10;
@@ -27,28 +25,31 @@ const UNSETTLED_MAX = 500;
  * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof import('./parking.js').Parking>, wereDue?: boolean) => Promise<void>}
  */
 async function runLanes(invocation, messages, parking, wereDue = false) {
-  const { settings: { concurrency }, log, time, ends, runsTransactions } = invocation;
+  const { settings: { concurrency }, log, time, ends, progress, guard, runsTransactions } = invocation;
   const isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
-  const lanes = split(messages.filter(isOpen));
-  let waiting = lanes.flat().length;
-  let wasAnyStopped = false;
-  let leastPart = time / TURNS_MAX;
+  const open = messages.filter(isOpen);
+  const lanes = lanesOf(open).map(untilHeld).filter((lane) => lane.length);
+  const firstLanes = lanes.splice(0, guard?.isShared ? 1 : concurrency);
+  const rule = { time, workers: firstLanes.length, isPatient: isPatient('postgres', open) };
+  let waiting = lanes.flat().filter(canRun).length;
   /** @type {Message[]} */
   const unsettled = [];
 
-  /** The time for a message that is still counted as waiting. @param {Message} message */
-  const limitOf = (message) => {
-    const [left, others] = [ends - RESERVE_MS - Date.now(), waiting - 1];
-    const limit = Math.min(left, share(left, others, time));
-    // Messages that never end come back together, and a few halves use up any invocation. So suspects get equal parts.
-    return wasAnyStopped && isSuspect(message) ? Math.min(limit, Math.max(left / (Math.ceil(others / concurrency) + 1), leastPart)) : limit;
+  /** @type {(message: Message, longestSuccess?: number) => number | undefined} */
+  const limitOf = (message, longestSuccess = progress.longestSuccess) => {
+    const given = { ...rule, ...progress, longestSuccess, elapsed: time - (ends - Date.now()), receives: receivesOf(message) };
+    // If we cannot give a handler up, it gets all the time, as if nobody waited.
+    return turnOf({ ...given, waiting: guard?.isUnsafe ? 0 : waiting });
   };
+
+  /** The longest success, if the handler that began then has succeeded. @param {number} began */
+  const longestWith = (began) => Math.max(progress.longestSuccess ?? 0, Date.now() - began);
 
   /** @type {(message: Message, limit: number, began: number) => Promise<void>} */
   const conclude = async (message, limit, began) => {
     message.hadLittleTime = limit < (wereDue ? (time - RESERVE_MS) / TURNS_FAIR_IF_DUE : time / TURNS_FAIR);
-    if (message.wasStopped) wasAnyStopped = true;
-    if (!message.error) leastPart = Math.max(leastPart, 2 * (Date.now() - began));
+    if (message.wasStopped) progress.wasAnyStopped = true;
+    if (hasSucceeded(message)) progress.longestSuccess = longestWith(began);
     // Some handlers do it only if all goes well, and the next one gets their connection.
     if (message.claimed && message.error) await invocation.rollBack();
     if (!message.done) unsettled.push(message);
@@ -57,32 +58,42 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
     if (!message.done && message.row) await parking?.note([message]);
   };
 
-  /** @param {Worker} worker */
-  const work = async (worker) => {
-    /** @type {Message[]} */
-    let lane = [];
-    const peek = () => (lane.length ? lane : (lane = lanes.shift() ?? []))[0];
-    const next = () => {
-      const message = peek();
-      const limit = message && canRun(message) ? limitOf(message) : 0;
-      return limit > 0 ? { message, limit } : undefined;
+  /** @type {(worker: Worker, lane: Message[], isFirst: boolean) => Promise<void>} */
+  const work = async (worker, lane, isFirst) => {
+    const peek = () => {
+      if (!lane.length) {
+        lane = lanes.shift() ?? [];
+        waiting -= lane.filter(canRun).length;
+      }
+      return lane[0];
     };
-    for (let message; (message = peek()); ) {
+    /** @param {number} began */
+    const next = (began) => {
+      const message = peek();
+      const limit = message && canRun(message) && limitOf(message, longestWith(began));
+      return limit ? { message, limit } : undefined;
+    };
+    for (let message; (isFirst || !guard?.isShared) && (message = peek()); ) {
+      if (guard?.isShared) await guard.makeWay(ends);
       const [own, began, limit] = [lane, Date.now(), limitOf(message)];
-      if (limit <= 0) return log('error', 'starts no more messages, and they come back, because its time is nearly up');
+      if (!limit) return log('warn', 'starts no more messages, and they come back, because too little of its time is left');
       own.shift();
-      waiting -= 1;
       if (canRun(message)) {
         message.outcome = 'processed';
-        await worker.attempt(message, limit, next);
+        progress.hasAnyStarted = true;
+        await worker.attempt(message, limit, () => next(began));
       }
       await conclude(message, limit, began);
       // What is behind it in its group must wait for it.
-      if (isOrdered && isOpen(message)) waiting -= own.splice(0).length;
+      if (isOrdered && isOpen(message)) own.length = 0;
     }
   };
-  const workers = Array.from({ length: Math.min(concurrency, lanes.length) }, invocation.worker);
-  const ended = await Promise.allSettled(workers.map((worker) => work(worker).finally(worker.close)));
+  const ended = await Promise.allSettled(
+    firstLanes.map((lane, position) => {
+      const worker = invocation.worker();
+      return work(worker, lane, position === 0).finally(worker.close);
+    }),
+  );
   for (const it of ended) if (it.status === 'rejected') throw it.reason;
   // A handler that was stopped may have committed since.
   const stopped = parking || !isOrdered ? messages.filter(({ wasStopped }) => wasStopped) : [];
@@ -91,6 +102,15 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
 
 /** Poison and mismatches never reach a handler. @param {Message} message */
 const canRun = ({ outcome }) => outcome === 'not_started';
+
+/** @param {Message} message */
+const hasSucceeded = (message) => !canRun(message) && !message.error && !message.isDuplicate && !message.isIgnored;
+
+/** @type {(lane: Message[]) => Message[]} */
+function untilHeld(lane) {
+  const held = lane.findIndex(({ isHeld }) => isHeld);
+  return held < 0 ? lane : lane.slice(0, held);
+}
 
 /**
  * Whether a record that has run can never succeed: its handler says so, or the database cannot store its key.

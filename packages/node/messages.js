@@ -1,6 +1,6 @@
 'use strict';
 
-// The messages of a batch: their order, and their share of the time. It is the same on Postgres and on Redis.
+// The messages of a batch, and what we note about each. It is the same on Postgres and on Redis.
 
 const { hasDecodedBody, identify } = require('./identify');
 const { recordOf } = require('./item');
@@ -28,6 +28,7 @@ const { READING_OPTIONS, readingOf } = require('./reading');
  * @property {string} [group] Messages that share it run in order.
  * @property {'no' | 'asked' | 'yes'} [claimed]
  * @property {boolean} [isDuplicate]
+ * @property {boolean} [isHeld] Whether it must not start, so that finished messages are acknowledged first.
  * @property {boolean} [wasStopped]
  * @property {boolean} [isRunning] Whether its handler has begun and not ended. One that was stopped goes on.
  * @property {any} [error] Whatever was thrown.
@@ -84,26 +85,6 @@ function readItem(item, position, reading) {
 }
 
 /**
- * Splits the messages into lanes, in which they run one after the other: a lane is a group on a FIFO queue or a stream, else one message.
- * @template {SqsRecord} R
- * @param {Message<R>[]} messages
- */
-function split(messages) {
-  /** @type {Map<unknown, Message<R>[]>} */
-  const lanes = new Map();
-  for (const message of messages) {
-    const name = message.group ?? message;
-    if (!lanes.has(name)) lanes.set(name, []);
-    lanes.get(name)?.push(message);
-  }
-  // Suspects run after the others, in random order.
-  /** @param {Message[]} lane */
-  const place = ([message]) => (isSuspect(message) ? 1 + Math.random() : 0);
-  const placed = [...lanes.values()].map((lane) => ({ lane, place: place(lane) }));
-  return placed.sort((a, b) => a.place - b.place).map(({ lane }) => lane);
-}
-
-/**
  * Whether the source must deliver it again.
  * @type {(message: Message) => boolean}
  */
@@ -121,18 +102,11 @@ function mayStillCommit({ done, isRunning, claimed }) {
 
 /**
  * From its third delivery on, a message is a suspect: its handler may never end.
- * @type {(message: Message) => boolean}
+ * @type {(receives: number) => boolean}
  */
-function isSuspect({ record }) {
-  return Number(record.attributes?.ApproximateReceiveCount) >= 3;
-}
+const isSuspect = (receives) => receives >= 3;
 
-/**
- * While others wait, a message may take half of the time that is left, or more if enough remains for them.
- * @type {(left: number, waiting: number, time: number) => number}
- */
-function share(left, waiting, time) {
-  return waiting ? Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS)) : left;
-}
+/** @type {(message: Message) => number} */
+const receivesOf = ({ record }) => Math.floor(Number(record.attributes?.ApproximateReceiveCount)) || 1;
 
-module.exports = { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, isOpen, isSuspect, mayStillCommit, read, readItem, readingOf, share, split };
+module.exports = { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, isOpen, isSuspect, mayStillCommit, read, readItem, readingOf, receivesOf };

@@ -3,10 +3,12 @@
 // Asks the inbox which messages have committed, and whether with the same body.
 
 const { causeOfMismatch, isPlain } = require('./key');
-const { isOpen } = require('./messages');
+const { isOpen, receivesOf } = require('./messages');
 const { count } = require('./report');
 const { isUnstorable, reason, withFix } = require('./setup');
 const { first, fromHex, literal, schema } = require('./sql');
+const { mayHold } = require('./turns');
+const { Late } = require('./within');
 
 /** @import { FormerKey } from './former.js' */
 /** @import { Run } from './index.js' */
@@ -56,8 +58,12 @@ async function findDuplicates(invocation, messages) {
   /** @param {Message} message */
   const skip = (message) => Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
   const [together, singly] = /** @type {Question[][]} */ ([[], []]);
+  const needsAll = mayHold(messages) && !messages[0].item;
   for (const message of messages.filter(isOpen)) {
-    together.push(...questionOf(message, false));
+    const plain = questionOf(message, false);
+    together.push(...plain);
+    // Otherwise only its claim finds out about a key that the database's encoding may lack.
+    if (needsAll && !plain.length && receivesOf(message) > 1) singly.push(...questionOf(message, true));
     if (message.found?.id === message.key?.id && !message.key?.isWeak) continue;
     for (const key of require('./former').formerKeys(message, invocation.settings.reading)) (isAscii(key) ? together : singly).push({ message, key });
   }
@@ -144,13 +150,14 @@ async function insist(invocation, sql, fix) {
 }
 
 /**
- * The messages come back, and what has committed is skipped. With exactlyOnce we cannot replace a connection, so on Lambda the
- * process ends.
+ * The messages come back, and what has committed is skipped. On Lambda the process ends if we cannot replace a connection: with
+ * exactlyOnce, and if stopped handlers may have used up the pool.
  * @type {(invocation: Invocation, error: unknown) => never}
  */
-function giveUp({ consumer, log, runsTransactions }, error) {
+function giveUp({ consumer, log, runsTransactions, lacksConnections }, error) {
   count(consumer, ['outages']);
-  if (runsTransactions) throw new Error(`consumer ${consumer} cannot use its database: ${reason(error, 0)}`, { cause: error });
+  const isUsedUp = error instanceof Late && lacksConnections?.() && process.env.AWS_LAMBDA_FUNCTION_NAME;
+  if (runsTransactions && !isUsedUp) throw new Error(`consumer ${consumer} cannot use its database: ${reason(error, 0)}`, { cause: error });
   if (!process.env.AWS_LAMBDA_FUNCTION_NAME) throw error;
   log('error', 'cannot ask the database what has committed, and ends', { reason: reason(error) });
   process.exit(1);

@@ -3,6 +3,7 @@
 // What the inbox keeps in Redis, and how we ask for it. Keys, values and the script are the same in Rust and Python.
 
 const { RESERVE_MS } = require('./messages');
+const { endsWithin } = require('./within');
 
 /** @import { RedisClient } from './index.js' */
 /** @import { Key } from './key.js' */
@@ -41,41 +42,32 @@ function keptMs(retention = process.env.LAMBDA_INBOX_RETENTION?.trim() || '14d')
 }
 
 /**
- * Runs the script in one pipeline for each of `steps`: the key's name, our claim and the new value. Asks twice, because an answer may
- * get lost, and goes on for a mark, because its message would run again. If an answer is still missing, `problem` says why.
- * @type {(client: RedisClient, steps: string[][], kept: number, ends: number) => Promise<{ answers: string[], problem?: string }>}
+ * Runs the script for a key's name, our claim and the new value. Asks twice, because an answer may get lost, and goes on for a mark,
+ * because its message would run again. If the answer is still missing, `problem` says why.
+ * @type {(client: RedisClient, step: string[], kept: number, ends: number) => Promise<{ answer?: string, problem?: string }>}
  */
-async function ask(client, steps, kept, ends) {
-  const [answers, until] = [Array(steps.length), Math.min(Date.now() + INSIST_MS, ends - RESERVE_MS / 2)];
-  let problem = 'no answer came in time';
-  /** @type {(step: string[], position: number) => Promise<void>} */
-  const send = async ([name, token, value], position) => {
+async function ask(client, [name, token, value], kept, ends) {
+  const until = Math.min(Date.now() + INSIST_MS, ends - RESERVE_MS / 2);
+  let [answer, problem] = [/** @type {string | undefined} */ (undefined), 'no answer came in time'];
+  const send = async () => {
     try {
       const values = [token, value, String(value === token ? Math.max(Math.ceil(ends - Date.now()), 1) : kept)];
       // Only ioredis and iovalkey have defineCommand.
       const rest = 'defineCommand' in client ? [1, name, ...values] : [{ keys: [name], arguments: values }];
-      answers[position] = String(await client.eval(STEP, ...rest));
+      answer = String(await client.eval(STEP, ...rest));
     } catch (/** @type {any} */ error) {
       // A list or a hash is in the way.
-      if (/WRONGTYPE/.test(error?.message)) answers[position] = '';
+      if (/WRONGTYPE/.test(error?.message)) answer = '';
       // A server may quote a command, and a client its URL. Both can hold the password.
       else problem = String(error?.message || error?.code || error?.constructor?.name).split(/ ['"`]|:\/\//)[0];
     }
   };
   for (let tries = 1; ; tries++) {
-    await within(Promise.all(steps.map(send)), Math.min(ANSWER_MS, Math.max((ends - Date.now()) / 3, 50)));
-    const open = steps.filter((_, position) => answers[position] === undefined);
-    if (!open.length) return { answers };
-    if (Date.now() >= until || (tries > 1 && !open.some(([, , value]) => value.startsWith('done:')))) return { answers, problem };
+    await endsWithin(Math.min(ANSWER_MS, Math.max((ends - Date.now()) / 3, 50)), send());
+    if (answer !== undefined) return { answer };
+    if (Date.now() >= until || (tries > 1 && !value.startsWith('done:'))) return { problem };
     if (tries > 1) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
 }
 
-/** @type {(work: Promise<unknown>, ms: number) => Promise<void>} */
-async function within(work, ms) {
-  let timer;
-  await Promise.race([work, new Promise((resolve) => (timer = setTimeout(resolve, ms)))]);
-  clearTimeout(timer);
-}
-
-module.exports = { STEP, ask, keptMs, nameOf, within };
+module.exports = { STEP, ask, keptMs, nameOf };

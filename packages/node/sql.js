@@ -4,7 +4,6 @@
 
 const { isStorable } = require('./key');
 
-/** @import { Run } from './index.js' */
 /** @import { Key } from './key.js' */
 /** @import { Message } from './messages.js' */
 
@@ -78,16 +77,4 @@ function schema() {
   return `"${(process.env.LAMBDA_INBOX_SCHEMA || 'lambda_inbox').replaceAll('"', '""')}"`;
 }
 
-/**
- * Ends what a handler may have left open on this connection.
- * @type {(query: Run) => Promise<void>}
- */
-async function rollBack(query) {
-  try {
-    await query('ROLLBACK');
-  } catch {
-    // The next query on this connection fails too, and that one is reported.
-  }
-}
-
-module.exports = { bytes, claimMessageSql, claimSql, first, fromHex, literal, rollBack, schema, schemaName };
+module.exports = { bytes, claimMessageSql, claimSql, first, fromHex, literal, schema, schemaName };

@@ -20,6 +20,7 @@ const { Late, within } = require('./within');
  * @typedef {object} Handler
  * @property {(message: Message, tx: any, invocation: Invocation) => Promise<unknown>} run
  * @property {boolean} looksForWrites Whether we still want to know if it writes through `tx`.
+ * @property {Set<Message>} undiscarded The stopped messages whose handlers still hold a connection of the pool.
  */
 
 /** How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it. */
@@ -151,7 +152,10 @@ function adapterWorker(adapter, invocation, handler) {
         const discarded = new Promise((_, reject) => {
           giveUp = () => {
             // A ROLLBACK would give the connection to others, while the handler can still use it.
-            if (!adapter.discard) return invocation.log('warn', CANNOT_DISCARD, { message_id: message.record.messageId });
+            if (!adapter.discard) {
+              handler.undiscarded.add(message);
+              return invocation.log('warn', CANNOT_DISCARD, { message_id: message.record.messageId });
+            }
             // The discard may fail because it has worked.
             (async () => adapter.discard?.(tx))().catch(() => {}).then(() => reject(message.error));
           };
@@ -175,6 +179,7 @@ function adapterWorker(adapter, invocation, handler) {
         } catch (error) {
           failure ??= { error };
         }
+        handler.undiscarded.delete(message);
         if (failure) throw failure.error;
       };
       await steps.supervise(message, limit, steps.insist(message, run), () => giveUp());

@@ -3,6 +3,7 @@
 // Names what has happened to a message, in the words that Rust has for it.
 
 const { hasState, isDisconnect, reason } = require('./setup');
+const { HELD } = require('./turns');
 
 /** @import { Message } from './messages.js' */
 
@@ -38,6 +39,7 @@ function judge(message, runsTransactions) {
   if (outcome === 'mismatch') return { outcome, reason: error.message };
   if (done) return runsTransactions ? committedByUs(message) : committedByHandler(message);
   if (outcome === 'poison') return { outcome, reason: message.key ? reason(error, 0).replace(/^Permanent: /, '') : error.message };
+  if (message.isHeld) return { outcome: 'not_started', reason: `it was not started, ${HELD}` };
   if (outcome === 'not_started') return { outcome, reason: message.isParked ? 'an earlier delivery has parked it' : NOT_STARTED };
   if (error && hasState(claimError, /^55P03$/)) return { outcome: 'busy', reason: BUSY };
   if (runsTransactions) return rolledBack(message);

@@ -17,4 +17,12 @@ function within(ms, work) {
   });
 }
 
-module.exports = { Late, within };
+/**
+ * Waits for `work`, but no longer than `ms`. Returns whether it has ended.
+ * @type {(ms: number, work: unknown) => Promise<boolean>}
+ */
+function endsWithin(ms, work) {
+  return within(ms, Promise.resolve(work)).then(() => true, (error) => (error instanceof Late ? false : Promise.reject(error)));
+}
+
+module.exports = { Late, endsWithin, within };

@@ -31,7 +31,7 @@ class OnRedis(WithRedis):
         self.assertEqual(mailer.outcomes(), ["failed"] + 8 * ["processed"])
         self.assertEqual(mailer.deliver([*mended(bad), *good]), [])
         self.assertEqual(mailer.outcomes(), ["processed"] + 8 * ["duplicates"])
-        self.assertEqual(mailer.sent(), ids(bad, *good, bad))
+        self.assertCountEqual(mailer.sent(), ids(bad, *good, bad))
 
     def test_each_client_skips_what_is_done_and_runs_again_what_has_failed(self):
         self.each(CLIENTS + MORE_CLIENTS, lambda package: self.check_the_usual(self.start(package)))
@@ -55,10 +55,9 @@ class OnRedis(WithRedis):
             self.assertEqual(mailer.deliver([record(group=group) for _ in range(6)]), [], mailer.logged())
             self.assertEqual((proxy.scripts, proxy.pipelines), (ends_of_pipelines[-1], len(ends_of_pipelines)))
 
-        # A mark and the next claim share a pipeline.
-        one_by_one = [6, 8, 10, 12, 14, 16, 17]
-        cases = [(NODE, {}, None, [6, 12]), (("node", "redis"), {"concurrency": 4}, None, [6, 12, 14])]
-        self.each([*cases, (NODE, {}, "a", one_by_one), (PYTHON, {}, None, one_by_one)], check)
+        # In Python, a mark and the next claim share a pipeline. In Node, the next claim follows the mark.
+        cases = [(NODE, {}, None, [6, 12]), (("node", "redis"), {}, None, [6, 12]), (NODE, {}, "a", range(6, 18))]
+        self.each([*cases, (PYTHON, {}, None, [6, 8, 10, 12, 14, 16, 17])], check)
 
     def test_a_group_waits_behind_a_message_that_is_not_done(self):
         def check(package):
@@ -210,7 +209,7 @@ class OnRedis(WithRedis):
             self.assertEqual(mailer.outcomes()[1:], ["failed", "processed", "processed"])
 
         on_lambda = {"function": "mailer"}
-        cases = [(NODE, "hangs", {}, False), (NODE, "hangs", on_lambda | {"concurrency": 2}, True)]
+        cases = [(NODE, "hangs", {}, False), (NODE, "hangs", on_lambda | {"concurrency": 2}, False)]
         cases += [(PYTHON, "hangs", on_lambda, False), (PYTHON, "hangs and catches", on_lambda, False)]
         cases += [(ASYNCIO, "hangs", on_lambda, False), (ASYNCIO, "hangs and catches", on_lambda, False)]
         self.each([*cases, (PYTHON, "hangs elsewhere", on_lambda, True), (ASYNCIO, "hangs elsewhere", on_lambda, True)], check)

@@ -1,0 +1,156 @@
+'use strict';
+
+// Keeps exactlyOnce from ending a transaction under a handler that still runs. We cannot stop that handler, so the rest of its work
+// would commit without the key. Our ROLLBACK, the next handler's ROLLBACK and the server's timeouts can all end it.
+
+const { RESERVE_MS } = require('./messages');
+const { first } = require('./sql');
+const { endsWithin, within } = require('./within');
+
+/** @import { Run } from './index.js' */
+/** @import { Log } from './log.js' */
+/** @import { Message } from './messages.js' */
+
+const SHARED =
+  'all messages share one connection, so they run one at a time, and a handler that hangs ends the process: write new Pool(...) in ' +
+  'place of new Client(...), and take a connection from it for each message';
+const POSTGRES_3 =
+  'version 3 of postgres.js can connect again in the middle of a transaction, and commit the rest without the key. So a slow handler ' +
+  'keeps the others waiting, and one that hangs ends the process: npm install postgres@4';
+const STUCK =
+  'ends, and the whole batch comes again, because a handler still runs and we have no safe connection beside it. Give remote calls a ' +
+  'timeout, and use a pool with more connections than `concurrency`';
+
+const WHERE_AM_I = "SELECT concat(pg_backend_pid(), ' ', extract(epoch FROM now()))";
+const HAS_WRITTEN = 'SELECT CAST(pg_current_xact_id_if_assigned() IS NOT NULL AS text)';
+
+/**
+ * The handlers of this process that have not ended, also those of other consumers, which may have the same client. `isApart` if the
+ * handler was stopped, and `query` has answered from outside of its transaction.
+ * @type {Map<Message, { ended: Promise<unknown>, isApart?: boolean }>}
+ */
+const running = new Map();
+
+/** What one function of the user's has found out about its connections. */
+class Guard {
+  /**
+   * Whether `query` and the handlers use one connection. Undefined until we have had a reason to ask.
+   * @type {boolean | undefined}
+   */
+  isShared;
+  #isPostgres3 = false;
+  #query;
+  #log;
+
+  /**
+   * @param {Run} query
+   * @param {Log} log
+   */
+  constructor(query, log) {
+    this.#query = query;
+    this.#log = log;
+  }
+
+  /** Whether no handler may be given up, neither by us nor by the server. */
+  get isUnsafe() {
+    return Boolean(this.isShared) || this.#isPostgres3;
+  }
+
+  /** @type {(sql: string, ends: number) => Promise<unknown>} */
+  async query(sql, ends) {
+    const left = ends - Date.now();
+    return this.notice(await within(Math.max(left - RESERVE_MS / 2, left / 2), this.#query(sql)));
+  }
+
+  /** Recognises version 3 of postgres.js by a result. Version 4 has these properties on the prototype. @param {unknown} result */
+  notice(result) {
+    if (!this.#isPostgres3 && Array.isArray(result) && ['state', 'command', 'columns'].every((name) => Object.hasOwn(result, name))) {
+      this.#isPostgres3 = true;
+      this.#log('warn', POSTGRES_3);
+    }
+    return result;
+  }
+
+  /** Ends what a handler has left open on the connection of `query`, unless a handler may be at work there. @param {number} ends */
+  async rollBack(ends) {
+    if (this.isShared !== false && [...running].some(([{ claimed }, { isApart }]) => claimed !== 'no' && !isApart)) return;
+    // If it fails, the next query on this connection fails too, and that one is reported.
+    await this.query('ROLLBACK', ends).catch(() => {});
+  }
+
+  /**
+   * Runs a handler, and knows of it until it has ended.
+   * @type {(message: Message, handle: () => unknown) => Promise<void>}
+   */
+  async watch(message, handle) {
+    let end = () => {};
+    running.set(message, { ended: new Promise((resolve) => (end = () => resolve(undefined))) });
+    message.isRunning = true;
+    try {
+      await handle();
+    } finally {
+      message.isRunning = false;
+      running.delete(message);
+      end();
+    }
+  }
+
+  /** Whether several handlers run on one connection. None of them may claim then. */
+  get isCrowded() {
+    return Boolean(this.isShared) && running.size > 1;
+  }
+
+  /** Whether a handler must call `compare` before it claims. @param {boolean} mayOverlap Whether another can start before it ends. */
+  mustCompare(mayOverlap) {
+    return this.isShared === undefined && (mayOverlap || running.size > 1);
+  }
+
+  /**
+   * Finds out whether `query` runs in the transaction of `run`. One connection answers in order, so `query` has another connection if
+   * `run` answers twice before it.
+   * @param {Run} run
+   */
+  async compare(run) {
+    /** @type {string | undefined} */
+    let ours;
+    (async () => this.#query(WHERE_AM_I))().then(first, () => '').then((answer) => (ours = String(answer)));
+    const theirs = String(first(await run(WHERE_AM_I)));
+    await run(WHERE_AM_I);
+    if (ours === theirs) this.#noteShared();
+    // The same session in another transaction proves nothing, and nor does an error.
+    else if (ours !== '' && ours?.split(' ')[0] !== theirs.split(' ')[0]) this.isShared ??= false;
+  }
+
+  /**
+   * Waits until `query` and the next handler can work without harm to a handler that still runs. `last` has just had its turn. If the
+   * time is up first, the process ends on Lambda, because nothing else stops a handler and frees its connection.
+   * @type {(ends: number, last?: Message) => Promise<void>}
+   */
+  async makeWay(ends, last) {
+    const stopped = last && running.get(last);
+    if (!stopped && !(this.isShared && running.size)) return;
+    const wait = async () => {
+      if (stopped && !this.isUnsafe) stopped.isApart = await Promise.race([this.#isOutside(), stopped.ended.then(() => false)]);
+      if (!stopped?.isApart) await stopped?.ended;
+      if (this.isShared) await Promise.all([...running.values()].map(({ ended }) => ended));
+    };
+    if ((await endsWithin(ends - RESERVE_MS / 2 - Date.now(), wait())) || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
+    this.#log('error', STUCK);
+    process.exit(1);
+  }
+
+  /** Whether `query` answers from outside of any claim's transaction. It asks twice, because a connection of a pool may have died. */
+  async #isOutside() {
+    const ask = async () => first(await this.#query(HAS_WRITTEN));
+    const answer = await ask().catch(ask).catch(() => undefined);
+    if (answer === 'true' && this.isShared === undefined) this.#noteShared();
+    return answer === 'false' || this.isShared === false;
+  }
+
+  #noteShared() {
+    if (!this.isShared) this.#log('warn', SHARED);
+    this.isShared = true;
+  }
+}
+
+module.exports = { Guard };

@@ -1,0 +1,121 @@
+'use strict';
+
+// The rule for time, on Postgres and on Redis: in which order messages run, which may start, and for how long.
+// docs/guide/time.md explains it, and tests/conformance/time has its cases.
+
+const { RESERVE_MS, isSuspect, receivesOf } = require('./messages');
+
+/** @import { Message } from './messages.js' */
+
+/** No turn is shorter than the function's time divided by this. */
+const TURNS_MAX = 100;
+
+/** On Postgres, a batch is not patient at this many first receives, nor at their multiples. */
+const IMPATIENT_RECEIVES = 5;
+
+const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
+
+/**
+ * What an invocation has seen so far. Times are in milliseconds.
+ * @typedef {object} Progress
+ * @property {number} [longestSuccess]
+ * @property {boolean} [hasAnyStarted]
+ * @property {boolean} [wasAnyStopped]
+ */
+
+/**
+ * How long a message's handler may take. Undefined if it must not start. `waiting` counts the messages that wait for a worker in
+ * other lanes.
+ * @param {Progress & { time: number, elapsed: number, waiting: number, workers: number, receives: number, isPatient: boolean }} given
+ * @returns {number | undefined}
+ */
+function turnOf({ time, elapsed, waiting, workers, receives, isPatient, longestSuccess, hasAnyStarted, wasAnyStopped }) {
+  const whole = time - RESERVE_MS;
+  const left = whole - elapsed;
+  const least = Math.max(2 * (longestSuccess ?? 0), time / TURNS_MAX);
+  const neededIfPatient = longestSuccess === undefined ? whole / 2 : least;
+  const needed = isPatient ? neededIfPatient : time / TURNS_MAX;
+  if (left <= 0 || (hasAnyStarted && left < needed)) return undefined;
+  if (!waiting || (isPatient && longestSuccess === undefined)) return left;
+
+  const ahead = Math.ceil(waiting / workers);
+  let turn = Math.max(left / 2, left - waiting * Math.max(time / 10, RESERVE_MS));
+  if (isPatient && !wasAnyStopped) turn = Math.max(whole / 2, left - ahead * least - time / 10);
+  // Messages that never end come back together, and a few halves use up any invocation. So suspects get equal parts.
+  if (wasAnyStopped && isSuspect(receives)) turn = Math.min(turn, left / (ahead + 1));
+  turn = Math.max(turn, least);
+  return left - turn < needed ? left : turn;
+}
+
+/**
+ * Whether a batch starts only the messages that can probably finish.
+ * @type {(engine: 'postgres' | 'redis', messages: Message[]) => boolean}
+ */
+function isPatient(engine, messages) {
+  const receives = mostReceives(messages);
+  return engine === 'redis' || (receives > IMPATIENT_RECEIVES && receives % IMPATIENT_RECEIVES !== 0);
+}
+
+/**
+ * The lanes of a batch, in the order in which they start.
+ * @type {(messages: Message[]) => Message[][]}
+ */
+function lanesOf(messages) {
+  const lanes = split(messages);
+  /** @param {number} receives */
+  const at = (receives) => lanes.filter((lane) => Math.min(mostReceives(lane), 4) === receives);
+  const drawn = at(4).map((lane) => ({ lane, lot: Math.random() }));
+  return [...at(2).reverse(), ...at(1), ...at(3).reverse(), ...drawn.sort((a, b) => a.lot - b.lot).map(({ lane }) => lane)];
+}
+
+/**
+ * Whether `heldOf` can name a message of this batch, once we know which are done.
+ * @type {(messages: Message[]) => boolean}
+ */
+function mayHold(messages) {
+  return isSuspect(mostReceives(messages)) && messages.filter((message) => receivesOf(message) > 1).length > 1;
+}
+
+/**
+ * The messages of a batch from SQS that must not start, because an invocation that dies acknowledges nothing.
+ * @type {(messages: Message[]) => Message[]}
+ */
+function heldOf(messages) {
+  /** @param {Message[]} lane */
+  const beginsWithFinishedSuspect = (lane) => {
+    const end = lane.findIndex(({ done }) => !done);
+    return lane.slice(0, end < 0 ? undefined : end).some((it) => it.outcome !== 'mismatch' && isSuspect(receivesOf(it)));
+  };
+  if (!split(messages).some(beginsWithFinishedSuspect)) return [];
+  return messages.filter((it) => !it.done && it.outcome === 'not_started' && receivesOf(it) > 1);
+}
+
+/**
+ * Marks the messages that `heldOf` names, and warns of them.
+ * @type {(messages: Message[], log: import('./log.js').Log) => void}
+ */
+function hold(messages, log) {
+  const held = heldOf(messages);
+  for (const message of held) message.isHeld = true;
+  if (held.length) log('warn', `starts no redelivered message (${held.length} wait), ${HELD}`);
+}
+
+/**
+ * The messages of a lane run one after the other. A lane is a group on a FIFO queue or a stream, and otherwise one message.
+ * @type {(messages: Message[]) => Message[][]}
+ */
+function split(messages) {
+  /** @type {Map<unknown, Message[]>} */
+  const lanes = new Map();
+  for (const message of messages) {
+    const name = message.group ?? message;
+    if (!lanes.has(name)) lanes.set(name, []);
+    lanes.get(name)?.push(message);
+  }
+  return [...lanes.values()];
+}
+
+/** @type {(messages: Message[]) => number} */
+const mostReceives = (messages) => messages.reduce((most, message) => Math.max(most, receivesOf(message)), 1);
+
+module.exports = { HELD, heldOf, hold, isPatient, lanesOf, mayHold, turnOf };

@@ -1,0 +1,59 @@
+'use strict';
+
+// Runs the cases of tests/conformance/time through the Node package. It needs no database, and nothing installed.
+
+const assert = require('node:assert/strict');
+const { readFileSync, readdirSync } = require('node:fs');
+const { join } = require('node:path');
+const { test } = require('node:test');
+const { heldOf, isPatient, lanesOf, mayHold, turnOf } = require('../../node/turns');
+
+const FOLDER = join(__dirname, '../../../tests/conformance/time');
+
+function only(object, ...known) {
+  assert.deepEqual(Object.keys(object).filter((name) => !known.includes(name)), [], 'unknown fields');
+  return object;
+}
+
+function messageOf(given) {
+  const { receives, group, found } = only(given, 'receives', 'group', 'found');
+  assert.ok([undefined, 'duplicate', 'mismatch'].includes(found), `unknown finding "${found}"`);
+  const record = { attributes: { ApproximateReceiveCount: String(receives) } };
+  return { record, group, done: found === 'duplicate', outcome: found === 'mismatch' ? 'mismatch' : 'not_started' };
+}
+
+const RUNNERS = {
+  'turns.json'(it) {
+    const { given, turn } = only(it, 'name', 'given', 'turn');
+    only(given, 'time', 'elapsed', 'waiting', 'workers', 'longest_success', 'has_any_started', 'was_any_stopped', 'receives', 'is_patient');
+    const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+    const found = turnOf(Object.fromEntries(Object.entries(given).map(([name, value]) => [camel(name), value ?? undefined])));
+    assert.equal(found === undefined ? null : Math.round(found), turn);
+  },
+  'patience.json'(it) {
+    const { engine, receives } = only(only(it, 'name', 'given', 'is_patient').given, 'engine', 'receives');
+    assert.equal(isPatient(engine, receives.map((count) => messageOf({ receives: count }))), it.is_patient);
+  },
+  'order.json'(it) {
+    const messages = only(it, 'name', 'messages', 'order').messages.map(messageOf);
+    assert.deepEqual(lanesOf(messages).flat().map((message) => messages.indexOf(message)), it.order);
+  },
+  'hold.json'(it) {
+    const messages = only(it, 'name', 'messages', 'held').messages.map(messageOf);
+    assert.deepEqual(heldOf(messages).map((message) => messages.indexOf(message)), it.held);
+    assert.ok(mayHold(messages) || !it.held.length);
+  },
+};
+
+test('each file has a runner', () => {
+  assert.deepEqual(readdirSync(FOLDER).sort(), Object.keys(RUNNERS).sort());
+});
+
+for (const [file, run] of Object.entries(RUNNERS)) {
+  for (const it of JSON.parse(readFileSync(join(FOLDER, file), 'utf8'))) test(`${file}: ${it.name}`, () => run(it));
+}
+
+test('from the fourth receive on, each message gets to be the first', () => {
+  const messages = [4, 5, 20].map((receives) => messageOf({ receives }));
+  assert.equal(new Set(Array.from({ length: 200 }, () => lanesOf(messages)[0][0])).size, 3);
+});
