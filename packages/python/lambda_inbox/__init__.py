@@ -11,13 +11,13 @@ from ._batch import Function, Incomplete, _run, _run_batch, _run_whole
 from ._deadline import Stopped, _stopped_after
 from ._driver import _check, _execute, _finish, _first, _roll_back, _started
 from ._exactly_once import exactly_once
-from ._handler import Claim, Duplicate, Handler, _attempt
+from ._handler import Claim, Duplicate, Handler
 from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE, Invocation
 from ._item import Item, Permanent, Record, record_of
 from ._key import Key, check_consumer, is_plain, key_of, system_attribute
-from ._lanes import TURNS_FAIR, TURNS_MAX
+from ._lanes import TURNS_FAIR
 from ._log import log
-from ._messages import Message, _is_suspect, _message, _place, _read
+from ._messages import Message, _message, _read
 from ._parking import Parking, is_hopeless
 from ._postgres import _give_up, _insist, _settle
 from ._redis import once_on_redis
@@ -26,6 +26,7 @@ from ._setup import FIX, first_line, name_the_fix
 from ._shared_name import check_name
 from ._source import items_of
 from ._sql import claim_sql, committed_sql
+from ._turns import TURNS_MAX
 
 __all__ = [
     "Adapter",

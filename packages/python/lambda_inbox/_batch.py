@@ -14,6 +14,7 @@ from ._postgres import _insist, find_duplicates
 from ._report import _warn_of_nil, report
 from ._setup import printable
 from ._shared_name import check_name
+from ._turns import hold
 
 Function = Callable[[dict[str, Any], Any], dict[str, Any]]
 
@@ -69,6 +70,9 @@ async def _run_batch(invocation: Invocation, messages: list[Message], parking: P
     await find_duplicates(invocation, messages)
     if messages:
         await check_name(invocation, messages[0].record.get("eventSourceARN"))
+    if not parking:
+        invocation.answers_for = messages
+        hold(messages, invocation.log)
     await Lanes(invocation, messages, parking, were_due).run()
     if parking:
         await parking.close(messages, were_due)

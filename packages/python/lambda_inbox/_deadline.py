@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import threading
 import time
+import traceback
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -75,6 +76,11 @@ class Deadline:
         if not task.done():
             await asyncio.wait([task], timeout=GRACE)
         return task.result() if task.done() else None
+
+
+def clean_up_after(stop: BaseException) -> None:
+    """If a stop lands at the edge of a `with`, its cleanup runs only when the frames are freed. That must not be during a later handler."""
+    traceback.clear_frames(stop.__traceback__)
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 import inspect
 import logging
+import os
 from typing import Any
 
 
@@ -59,6 +60,14 @@ def _started(steps: Any) -> Any:
     import asyncio
 
     return asyncio.ensure_future(steps)
+
+
+def shut_socket(connection: Any) -> None:
+    """Wakes a thread that waits for an answer on this connection."""
+    import socket
+
+    with socket.socket(fileno=os.dup(connection.fileno())) as own:
+        own.shutdown(socket.SHUT_RDWR)
 
 
 def is_a(value: Any, package: str, *names: str) -> bool:

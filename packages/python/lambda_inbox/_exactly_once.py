@@ -5,13 +5,13 @@ from __future__ import annotations
 import inspect
 import time
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from typing import TYPE_CHECKING, Any
 
 from ._batch import Function, _run
 from ._driver import _check, _finish
-from ._handler import Handler, HandlerWorker
-from ._invocation import Invocation
+from ._handler import Handler, HandlerWorker, Shared
+from ._invocation import Invocation, end_process
 from ._options import Settings
 from ._postgres import can_compare_bodies
 
@@ -27,6 +27,8 @@ OLD_TABLES = (
     "the tables cannot compare bodies: run the migrations (`python -m lambda_inbox migrate`), and grant the role EXECUTE on the "
     "functions claim_message and look_up"
 )
+
+BROKEN = "ends, because each handler has failed since one was stopped; that stop may have broken a connection"
 
 
 def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Callable[[Handler], Function]:
@@ -47,8 +49,9 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
     A record of another source has the fields of SQS, its headers as `messageAttributes`, and its body also as `bytes`. Raise
     `Permanent` to park it at once. The query that notes a failure contains the body, so do not let your client log queries.
 
-    The function stops a second before Lambda would. A handler that takes too long is stopped, and its message is retried. If
-    `query` fails twice, the process ends on purpose, so that the next one has new connections.
+    The function stops a second before Lambda would. A handler that takes too long is stopped, and its message is retried. We then
+    close its connection if the stop has left that unusable, so let your code connect again if its connection is closed. If `query` fails
+    twice, or if handlers only fail after a stop, the process ends on purpose, so that the next one has new connections.
 
     If the handler is an `async def`, what `run` and `query` return is awaited, and so must be `claim`. _types.py explains the other
     options.
@@ -57,15 +60,23 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
     _check(query, "query")
 
     def decorate(handler: Handler) -> Function:
-        loop, is_async = None, inspect.iscoroutinefunction(handler)
+        loop, is_async, shared = None, inspect.iscoroutinefunction(handler), Shared(handler, query)
         settings.check_concurrency(is_async)
+
+        async def run(event: dict[str, Any], context: Any) -> dict[str, Any]:
+            invocation = Invocation(settings, context, is_async)
+            invocation.query, invocation.new_worker = partial(shared.query, invocation), partial(HandlerWorker, invocation, shared)
+            was_in_doubt, shared.has_failed = shared.is_in_doubt, False
+            try:
+                return await _run(invocation, event, tables.prepare)
+            finally:
+                if was_in_doubt and shared.is_in_doubt and shared.has_failed and not invocation.acknowledges:
+                    end_process(invocation.log, BROKEN)
 
         @wraps(handler)
         def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
             nonlocal loop
-            invocation = Invocation(settings, context, is_async)
-            invocation.query, invocation.new_worker = query, lambda: HandlerWorker(invocation, handler)
-            answer = _run(invocation, event, tables.prepare)
+            answer = run(event, context)
             if not is_async:
                 response: dict[str, Any] = _finish(answer)
                 return response

@@ -8,13 +8,15 @@ from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
-from ._deadline import _stopped_after, called_after
+from ._connections import Connections
+from ._deadline import GRACE, Deadline, called_after, clean_up_after
 from ._driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
-from ._invocation import RESERVE, Invocation, Next
+from ._invocation import RESERVE, Invocation, Next, end_process
 from ._key import idempotency_key
-from ._messages import Message, _is_suspect
+from ._messages import Message
 from ._setup import name_the_fix
 from ._sql import claim_message_sql, claim_sql
+from ._turns import SUSPECT
 
 Handler = Callable[[dict[str, Any], "Claim"], Any]
 
@@ -31,13 +33,16 @@ class Duplicate(Exception):
 class Claim:
     """Claims the message in your transaction: call it first there."""
 
-    def __init__(self, invocation: Invocation, message: Message, until: float):
-        self._invocation, self._message, self._until = invocation, message, until
+    def __init__(self, invocation: Invocation, message: Message, until: float, connections: Connections):
+        self._invocation, self._message, self._until, self._connections = invocation, message, until, connections
         self._run: Any = None
+        # With asyncio: the handler's own task, and then each that has called us. `asyncio.shield` lets those outlive it.
+        self._tasks: list[Any] = []
         # Lambda's.
         self.context = invocation.context
 
     def __call__(self, run: Callable[..., Any] | _Executes) -> Any:
+        self._note_task()
         return (_started if self._invocation.is_async else _finish)(self._claim(run))
 
     def nothing(self) -> None:
@@ -50,12 +55,22 @@ class Claim:
         assert self._message.key, "no handler runs for a message without a key"
         return idempotency_key(self._invocation.consumer, self._message.key)
 
+    def _note_task(self) -> None:
+        if self._invocation.is_async:
+            self._tasks.append(sys.modules["asyncio"].current_task())
+
     async def _claim(self, run: Any) -> None:
         message = self._message
         _check(run, "claim")
+        if message.was_stopped:
+            raise TimeoutError("the handler was stopped, so it cannot claim its message any more")
         message.claimed, self._run = "asked", run
         try:
-            is_new = await _first(await _execute(await _below_session(run), self._sql()))
+            run = await _below_session(run)
+            self._connections.note("claim", run)
+            result = await _execute(run, self._sql())
+            self._connections.note("claim", result)
+            is_new = await _first(result)
         except Exception as error:
             message.claim_error = error
             name_the_fix(error)
@@ -82,51 +97,99 @@ class Claim:
             self._run.connection.cancel()
 
 
+class Shared:
+    """What one function of the user's keeps between its invocations. Its handlers may share a connection with `query`."""
+
+    def __init__(self, handler: Handler, query: Any):
+        self.handler, self._query, self.connections = handler, query, Connections()
+        self.running = 0
+        # Whether a handler was stopped and none has succeeded since, and whether one has failed by itself in this invocation.
+        self.is_in_doubt = self.has_failed = False
+
+    async def query(self, invocation: Invocation, sql: str) -> Any:
+        """The user's `query`, with a time limit."""
+        # It could end the transaction of a handler, whose further writes would then commit without the key.
+        if self.running and sql.startswith("ROLLBACK"):
+            return None
+        deadline = Deadline(max(invocation.left, (invocation.left + RESERVE) * 3 / 4), invocation.is_async)
+        seconds, connections = deadline.until - time.monotonic(), self.connections
+        try:
+            with called_after(seconds, connections.interrupt) if connections.has_psycopg2 else nullcontext():
+                result = await deadline.run(_execute(self._query, sql))
+        finally:
+            if deadline.has_stopped and not self.running:
+                await connections.close_after_stop()
+        connections.note("query", result)
+        return result
+
+
 class HandlerWorker:
-    def __init__(self, invocation: Invocation, handler: Handler):
-        self._invocation, self._handler = invocation, handler
+    def __init__(self, invocation: Invocation, shared: Shared):
+        self._invocation, self._shared, self._has_stopped = invocation, shared, False
 
     async def attempt(self, message: Message, limit: float, next: Next) -> None:
+        await self.close()
         message.outcome = "ignored" if message.is_ignored else "processed"
-        if not message.is_ignored:
-            await _attempt(self._invocation, message, self._handler, limit)
+        if message.is_ignored:
+            return
+        shared = self._shared
+        shared.running += 1
+        try:
+            await self._run(message, limit)
+        finally:
+            shared.running -= 1
+        if message.was_stopped:
+            shared.is_in_doubt = self._has_stopped = True
+            if not shared.running:
+                await shared.connections.close_after_stop()
+        elif message.error is None:
+            shared.is_in_doubt &= message.claimed != "yes"
+        else:
+            shared.has_failed |= not message.is_duplicate
         if message.error is not None:
             # Some handlers do it only if all goes well, and the next one gets their connection.
             await _roll_back(self._invocation.query)
 
     async def close(self) -> None:
-        pass
+        if self._has_stopped and not self._shared.running:
+            self._shared.connections.close_miscounted()
+        self._has_stopped = False
 
+    async def _run(self, message: Message, limit: float) -> None:
+        invocation, deadline = self._invocation, Deadline(limit, self._invocation.is_async)
+        # The server ends the transaction a little later than we do. No signal stops a query of psycopg2, so a suspect gets little
+        # extra time: the others would lose it. So does a record of another source, whose failure we must still note.
+        extra = min(limit, RESERVE) / 4 if message.receives >= SUSPECT or message.item else RESERVE
+        claim = Claim(invocation, message, deadline.until + extra, self._shared.connections)
+        # The server's timeout begins anew with each query. So a query of psycopg2 that begins late would outlast the function, and its
+        # record would never be parked. SQS counts the deliveries itself.
+        cancels = message.item and "psycopg2" in sys.modules and not invocation.is_async
+        try:
+            with called_after(deadline.until - time.monotonic(), claim._cancel_query) if cancels else nullcontext():
+                await deadline.run(self._call(message, claim, deadline))
+        except BaseException as error:
+            # A person's Ctrl-C, or an exit.
+            if type(error) in (KeyboardInterrupt, SystemExit):
+                raise
+            message.error, message.was_stopped = error, time.monotonic() >= deadline.until or deadline.has_stopped
+        await self._wait_for(claim._tasks, message)
 
-async def _attempt(invocation: Invocation, message: Message, handler: Handler, limit: float) -> None:
-    # The server ends the transaction a little later than we do. No signal stops a query of psycopg2, so a suspect gets little
-    # extra time: the others would lose it. So does a record of another source, whose failure we must still note.
-    extra = min(limit, RESERVE) / 4 if _is_suspect(message) or message.item else RESERVE
-    claim = Claim(invocation, message, time.monotonic() + limit + extra)
-    # The server's timeout begins anew with each query. So a query of psycopg2 that begins late would outlast the function, and its
-    # record would never be parked. SQS counts the deliveries itself.
-    cancels = message.item and "psycopg2" in sys.modules
-    try:
-        if invocation.is_async:
-            await _wait_for(handler(message.record, claim), limit)
-        else:
-            with called_after(limit, claim._cancel_query) if cancels else nullcontext(), _stopped_after(limit):
-                handler(message.record, claim)
-    except BaseException as error:
-        # A person's Ctrl-C, or an exit.
-        if type(error) in (KeyboardInterrupt, SystemExit):
+    async def _call(self, message: Message, claim: Claim, deadline: Deadline) -> None:
+        claim._note_task()
+        try:
+            work = self._shared.handler(message.record, claim)
+            if self._invocation.is_async:
+                await work
+        except BaseException as error:
+            if deadline.has_stopped:
+                clean_up_after(error)
             raise
-        message.error = error
 
-
-async def _wait_for(work: Any, limit: float) -> None:
-    import asyncio
-
-    until = time.monotonic() + limit
-    try:
-        await asyncio.wait_for(work, limit)
-    except asyncio.TimeoutError as error:
-        # asyncio gives it no text.
-        if not error.args and time.monotonic() >= until:
-            error.args = (f"it was stopped after {limit:.1f} s",)
-        raise
+    async def _wait_for(self, tasks: list[Any], message: Message) -> None:
+        """Waits for a stopped handler that goes on. The next handler might share its connection, and end its transaction."""
+        while message.was_stopped and (running := [task for task in tasks if not task.done()]):
+            if self._invocation.left < -RESERVE / 2:
+                why = "ignores that it was cancelled, so the process ends and the whole batch comes again; let CancelledError through"
+                end_process(self._invocation.log, why, {"message_id": message.record["messageId"]})
+            tasks[0].cancel()
+            await sys.modules["asyncio"].wait(running, timeout=GRACE)

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import logging
+import os
 import time
 from collections.abc import Callable
 from typing import Any, Optional, Protocol
 
+from ._log import Log
 from ._messages import Message
 from ._options import Settings
 
@@ -44,6 +47,26 @@ class Invocation:
         # How long it may take, in seconds.
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA
         self.ends = time.monotonic() + self.total
+        # The messages of SQS, once their handlers may run. The response acknowledges those that are done.
+        self.answers_for: list[Message] = []
         # The helper for tests sets it.
         self.is_a_test = getattr(context, "is_a_test", False) is True
         self.fails_before_commit = getattr(context, "fails_before_commit", False) is True
+
+    @property
+    def left(self) -> float:
+        """What remains of the handlers' time, in seconds."""
+        return self.ends - RESERVE - time.monotonic()
+
+    @property
+    def acknowledges(self) -> bool:
+        return any(message.done for message in self.answers_for)
+
+
+def end_process(log: Log, why: str, fields: dict[str, Any] | None = None) -> None:
+    """Lambda then starts a new process, with new connections. Outside of Lambda it does nothing."""
+    if os.environ.get("AWS_LAMBDA_FUNCTION_NAME"):
+        log("error", why, fields)
+        logging.shutdown()
+        # sys.exit() would wait for other threads.
+        os._exit(1)

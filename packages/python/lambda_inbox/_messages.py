@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from dataclasses import dataclass, field
 
 from ._body import with_advice
@@ -27,6 +26,8 @@ class Message:
     error: BaseException | None = None
     done: bool = False
     was_stopped: bool = False
+    # Whether it must not start, so that finished messages of its batch are acknowledged first.
+    is_held: bool = False
     # For create_inbox: whether it has sent the COMMIT, whether in one query with other statements, and whether it could not ask since.
     is_committing: bool = False
     is_chained: bool = False
@@ -59,6 +60,12 @@ class Message:
     def is_open(self) -> bool:
         """Whether the source must deliver it again."""
         return not self.done and not self.is_parked
+
+    @property
+    def receives(self) -> int:
+        """How often SQS has delivered it. For other sources it is one more than the failures that we have noted."""
+        count = system_attribute(self.record, "ApproximateReceiveCount")
+        return max(int(count[:18]), 1) if count.isdecimal() else 1
 
 
 def read_event(event: object, reading: Reading) -> tuple[list[Message], bool]:
@@ -110,14 +117,3 @@ def _message(record: Record, reading: Reading, item: Item | None = None) -> Mess
     except (ValueError, Permanent) as error:
         message.outcome, message.error = "poison", ValueError(with_advice(str(error), subject.record))
     return message
-
-
-def _place(message: Message) -> float:
-    """Suspects run after the others, in random order."""
-    return 1 + random.random() if _is_suspect(message) else 0
-
-
-def _is_suspect(message: Message) -> bool:
-    """From its third delivery on, a message is a suspect: its handler may never end."""
-    receives = system_attribute(message.record, "ApproximateReceiveCount")
-    return receives.isdecimal() and float(receives) >= 3

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import logging
-import os
 from contextlib import suppress
 from typing import Any
 
 from ._driver import _execute, _first, _roll_back
 from ._former import FormerKey, former_keys
-from ._invocation import Invocation
+from ._invocation import Invocation, end_process
 from ._key import Key, cause_of_mismatch, is_plain
 from ._messages import Message
 from ._report import _count, _text
@@ -22,7 +20,7 @@ class Mismatch(Exception):
 
 
 class Outage(Exception):
-    """Fails an invocation of create_inbox, because its database does not answer."""
+    """The database does not answer. Before the handlers have run, this fails an invocation of create_inbox."""
 
 
 async def _settle(invocation: Invocation, messages: list[Message]) -> None:
@@ -131,12 +129,9 @@ async def _insist(invocation: Invocation, sql: str, fix: str = FIX, query: Any =
 
 def _give_up(invocation: Invocation, error: Exception) -> None:
     """The messages come back, and what has committed is skipped. With exactly_once we cannot replace a connection, so on Lambda the
-    process ends."""
+    process ends. If we have messages to acknowledge, we leave that to the next invocation."""
     _count(invocation.consumer, ["outages"])
-    if invocation.runs_transactions:
+    if invocation.runs_transactions or invocation.acknowledges:
         # The driver's error may quote the query.
         raise Outage(f"consumer {invocation.consumer} cannot use its database: {first_line(error)}") from None
-    if "AWS_LAMBDA_FUNCTION_NAME" in os.environ:
-        invocation.log("error", "cannot ask the database what has committed, and ends", {"reason": _text(error)})
-        logging.shutdown()
-        os._exit(1)
+    end_process(invocation.log, "cannot ask the database what has committed, and ends", {"reason": _text(error)})

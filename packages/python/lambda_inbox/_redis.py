@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import inspect
-import os
 import re
-import sys
 import threading
 import time
 import uuid
@@ -16,19 +14,19 @@ from logging import ERROR, INFO, WARNING
 from typing import TYPE_CHECKING, Any, Literal
 
 from ._batch import Function
-from ._deadline import Stopped, _stopped_after
+from ._deadline import Stopped, _stopped_after, clean_up_after
 from ._fingerprint import agrees
-from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE
+from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE, end_process
 from ._item import Record
 from ._key import cause_of_mismatch, check_consumer, idempotency_key
-from ._lanes import _share
-from ._log import log, log_of
-from ._messages import Message, _place, read_event
+from ._log import Log, log, log_of
+from ._messages import Message, read_event
 from ._options import mismatch_of, warn_of_variables
 from ._reading import Envelope, reading_of
-from ._redis_store import ask, kept_ms, name_of
+from ._redis_store import Store, kept_ms, name_of
 from ._report import _count, _text, _warn_of_nil, warn_of_lasting_id
 from ._setup import printable
+from ._turns import HELD, Turns, Waiting, hold, in_order, is_patient
 
 if TYPE_CHECKING:
     from ._strategy import KeyOption
@@ -49,7 +47,7 @@ class _Claim:
     name: str
     idempotency_key: str
     token: str
-    # asked, ours, abandoned, succeeded, failed, unconfirmed, released, done, busy or foreign.
+    # asked, ours, abandoned, succeeded, failed, released, done, busy or foreign.
     state: str = "asked"
     # The message whose handler was started.
     runner: Message | None = None
@@ -85,16 +83,16 @@ def once_on_redis(
 ) -> Callable[[RedisHandler], Function]:
     """Turns a handler of one message into a Lambda function for SQS, with the inbox on Redis or Valkey.
 
-    A message that is done never runs again while its key is kept, and two deliveries never run at once. After a crash between the
+    A message that is done never runs again while its key is kept, and two handlers never run for it at once. After a crash between the
     effect and the mark in Redis, the message runs again. If the effect is in Postgres, use `exactly_once` instead.
 
     The handler gets the record and an idempotency key for the services that it calls: a UUID that depends only on `consumer` and the
     message's key, and is the same in Rust and Node. If it raises, the message comes back. It may be an `async def`, and must finish
     all its work before it returns. Messages run one after the other, and each is marked before the next starts.
 
-    A handler that takes too long is stopped, and keeps its claim until the function's timeout. Another thread or task could go on
-    with its work in a later invocation. So if there is one, on Lambda the process ends. It also ends if Redis cannot be used. The
-    whole batch then comes again, and what is done is skipped.
+    A message starts only if it is likely to finish; the guide "Time" has the rule. A handler that takes too long is stopped, and keeps its
+    claim until the function's timeout. A thread or task that it has started goes on, perhaps beside the next delivery. If Redis cannot be
+    used and no message is done, on Lambda the process ends, so that the next one has new connections.
 
     `client` is from redis-py or valkey-py, also for a cluster or for asyncio. `retention` says how long a key is kept, such as "14d" or
     "1d 12h"; we add 12 hours. The default is LAMBDA_INBOX_RETENTION, or else "14d". The other options are as in `exactly_once`. So by
@@ -121,7 +119,10 @@ def once_on_redis(
             _warn_of_nil(consumer, messages)
             claims: dict[str, _Claim] = {}
             batch = [(message, _claim_of(consumer, message, claims)) for message in messages]
-            problem = _run(client, handler, batch, list(claims.values()), kept, total, reports)
+            ends = time.monotonic() + total
+            store = Store(client, _call, kept, ends)
+            _Run(store, batch, reports, total, ends).run(handler, log_of(consumer))
+            problem = next(iter(store.problems.values()), None)
 
             for message, claim in batch:
                 message.done = _has_passed(message, claim, ("done",), reports)
@@ -138,11 +139,8 @@ def once_on_redis(
             weak = ["weak_ids" for message in messages if message.key and message.key.is_weak]
             outcomes = ["mismatches" if message.outcome == "mismatch" else message.outcome for message in messages]
             _count(consumer, outcomes + weak + (["outages"] if problem else []))
-            # Lambda would freeze such work, and thaw it after its claim has expired. A new process also has a new connection.
-            if os.environ.get("AWS_LAMBDA_FUNCTION_NAME") and (problem or _may_go_on(messages)):
-                log.error("%s ends, and the whole batch comes again; what is done will be skipped", consumer)
-                # sys.exit() would wait for the threads.
-                os._exit(1)
+            if problem and not any(message.done for message in messages):
+                end_process(log_of(consumer), "ends, and the whole batch comes again; what is done will be skipped")
             failed = dict.fromkeys(message.record["messageId"] for message in messages if not message.done)
             return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}
 
@@ -163,43 +161,84 @@ def _has_passed(message: Message, claim: _Claim | None, states: tuple[str, ...],
     return claim is not None and claim.state in states and not (reports and claim.is_for_another_body(message))
 
 
-def _run(client: Any, handler: RedisHandler, batch: _Batch, claims: list[_Claim], kept: int, total: float, reports: bool) -> str | None:
-    """Returns why Redis has left a step without an answer, if it has."""
-    ends = time.monotonic() + total
+class _Run:
+    """Claims the keys of a batch, and then runs and marks one message after the other."""
 
-    def step(ending: list[_Claim], starting: list[_Claim]) -> str | None:
-        """One pipeline: marks or releases the claims that end, and makes or renews the others."""
+    def __init__(self, store: Store, batch: _Batch, reports: bool, total: float, ends: float):
+        self._store, self._batch, self._reports, self._ends = store, batch, reports, ends
+        self._claims = {id(message): claim for message, claim in batch if claim}
+        self._turns = Turns(total, workers=1, is_patient=is_patient((it.receives for it, _ in batch), rolls_back=False))
+
+    def run(self, handler: RedisHandler, log: Log) -> None:
+        claims = list({claim.name: claim for claim in self._claims.values()}.values())
+        self._step([], claims)
+        for message, claim in self._batch:
+            message.done = self._has_passed(message, "done")
+            if claim and claim.state == "done" and claim.is_for_another_body(message):
+                message.outcome = "mismatch"
+        hold([message for message, _ in self._batch], log)
+        self._run_each(handler, [message for message, _ in self._batch if not message.done])
+        self._step([it for it in claims if it.state in ("succeeded", "failed", "ours", "asked")], [], is_last=True)
+
+    def _run_each(self, handler: RedisHandler, messages: list[Message]) -> None:
+        waiting, groups = Waiting(messages, self._can_run), dict[object, list[Message]]()
+        last: _Claim | None = None
+        for message in in_order(messages):
+            waiting.remove(message)
+            ahead = groups.get(message.group, []) if message.group is not None else []
+            groups[message.group] = [*ahead, message]
+            if not self._can_run(message) or not all(self._has_passed(it, "done", "succeeded") for it in ahead):
+                continue
+            claim, turn = self._claims[id(message)], partial(self._turn, message, waiting.besides(message))
+            # A failover may have lost the claim while other handlers ran, or while we waited for another node.
+            if (last or self._store.problems) and turn():
+                self._step([last] if last and last.state in ("succeeded", "failed") else [], [claim])
+            if not (limit := turn()):
+                return
+            if self._can_run(message) and all(self._has_passed(it, "done") for it in ahead):
+                last = claim
+                self._attempt(handler, message, claim, limit)
+            if not self._has_passed(message, "done", "succeeded"):
+                waiting.remove_lane(message)
+
+    def _attempt(self, handler: RedisHandler, message: Message, claim: _Claim, limit: float) -> None:
+        claim.runner, claim.fingerprint, claim.state = message, message.fingerprint or "", "succeeded"
+        if message.is_ignored:
+            return
+        self._turns.has_any_started, began = True, time.monotonic()
+        _, message.error = _call(partial(handler, message.record, claim.idempotency_key), limit)
+        if isinstance(message.error, Stopped):
+            self._turns.was_any_stopped, claim.state = True, "abandoned"
+            # The handler may use our client too.
+            self._store.drop_idle_connections()
+        elif message.error is not None:
+            claim.state = "failed"
+        else:
+            self._turns.note_success(time.monotonic() - began)
+
+    def _step(self, ending: list[_Claim], starting: list[_Claim], is_last: bool = False) -> None:
+        """Marks or releases the claims that end, and makes or renews the others."""
         steps = [(it.name, it.token, f"done:{it.fingerprint}" if it.state == "succeeded" else "") for it in ending]
-        answers, problem = ask(client, _call, steps + [(it.name, it.token, it.token) for it in starting], kept, ends)
+        answers = self._store.ask(steps + [(it.name, it.token, it.token) for it in starting], is_last)
         for it, answer in zip(ending, answers):
             if it.state == "succeeded":
-                it.learn(answer, "done", "unconfirmed")
+                # The last step tries a mark again.
+                it.learn(answer, "done", "succeeded")
             else:
                 it.state = "released"
         for it, answer in zip(starting, answers[len(ending) :]):
             it.learn(answer, "ours", "asked")
-        return problem
 
-    problem = step([], claims)
-    waiting, last = sum(it.state == "ours" for it in claims), None
-    groups: dict[str | None, _Batch] = {}
-    for message, claim in sorted(batch, key=lambda pair: _place(pair[0]) if pair[0].group is None else 0):
-        ahead = groups.get(message.group, []) if message.group is not None else []
-        groups[message.group] = [*ahead, (message, claim)]
-        if not claim or claim.state != "ours" or not all(_has_passed(*it, ("done", "succeeded"), reports) for it in ahead):
-            continue
-        ending = [last] if last and last.state in ("succeeded", "failed") else []
-        # A failover may have lost the claim while other handlers ran. If Redis fails, each further success could run again.
-        if last and time.monotonic() < ends - RESERVE and (why := step(ending, [claim])):
-            problem = why
-            break
-        is_its_turn = claim.state == "ours" and all(_has_passed(*it, ("done",), reports) for it in ahead)
-        if is_its_turn and (left := ends - RESERVE - time.monotonic()) > 0:
-            claim.runner, claim.fingerprint, waiting, last = message, message.fingerprint or "", waiting - 1, claim
-            if not message.is_ignored:
-                _, message.error = _call(partial(handler, message.record, claim.idempotency_key), _share(left, waiting, total))
-            claim.state = "abandoned" if isinstance(message.error, Stopped) else "succeeded" if message.error is None else "failed"
-    return step([it for it in claims if it.state in ("succeeded", "failed", "ours", "asked")], []) or problem
+    def _turn(self, message: Message, waiting: int) -> float | None:
+        return self._turns.turn(self._ends - RESERVE - time.monotonic(), waiting, message.receives)
+
+    def _can_run(self, message: Message) -> bool:
+        """If a node has failed, each further success with a key on it could run again."""
+        claim = self._claims.get(id(message))
+        return claim is not None and claim.state == "ours" and not message.is_held and self._store.is_usable(claim.name)
+
+    def _has_passed(self, message: Message, *states: str) -> bool:
+        return _has_passed(message, self._claims.get(id(message)), states, self._reports)
 
 
 def _call(function: Callable[[], Any], seconds: float) -> tuple[Any, BaseException | None]:
@@ -216,6 +255,8 @@ def _call(function: Callable[[], Any], seconds: float) -> tuple[Any, BaseExcepti
         # A person's Ctrl-C, or an exit.
         if type(raised) in (KeyboardInterrupt, SystemExit):
             raise
+        if stops:
+            clean_up_after(raised)
         result, error = None, raised
     # A handler may have caught the exception that stopped it.
     return result, stops[0] if stops else error
@@ -231,12 +272,6 @@ def _await(work: Any, seconds: float, stops: list[Stopped]) -> Any:
         return loop.run_until_complete(task)
     finally:
         timer.cancel()
-
-
-def _may_go_on(messages: list[Message]) -> bool:
-    """Whether a thread or a task could go on with the work of a handler that was stopped."""
-    has_tasks = hasattr(_thread, "loop") and bool(sys.modules["asyncio"].all_tasks(_thread.loop))
-    return any(isinstance(message.error, Stopped) for message in messages) and (has_tasks or threading.active_count() > 1)
 
 
 def _explain(message: Message, claim: _Claim | None) -> tuple[str, int, str]:
@@ -260,4 +295,4 @@ def _explain(message: Message, claim: _Claim | None) -> tuple[str, int, str]:
         return "failed", ERROR, "comes back, because its key in Redis has a value that is not from the inbox"
     if claim.state == "busy" or claim.runner:
         return "busy", INFO, "comes back, because another delivery has claimed it"
-    return "not_started", INFO, "was not started, and comes back"
+    return "not_started", INFO, f"comes back: {HELD}" if message.is_held else "was not started, and comes back"

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from ._handler import Duplicate
 from ._messages import Message
 from ._setup import BoundaryViolation, first_line, is_disconnect, real_error, sqlstate
+from ._turns import HELD
 
 BUSY = "another delivery of the same message is at work on it, or another transaction locks the inbox's table"
 NOT_STARTED = "too little time was left to start it, or an earlier message of its group did not finish"
@@ -46,7 +47,7 @@ def judge(message: Message, runs_transactions: bool) -> Verdict:
     if outcome == "poison":
         return Verdict(outcome, first_line(error).removeprefix("Permanent: ") if error is not None and message.key else str(error))
     if outcome == "not_started":
-        without_error = "an earlier delivery has parked it" if message.is_parked else NOT_STARTED
+        without_error = "an earlier delivery has parked it" if message.is_parked else HELD if message.is_held else NOT_STARTED
         return Verdict(outcome, without_error if error is None else f"the database or its pool gave no claim: {first_line(error)}")
     if error is not None and sqlstate(message.claim_error) == "55P03":
         return Verdict("busy", BUSY)

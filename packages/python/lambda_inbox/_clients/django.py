@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from django.db import connections, transaction
@@ -36,6 +36,14 @@ class Django(Client):
                 "AUTOCOMMIT on, and test with TransactionTestCase or django_db(transaction=True)"
             )
         return DjangoLink(connection)
+
+
+async def discard_all() -> None:
+    """Closes this thread's connections to Postgres. Django connects again at the next query."""
+    for connection in connections.all():
+        if connection.vendor == "postgresql":
+            with suppress(Exception):
+                await DjangoLink(connection).discard()
 
 
 class DjangoLink(Link):
