@@ -8,28 +8,41 @@ const { envelopeAround, unwrap } = require('./envelope');
 
 /** @import { SqsRecord } from './index.js' */
 
-const BY_DIGITS = { 32: 'md5', 40: 'sha1', 64: 'sha256', 128: 'sha512' };
+/** @typedef {{ algorithm: string, isHex: boolean, bytes: Buffer }} Hash */
+
+const BY_BYTES = { 16: 'md5', 20: 'sha1', 32: 'sha256', 48: 'sha384', 64: 'sha512' };
+const LABEL = /^(md5|sha-?(1|256|384|512))[:=-]/i;
 
 /**
- * The name of the hash that an id looks like.
- * @type {(id: string) => string | undefined}
+ * The hash that an id looks like, in hexadecimal digits or in base64 with either alphabet.
+ * @type {(id: string) => Hash | undefined}
  */
-const hashLike = (id) => (/^[\da-f]+$/i.test(id) ? BY_DIGITS[id.length] : undefined);
+function hashLike(id) {
+  const text = id.replace(LABEL, '');
+  // Hexadecimal digits come first, because 64 of them are also the base64 of 48 bytes.
+  const isHex = text.length / 2 in BY_BYTES && /^[\da-f]+$/i.test(text);
+  const bytes = Buffer.from(text, isHex ? 'hex' : 'base64');
+  const algorithm = BY_BYTES[bytes.length];
+  if (!algorithm) return undefined;
+  // Buffer skips what is not base64, so we encode the bytes again.
+  const isExact = isHex || bytes.toString('base64url') === text.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
+  return isExact ? { algorithm, isHex, bytes } : undefined;
+}
 
-/** @type {(id: string, text: string) => boolean} */
-const isHashOf = (id, text) => createHash(BY_DIGITS[id.length]).update(text).digest('hex') === id.toLowerCase();
+/** @type {(hash: Hash, text: string) => boolean} */
+const isHashOf = ({ algorithm, bytes }, text) => createHash(algorithm).update(text).digest().equals(bytes);
 
 /**
  * Whether it is the hash of the body, with or without its envelopes.
- * @type {(id: string, record: SqsRecord, inner?: string) => boolean}
+ * @type {(hash: Hash, record: SqsRecord, inner?: string) => boolean}
  */
-function isHashOfMessage(id, record, inner = '') {
+function isHashOfMessage(hash, record, inner = '') {
   const body = record.body ?? '';
   // The SNS envelope may be undeclared, or have another one in it.
   const published = { text: body };
   if (envelopeAround(body) === 'sns') unwrap(published, ['sns']);
-  const texts = new Set([body, inner, published.text, hashLike(id) === 'sha1' ? symfony(body, record) : body]);
-  return [...texts].some((text) => isHashOf(id, text));
+  const texts = new Set([body, inner, published.text, hash.algorithm === 'sha1' ? symfony(body, record) : body]);
+  return [...texts].some((text) => isHashOf(hash, text));
 }
 
 /**

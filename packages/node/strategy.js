@@ -136,18 +136,19 @@ function byDeduplicationId(assertedUnique) {
     if (!id || !group) throw new Error('it has no MessageDeduplicationId or no MessageGroupId; only FIFO queues have both');
     const found = { source: `${(raw.eventSourceARN ?? 'unknown').split(':').pop()}/${group}`, id, field: 'MessageDeduplicationId' };
     const hash = assertedUnique ? undefined : hashLike(id);
-    if (hash === 'sha256' && isHashOf(id, raw.body ?? '')) {
+    // SQS writes 64 hexadecimal digits. Other spellings are a producer's, and must not become dead letters.
+    if (hash?.isHex && id.length === 64 && isHashOf(hash, raw.body ?? '')) {
       const problem = 'its MessageDeduplicationId is the SHA-256 of the body, so equal bodies would be one message';
       throw new Error(`${problem}; ${fix} if bodies never repeat`);
     }
-    if (hash && isHashOfMessage(id, raw, text)) {
+    if (hash && isHashOfMessage(hash, raw, text)) {
       const advice =
         'MessageDeduplicationId is a hash of the body, which does not tell equal events apart; such messages are keyed by the id that ' +
         `AWS gave them, so a producer's retry after five minutes is booked again: ${fix} if bodies never repeat`;
       return { ...found, isWeak: true, advice };
     }
-    // 32 digits are usually a UUID without hyphens.
-    if (!hash || hash === 'md5' || hasWarned) return found;
+    // 32 digits are usually a UUID without hyphens, and many random ids look like base64.
+    if (!hash?.isHex || hash.algorithm === 'md5' || hasWarned) return found;
     hasWarned = true;
     const advice = 'MessageDeduplicationId looks like a hash; if it is made from the content, the second of two equal events is skipped';
     return { ...found, advice: `${advice}: ${fix} if it does` };

@@ -1,5 +1,6 @@
 """What the cases of tests/conformance cannot say: wrong options, key functions, schemas and middleware."""
 
+import base64
 import dataclasses
 import hashlib
 import itertools
@@ -126,10 +127,11 @@ class Reading(unittest.TestCase):
         self.assertEqual([first(event, **it).is_ignored for it in options], [False, False, True, True, True])
 
     def test_a_hash_of_the_body_was_a_key_before_but_only_for_the_delivery_that_stored_it(self):
-        id, reading = hashlib.md5(b"tea").hexdigest(), reading_of(key=DeduplicationId())
-        [message], _ = read_event(sqs("tea", attributes={"MessageGroupId": "g", "MessageDeduplicationId": id}), reading)
-        self.assertIn("is a hash of the body", message.key.advice)
-        self.assertEqual(former_keys(message, reading), [FormerKey("q/g", id, ["m"])])
+        reading = reading_of(key=DeduplicationId())
+        for id in hashlib.md5(b"tea").hexdigest(), base64.b64encode(hashlib.sha256(b"tea").digest()).decode():
+            [message], _ = read_event(sqs("tea", attributes={"MessageGroupId": "g", "MessageDeduplicationId": id}), reading)
+            self.assertIn("is a hash of the body", message.key.advice)
+            self.assertEqual(former_keys(message, reading), [FormerKey("q/g", id, ["m"])])
 
     def test_a_former_key_is_one_that_a_release_can_have_stored(self):
         def former_of(id, **options):

@@ -109,17 +109,18 @@ class DeduplicationId:
             queue = str(raw.get("eventSourceARN") or "unknown").rpartition(":")[2]
             found = Found(f"{queue}/{group}", id, field="MessageDeduplicationId")
             hash = None if self.asserted_unique else hash_like(id)
-            if hash == "sha256" and is_hash_of(id, text_of(raw) or ""):
+            # SQS writes 64 hexadecimal digits. Other spellings are a producer's, and must not become dead letters.
+            if hash and hash.is_hex and len(id) == 64 and is_hash_of(hash, text_of(raw) or ""):
                 problem = "its MessageDeduplicationId is the SHA-256 of the body, so equal bodies would be one message"
                 raise ValueError(f"{problem}; {fix} if bodies never repeat")
-            if hash and is_hash_of_message(id, raw, subject.text):
+            if hash and is_hash_of_message(hash, raw, subject.text):
                 advice = (
                     "MessageDeduplicationId is a hash of the body, which does not tell equal events apart; such messages are keyed by "
                     "the id that AWS gave them, so a producer's retry after five minutes is booked again"
                 )
                 return found._replace(is_weak=True, advice=f"{advice}: {fix} if bodies never repeat")
-            # 32 digits are usually a UUID without hyphens.
-            if hash in (None, "md5") or has_warned:
+            # 32 digits are usually a UUID without hyphens, and many random ids look like base64.
+            if not hash or not hash.is_hex or hash.algorithm == "md5" or has_warned:
                 return found
             has_warned = True
             advice = "MessageDeduplicationId looks like a hash; if it is made from the content, the second of two equal events is skipped"

@@ -74,11 +74,13 @@ test("the released form's handler still gets S3's test message", () => {
 });
 
 test('a hash of the body was a key before, but only for the delivery that stored it', () => {
-  const [id, reading] = [hash('md5', 'tea'), readingOf({ key: { id: 'deduplication' } })];
-  const event = sqs('tea', { eventSourceARN: 'arn:q.fifo', attributes: { MessageGroupId: 'g', MessageDeduplicationId: id } });
-  const [message] = read(event, reading).messages;
-  assert.match(message.key.advice, /is a hash of the body/);
-  assert.deepEqual(formerKeys(message, reading), [{ source: 'q.fifo/g', id, deliveries: ['m'] }]);
+  const reading = readingOf({ key: { id: 'deduplication' } });
+  for (const id of [hash('md5', 'tea'), Buffer.from(hash('sha256', 'tea'), 'hex').toString('base64')]) {
+    const event = sqs('tea', { eventSourceARN: 'arn:q.fifo', attributes: { MessageGroupId: 'g', MessageDeduplicationId: id } });
+    const [message] = read(event, reading).messages;
+    assert.match(message.key.advice, /is a hash of the body/);
+    assert.deepEqual(formerKeys(message, reading), [{ source: 'q.fifo/g', id, deliveries: ['m'] }]);
+  }
 });
 
 test('a former key is one that a release can have stored', () => {

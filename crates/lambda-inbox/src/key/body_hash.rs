@@ -4,37 +4,82 @@
 use super::Subject;
 use crate::envelope::sns_message;
 use crate::source::raw::Raw;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use md5::Md5;
 use serde_json::Value;
 use sha1_smol::Sha1;
-use sha2::{Digest, Sha256, Sha512};
+use sha2::{Digest, Sha256, Sha384, Sha512};
 use std::fmt::Write as _;
 
-/// An id that looks like a hash in hexadecimal digits.
-pub(super) enum Hash {
-    Md5([u8; 16]),
-    Sha1([u8; 20]),
-    Sha256([u8; 32]),
-    Sha512([u8; 64]),
+/// A producer may write one of these before the hash, in either case, and then `:`, `-` or `=`.
+const LABELS: [&str; 9] = [
+    "md5", "sha1", "sha-1", "sha256", "sha-256", "sha384", "sha-384", "sha512", "sha-512",
+];
+
+/// An id that looks like a hash, in hexadecimal digits or in base64.
+pub(super) struct Hash {
+    pub(super) algorithm: Algorithm,
+    pub(super) is_hex: bool,
+    bytes: Vec<u8>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Algorithm {
+    Md5,
+    Sha1,
+    Sha256,
+    Sha384,
+    Sha512,
+}
+
+impl Algorithm {
+    fn with_length(bytes: usize) -> Option<Self> {
+        match bytes {
+            16 => Some(Self::Md5),
+            20 => Some(Self::Sha1),
+            32 => Some(Self::Sha256),
+            48 => Some(Self::Sha384),
+            64 => Some(Self::Sha512),
+            _ => None,
+        }
+    }
 }
 
 impl Hash {
     pub(super) fn parse(id: &str) -> Option<Self> {
-        match id.len() {
-            32 => bytes(id).map(Self::Md5),
-            40 => bytes(id).map(Self::Sha1),
-            64 => bytes(id).map(Self::Sha256),
-            128 => bytes(id).map(Self::Sha512),
-            _ => None,
-        }
+        let text = without_label(id);
+        // Hexadecimal digits come first, because 64 of them are also the base64 of 48 bytes.
+        Self::from_hex(text).or_else(|| Self::from_base64(text))
+    }
+
+    fn from_hex(text: &str) -> Option<Self> {
+        Some(Self {
+            algorithm: Algorithm::with_length(text.len() / 2)?,
+            is_hex: true,
+            bytes: hex::decode(text).ok()?,
+        })
+    }
+
+    /// Takes the standard and the URL-safe alphabet, with or without padding.
+    fn from_base64(text: &str) -> Option<Self> {
+        let text = text.trim_end_matches('=');
+        let algorithm = Algorithm::with_length(text.len() * 3 / 4)?;
+        let standard = text.replace('-', "+").replace('_', "/");
+        Some(Self {
+            algorithm,
+            is_hex: false,
+            bytes: STANDARD_NO_PAD.decode(standard).ok()?,
+        })
     }
 
     pub(super) fn is_of(&self, text: &str) -> bool {
-        match self {
-            Self::Md5(hash) => Md5::digest(text) == *hash,
-            Self::Sha1(hash) => Sha1::from(text).digest().bytes() == *hash,
-            Self::Sha256(hash) => Sha256::digest(text) == *hash,
-            Self::Sha512(hash) => Sha512::digest(text) == *hash,
+        match self.algorithm {
+            Algorithm::Md5 => Md5::digest(text)[..] == self.bytes,
+            Algorithm::Sha1 => Sha1::from(text).digest().bytes()[..] == self.bytes,
+            Algorithm::Sha256 => Sha256::digest(text)[..] == self.bytes,
+            Algorithm::Sha384 => Sha384::digest(text)[..] == self.bytes,
+            Algorithm::Sha512 => Sha512::digest(text)[..] == self.bytes,
         }
     }
 
@@ -46,14 +91,17 @@ impl Hash {
             || inner.is_some_and(|text| self.is_of(text))
             // The SNS envelope may be undeclared, or have another one in it.
             || sns_message(body).is_some_and(|text| self.is_of(&text))
-            || (matches!(self, Self::Sha1(_)) && self.is_of(&symfony(body, message.record)))
+            || (self.algorithm == Algorithm::Sha1 && self.is_of(&symfony(body, message.record)))
     }
 }
 
-fn bytes<const N: usize>(id: &str) -> Option<[u8; N]> {
-    let mut bytes = [0; N];
-    hex::decode_to_slice(id, &mut bytes).ok()?;
-    Some(bytes)
+fn without_label(id: &str) -> &str {
+    let behind = |label: &str| {
+        let (start, rest) = id.split_at_checked(label.len())?;
+        let hash = rest.strip_prefix([':', '-', '='])?;
+        start.eq_ignore_ascii_case(label).then_some(hash)
+    };
+    LABELS.into_iter().find_map(behind).unwrap_or(id)
 }
 
 /// The text that Symfony Messenger hashes: body and headers as JSON. The headers are the type, the stamps and the content

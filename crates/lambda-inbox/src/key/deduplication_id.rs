@@ -1,7 +1,7 @@
 //! The id by which a FIFO queue finds duplicates. The queue does so for five minutes, the inbox for as long as it keeps
 //! the key.
 
-use super::body_hash::Hash;
+use super::body_hash::{Algorithm, Hash};
 use super::{KeyProblem, Keyed, Subject, Weak};
 use crate::source::decode::queue_name;
 use std::sync::Arc;
@@ -13,10 +13,11 @@ const FIELD: &str = "MessageDeduplicationId";
 ///
 /// On a queue with content-based deduplication the id is the SHA-256 of the body, so two real events with equal bodies
 /// would count as one. We refuse such an id, unless you call [`DeduplicationId::asserted_unique`] because bodies never
-/// repeat. Other hashes of the body (MD5, SHA-1, SHA-512, or one of the text inside an envelope) are not refused: such a
-/// message is keyed by the id that AWS gave it, and the log has a warning. The same holds for Symfony Messenger's hash of
-/// body and headers. We cannot recognise a hash of anything else, so it stays the key; if it has 40, 64 or 128 hexadecimal digits,
-/// each process warns once.
+/// repeat. Other hashes of the body are not refused: such a message is keyed by the id that AWS gave it, and the log has a
+/// warning. We recognise MD5, SHA-1, SHA-256, SHA-384 and SHA-512, in hexadecimal digits or base64, also behind a label such as
+/// `sha256:`. The same holds for a hash of the text inside an envelope, and for Symfony Messenger's hash of body and headers.
+/// We cannot recognise a hash of anything else, so it stays the key; if it has 40, 64, 96 or 128 hexadecimal digits, each process
+/// warns once.
 ///
 /// Let the producer set a new id for each event, because the queue itself drops an equal id for five minutes. EventBridge sets
 /// none, so its ids are always content-based.
@@ -51,7 +52,8 @@ impl DeduplicationId {
             attribute("MessageGroupId").ok_or_else(|| self.missing("MessageGroupId", message))?;
         let body = record.body.as_deref().unwrap_or_default();
         let hash = Hash::parse(id).filter(|_| !self.asserted_unique);
-        if matches!(&hash, Some(hash @ Hash::Sha256(_)) if hash.is_of(body)) {
+        // SQS writes 64 hexadecimal digits. Other spellings are a producer's, and must not become dead letters.
+        if matches!(&hash, Some(hash) if hash.is_hex && id.len() == 64 && hash.is_of(body)) {
             return Err(KeyProblem::NotAnIdentity {
                 field: FIELD.to_owned(),
                 problem: "is the SHA-256 of the body (content-based deduplication), so equal bodies \
@@ -64,9 +66,11 @@ impl DeduplicationId {
         let mut keyed = Keyed::new(source, id, || FIELD.to_owned())?;
         match hash {
             Some(hash) if hash.is_of_message(message) => keyed.weak = Some(Weak::BodyHash),
-            // 32 digits are usually a UUID without hyphens.
-            Some(Hash::Md5(_)) | None => {}
-            Some(_) => self.warn_of_unknown_hash(),
+            // 32 digits are usually a UUID without hyphens, and many random ids look like base64.
+            Some(hash) if hash.is_hex && hash.algorithm != Algorithm::Md5 => {
+                self.warn_of_unknown_hash();
+            }
+            Some(_) | None => {}
         }
         Ok(keyed)
     }

@@ -16,6 +16,7 @@ const BODY: &str = r#"{"shelf":"Süd/4 📦"}"#;
 const MD5: &str = "2058da6a5f1d75f965e12ba29ad19464";
 const SHA1: &str = "41672e9cda611c42ee5b47aad06edd42fa77a03f";
 const SHA256: &str = "5dd12cebeb8f1d121af218a56d110b12b7e9e51cfd38a957bbf920a6da3cc6d5";
+const SHA256_IN_BASE64: &str = "XdEs6+uPHRIa8hilbRELErfp5Rz9OKlXu/kgpto8xtU=";
 const SHA512: &str = "0fcc1827b60fde675a63970436a5bf514d406632c70dc2d5ce32ef621b5e465a8785f9844ff883847e1c36d306121c981d5e8cc045f7a40f5f0e3de75e7d3ec7";
 const NIL: &str = "00000000-0000-0000-0000-000000000000";
 
@@ -77,6 +78,7 @@ async fn two_events_whose_id_is_a_hash_of_their_body_are_both_booked() {
         fifo(BODY, MD5),
         fifo(BODY, &SHA1.to_uppercase()),
         fifo(BODY, SHA512),
+        fifo(BODY, SHA256_IN_BASE64),
         fifo(&sns("n-1"), SHA256),
         symfony_without_headers,
         symfony,
@@ -135,19 +137,21 @@ async fn a_hash_of_something_else_is_a_key_with_one_warning() {
 
 #[tokio::test]
 async fn a_message_that_was_committed_under_its_hash_is_not_booked_again() {
-    let (world, record, (_, serve)) = (World::new().await, fifo(BODY, MD5), KINDS[0]);
-    let before = serve(world.inbox().key(DeduplicationId::new().asserted_unique()));
-    world
-        .deliver(&before, MINUTE, copies(&record, &["m-1"]))
-        .await
-        .unwrap();
-    assert_eq!(world.outcomes(), [Processed]);
-    let after = serve(world.inbox().key(DeduplicationId::new()));
-    world
-        .deliver(&after, MINUTE, copies(&record, &["m-0", "m-1", "m-2"]))
-        .await
-        .unwrap();
-    assert_eq!(world.outcomes(), [Processed, Duplicate, Processed]);
+    for id in [MD5, SHA256_IN_BASE64] {
+        let (world, record, (_, serve)) = (World::new().await, fifo(BODY, id), KINDS[0]);
+        let before = serve(world.inbox().key(DeduplicationId::new().asserted_unique()));
+        world
+            .deliver(&before, MINUTE, copies(&record, &["m-1"]))
+            .await
+            .unwrap();
+        assert_eq!(world.outcomes(), [Processed]);
+        let after = serve(world.inbox().key(DeduplicationId::new()));
+        world
+            .deliver(&after, MINUTE, copies(&record, &["m-0", "m-1", "m-2"]))
+            .await
+            .unwrap();
+        assert_eq!(world.outcomes(), [Processed, Duplicate, Processed], "{id}");
+    }
 }
 
 #[tokio::test]
