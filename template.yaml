@@ -1117,6 +1117,24 @@ Resources:
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: *AlarmActions
+  SharedNameAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: >-
+        Another function uses this consumer's name, so each skips events that the other got first, and that work never happens.
+        See "Two functions under one name" in docs/guide/operating.md.
+      Namespace: lambda-inbox
+      MetricName: lambda_inbox.inbox.shared_names
+      Dimensions: *Consumer
+      Statistic: Sum
+      # A process asks only every ten minutes, and only if it gets a batch. So one warning keeps the alarm on for a day.
+      Period: 3600
+      EvaluationPeriods: 24
+      DatapointsToAlarm: 1
+      Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: *AlarmActions
   OutageAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:

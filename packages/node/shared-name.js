@@ -1,5 +1,6 @@
 'use strict';
 
+const { count } = require('./report');
 const { first, literal, schema } = require('./sql');
 
 /** How often a process asks, for each consumer and queue. */
@@ -26,7 +27,9 @@ async function checkName({ consumer, query, log }, queue) {
     const began = await ask(`SELECT ${now} WHERE has_function_privilege(to_regproc(${literal(note)}), 'EXECUTE')`);
     if (!began) return;
     const warning = await ask(`SELECT ${note}(${[consumer, name, queue].map(literal)}) WHERE ${now} <> ${literal(String(began))}`);
-    if (warning) log('warn', String(warning));
+    if (!warning) return;
+    log('warn', String(warning));
+    count(consumer, ['shared_names']);
   } catch {
     // No message depends on it.
   }

@@ -4,11 +4,13 @@ import re
 import unittest
 
 import psycopg
+from short_support import Function, message, with_tables
 from support import ROOT, Consumer, Database, PgBouncer, record
 from test_packages import NODE, PYTHON
 
 PACKAGES = [("node", "pg"), ("python", "psycopg")]
 WARNING = "share the consumer name payments: first reads first-queue; second reads second-queue."
+METRIC = "lambda_inbox.inbox.shared_names"
 FORGET = "DELETE FROM lambda_inbox.inbox_reader WHERE function_name = 'second'"
 
 
@@ -36,6 +38,17 @@ class SharedName(unittest.TestCase):
                 with self.subTest(language=language, client=client):
                     self.assertEqual(self.run_function("second", language, client).count(WARNING), 1)
                     self.assertEqual(self.sql(FORGET).rowcount, 1)
+
+    def test_each_warning_is_counted_for_the_alarm(self):
+        with_tables(self.database)
+        for package in PACKAGES:
+            for name, expected in ("first", []), ("second", [1]):
+                function = Function(*package, self.database, {"AWS_LAMBDA_FUNCTION_NAME": name})
+                self.addCleanup(function.stop)
+                for _ in range(2):
+                    self.assertEqual(function.deliver(message() | {"eventSourceARN": f"{name}-queue"}), [])
+                self.assertEqual([line[METRIC] for line in function.lines(METRIC)], expected, package)
+            self.sql(FORGET)
 
     def test_it_warns_behind_a_pooler(self):
         pooler = PgBouncer(self.database)

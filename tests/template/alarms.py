@@ -53,6 +53,13 @@ class Alarms(unittest.TestCase):
         self.assertEqual(alarm["Dimensions"], [{"Name": "FunctionName", "Value": "ConsumerFunction"}])
         self.assertEqual((alarm["Threshold"], alarm["EvaluationPeriods"]), (0, 1))
 
+    def test_one_warning_of_a_shared_name_rings_and_a_quiet_night_does_not_end_the_alarm(self):
+        alarm = resources(DATABASE_OUTPUTS)["SharedNameAlarm"]["Properties"]
+        self.assertTrue(rings(alarm, [0]))
+        self.assertTrue(12 * 3600 < alarm["Period"] * alarm["EvaluationPeriods"] <= 86_400)
+        section = re.search('"(.*)"', alarm["AlarmDescription"])[1]
+        self.assertIn(f"# {section}\n", (ROOT / "docs/guide/operating.md").read_text())
+
     def test_the_guide_has_a_row_for_each_alarm(self):
         first_cells = re.findall(r"(?m)^\|[^|]*", (ROOT / "docs/guide/operating.md").read_text())
         alarms = of_type(source()["Resources"], "AWS::CloudWatch::Alarm")
@@ -107,7 +114,7 @@ class Alarms(unittest.TestCase):
         found = resources(DATABASE_OUTPUTS)
         alarms = of_type(found, "AWS::CloudWatch::Alarm").values()
         ours = [alarm["Dimensions"] for alarm in alarms if alarm["Namespace"] == "lambda-inbox"]
-        self.assertEqual(len(ours), 8)
+        self.assertEqual(len(ours), 9)
         for dimensions in ours:
             self.assertEqual(["function_name"], [dimension["Name"] for dimension in dimensions])
         body = json.loads(found["Dashboard"]["Properties"]["DashboardBody"])

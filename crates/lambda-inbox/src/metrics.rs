@@ -37,6 +37,8 @@ pub const UNKNOWN: &str = "lambda_inbox.inbox.unknown";
 pub const BOUNDARY_VIOLATIONS: &str = "lambda_inbox.inbox.boundary_violations";
 /// Counter, `{message}`: its id is all zeros or a hash of its body, so it got another key. The producer needs a fix.
 pub const WEAK_IDS: &str = "lambda_inbox.inbox.weak_ids";
+/// Counter, `{warning}`: another function uses this consumer's name. Each process asks every ten minutes, after a batch.
+pub const SHARED_NAMES: &str = "lambda_inbox.inbox.shared_names";
 /// Counter, `{message}`: a record of a source other than SQS was parked, and waits for a person.
 pub const PARKED: &str = "lambda_inbox.inbox.parked";
 /// Counter, `{invocation}`: the invocation failed because the database could not be used.

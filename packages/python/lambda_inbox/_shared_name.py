@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from ._driver import _execute, _first
 from ._invocation import Invocation
+from ._report import _count
 from ._sql import _literal, _schema
 
 # How often a process asks, for each consumer and queue, in seconds.
@@ -31,3 +32,4 @@ async def check_name(invocation: Invocation, queue: str | None) -> None:
             sql = f"SELECT {note}({', '.join(map(_literal, [consumer, name, queue]))}) WHERE {now} <> {_literal(began)}"
             if warning := await _first(await _execute(query, sql)):
                 invocation.log("warn", warning)
+                _count(consumer, ["shared_names"])

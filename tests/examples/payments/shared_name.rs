@@ -5,9 +5,11 @@ use lambda_inbox_testkit::event::event;
 use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
 use lambda_inbox_testkit::runtime::LocalRuntimeBuilder;
 use lambda_inbox_tests::bank::Bank;
-use lambda_inbox_tests::{NONE, failures, local_function, logged};
+use lambda_inbox_tests::{NONE, binary, failures, local_function, logged};
+use std::process::Command;
 
-/// Delivers two payments in a batch each, from a queue of the function's name. Returns the warnings.
+/// Delivers two payments in a batch each, from a queue of the function's name. Returns the warnings, each of which must
+/// have been counted.
 async fn warnings(function: LocalRuntimeBuilder, name: &str, payments: [usize; 2]) -> Vec<String> {
     let (log, function) = logged(function.function_name(name));
     let mut function = function.start().await.unwrap();
@@ -16,8 +18,53 @@ async fn warnings(function: LocalRuntimeBuilder, name: &str, payments: [usize; 2
         assert_eq!(failures(&function.invoke(&batch).await), NONE);
     }
     let log = std::fs::read_to_string(log).unwrap();
-    let lines = log.lines().filter(|line| line.contains("WARN"));
-    lines.map(str::to_owned).collect()
+    let with = |text| log.lines().filter(move |line| line.contains(text));
+    assert_eq!(
+        with(r#""lambda_inbox.inbox.shared_names":1"#).count(),
+        with("share the consumer name").count()
+    );
+    with("WARN").map(str::to_owned).collect()
+}
+
+/// Whether the program warns if it is set up to poll this queue. Its batch comes from a file, so it needs no SQS.
+fn poller_warns(bank: &Bank, account: &str, queue: &str) -> bool {
+    let mut batch = event([payment(1)]);
+    batch["Records"][0]["eventSourceARN"] =
+        format!("arn:aws:sqs:eu-west-1:{account}:{queue}").into();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, batch.to_string()).unwrap();
+    let output = Command::new(binary("payments"))
+        .env_clear()
+        .env("DATABASE_URL", bank.database.url())
+        .env(
+            "LAMBDA_INBOX_QUEUE_URL",
+            format!("http://127.0.0.1/{account}/{queue}"),
+        )
+        .env("LAMBDA_INBOX_EVENT_FILE", file.path())
+        .output()
+        .unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{said}");
+    said.contains("share the consumer name")
+}
+
+#[tokio::test]
+async fn programs_with_one_file_name_warn_if_they_poll_different_queues() {
+    let mut bank = Bank::open().await;
+    // An earlier release has noted the program under the name of its file alone.
+    bank.execute(
+        "SELECT lambda_inbox.note_reader('payments', 'payments', 'arn:aws:sqs:eu-west-1:1:orders')",
+    )
+    .await;
+    for _replica in 0..2 {
+        assert!(!poller_warns(&bank, "1", "orders"));
+    }
+    let longest = "q".repeat(80);
+    assert!(poller_warns(&bank, "1", &longest));
+    bank.execute("UPDATE lambda_inbox.inbox_reader SET is_accepted = true")
+        .await;
+    assert!(!poller_warns(&bank, "1", &longest));
+    assert!(poller_warns(&bank, "2", "orders"));
 }
 
 #[tokio::test]
