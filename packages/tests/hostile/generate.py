@@ -1,0 +1,94 @@
+"""Draws a case. The same seed and the same choices give the same case."""
+
+import random
+from dataclasses import dataclass, replace
+
+from . import menu
+from .case import ALWAYS, RESERVE, Case, Fault, Message
+
+
+@dataclass(frozen=True)
+class Choices:
+    """What the command line has narrowed. An empty list allows everything."""
+
+    language: str
+    forms: tuple[str, ...] = ()
+    clients: tuple[str, ...] = ()
+    sources: tuple[str, ...] = ()
+    acts: tuple[str, ...] = ()
+
+    def setups(self):
+        """Each form with a client and a source. What is listed twice is drawn twice as often."""
+        return [
+            (form, client, source)
+            for form in _among(menu.FORMS, self.forms)
+            for client in _among(menu.CLIENTS[self.language, form], self.clients)
+            for source in _among(["sqs"] * 4 + ["fifo"] * 2 + (["sqs", "fifo"] if form == "redis" else menu.SOURCES), self.sources)
+            if _among(menu.acts_for(form), self.acts)
+        ]
+
+
+def generate(seed, choices):
+    dice = random.Random(seed)
+    form, client, source = dice.choice(choices.setups())
+    concurrency = dice.choice([1, 1, 2, 4]) if menu.can_run_at_once(choices.language, form, client) else 1
+    case = Case(
+        choices.language,
+        form,
+        client,
+        messages=(),
+        source=source,
+        pool=dice.choice([size for size in (1, 2, 10) if size >= concurrency]),
+        concurrency=dice.choice([concurrency, 100]) if (choices.language, form) == ("node", "redis") else concurrency,
+        seconds=dice.choice([2.5, 3]),
+        redelivery=dice.choice(["same", "same", "shuffled", "mixed"]),
+        has_idle_thread=choices.language == "python" and dice.random() < 0.4,
+        seed=seed,
+    )
+    bad = 1 if source == "activemq" else dice.choice([1, 1, 1, 2, 3] + ([] if choices.acts else [0, 0]))
+    messages = _good_messages(dice, case, has_bad=bad > 0)
+    for place in dice.sample(range(len(messages)), min(bad, len(messages) - 1)):
+        messages[place] = replace(messages[place], fault=_fault(dice, case, messages, _among(menu.acts_for(form), choices.acts)))
+    return replace(case, messages=tuple(messages))
+
+
+def _among(names, chosen):
+    return [name for name in names if not chosen or name in chosen]
+
+
+def _good_messages(dice, case, has_bad):
+    """A batch may need several invocations, but not so many that 21 receives are too few for any consumer."""
+    count = dice.choice([2, 3, 5, 10, 10] + ([30] if case.source != "fifo" else []))
+    whole = case.seconds - RESERVE
+    budget = whole * (2 if has_bad else 5)
+    if case.source == "activemq":
+        # It has so few deliveries that a record is parked at its first stop, and at the fifth delivery also if it has not started.
+        budget, count = whole / 8, min(count, 10)
+    pace = dice.choice(["quick", "quick", "alike", "unlike"] if has_bad else ["alike", "alike", "unlike"])
+    usual = min(dice.uniform(0.1, 0.7) * whole, budget / count)
+    groups = dice.choice([1, 2, count]) if case.source in ("fifo", "kinesis", "dynamodb", "kafka") else 0
+    messages = []
+    for number in range(1, count + 1):
+        seconds = {"quick": 0, "alike": usual, "unlike": dice.choice([0, 0, dice.uniform(0.05, 0.7) * whole])}[pace]
+        seconds = round(seconds, 2) if seconds <= budget + 0.001 else 0
+        budget = max(budget - seconds, usual if pace == "alike" else 0)
+        group = f"group-{dice.randrange(groups)}" if groups else None
+        messages.append(Message(number, group, seconds, publishes=case.form == "short" and dice.random() < 0.2))
+    if case.is_sqs and case.redelivery == "mixed":
+        for arrives in sorted(dice.choices(range(2, 7), k=3)):
+            messages.append(Message(len(messages) + 1, dice.choice(messages).group, arrives=arrives))
+    return messages
+
+
+def _fault(dice, case, messages, acts):
+    act = dice.choice(acts + _among(acts, menu.LEAVING))
+    runs = dice.choice([1, 1, 2, 4, ALWAYS, ALWAYS])
+    # A stream repeats a batch for ever if its function always dies. On SQS, each further such message takes receives from the others.
+    is_one_too_many = not case.is_sqs or any(it.fault and it.fault.runs == ALWAYS for it in messages)
+    if runs == ALWAYS and is_one_too_many and (act in menu.DEADLY or case.is_sqs):
+        runs = 2
+    if case.source == "activemq" and act in menu.DEADLY + menu.HANGING:
+        runs = min(runs, 2)
+    whole = case.seconds - RESERVE
+    seconds = dice.choice([0.001, 0.02, 0.3, whole]) if act in menu.LEAVING else round(dice.uniform(0.55, 1.3) * whole, 2)
+    return Fault(act, runs, is_before_write=dice.random() < 0.5, then_throws=act != "throws" and dice.random() < 0.25, seconds=seconds)

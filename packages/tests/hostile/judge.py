@@ -1,0 +1,98 @@
+"""The promises. Each judgement yields a sentence for each time that its promise was broken."""
+
+from collections import Counter
+
+from .menu import is_users_fault
+from .repeats import repeats
+
+
+def judge(case, history):
+    """The first finding of each judgement that has failed, by the judgement's name."""
+    of_store = [repeated, run_after_done] if case.form == "redis" else [twice, without_key]
+    found = {it.__name__: next(it(case, history), None) for it in [lost, *of_store, out_of_order, given_up, broken_afterwards]}
+    return {name.replace("_", " "): finding for name, finding in found.items() if finding}
+
+
+def lost(case, history):
+    for number, invocation in enumerate(history.invocations, 1):
+        stored = invocation.stored
+        for message in invocation.acknowledged:
+            # After its own COMMIT, a handler of exactlyOnce is done whatever it does next.
+            has_committed_early = case.form == "own" and message.fault and message.fault.act == "commits"
+            is_whole = stored.has_effect(message) and (not message.publishes or (message.name, "publish") in stored.effects)
+            if not (is_whole or has_committed_early or message.name in stored.parked):
+                yield f"invocation {number} has acknowledged {message.name}, which lacks its effect"
+
+
+def twice(case, history):
+    for number, invocation in enumerate(history.invocations, 1):
+        for (name, kind), count in Counter(invocation.stored.effects).items():
+            if count > 1 and name not in _excused(case):
+                yield f"after invocation {number}, {name} has its effect '{kind}' {count} times"
+
+
+def without_key(case, history):
+    for number, invocation in enumerate(history.invocations, 1):
+        for name, kind in invocation.stored.effects:
+            if name not in invocation.stored.keys | _excused(case):
+                yield f"after invocation {number}, {name} has its effect '{kind}' and no key"
+
+
+def repeated(case, history):
+    for number, run, excuse in repeats(case, history):
+        if not excuse:
+            yield f"{run.message.name} had its effect in invocation {number} and again later, without a kill or a hanging handler"
+
+
+def run_after_done(case, history):
+    done = set()
+    for number, invocation in enumerate(history.invocations, 1):
+        for run in invocation.runs:
+            if run.message.name in done:
+                yield f"{run.message.name} was done, and ran again in invocation {number}"
+        done |= invocation.stored.keys | {it.name for it in invocation.acknowledged}
+
+
+def out_of_order(case, history):
+    # A message that was given up no longer holds its group up.
+    passed = set()
+    for number, invocation in enumerate(history.invocations, 1):
+        writes = [name for name, kind in invocation.stored.effects if kind == "write"]
+        passed |= invocation.stored.parked | (_excused(case) & invocation.stored.keys)
+        for message in case.messages:
+            if message.name in writes and message.name not in passed:
+                for earlier in case.before(message):
+                    if earlier.name not in passed and earlier.name not in writes[: writes.index(message.name)]:
+                        yield f"after invocation {number}, {message.name} has overtaken {earlier.name} of its group"
+        passed |= {it.name for it in invocation.dead}
+
+
+def was_too_slow(case, history):
+    """On a machine that is too busy, no consumer gets its messages through. ActiveMQ has no delivery to spare."""
+    starved = sum(map(case.was_starved, history.invocations))
+    return starved > (0 if case.source == "activemq" else len(history.invocations) / 3)
+
+
+def given_up(case, history):
+    if was_too_slow(case, history):
+        return
+    dead = {message for it in history.invocations for message in it.dead}
+    for message in case.messages:
+        if message.fault or (case.source == "fifo" and any(it.fault for it in case.before(message))):
+            continue
+        if message in dead:
+            yield f"{message.name} is good, and " + ("is a dead letter" if case.is_sqs else "its batch never ends")
+        if message.name in history.invocations[-1].stored.parked:
+            yield f"{message.name} is good, and is parked"
+
+
+def broken_afterwards(case, history):
+    for message in history.left_afterwards:
+        yield f"{message.name} is good and came after all others, and two deliveries have not finished it"
+    for name in history.invocations[-1].stored.parked - {it.name for it in case.messages}:
+        if not was_too_slow(case, history):
+            yield f"{name} is good and came after all others, and is parked"
+
+
+def _excused(case):
+    return {it.name for it in case.messages if case.form != "redis" and is_users_fault(case, it.fault)}

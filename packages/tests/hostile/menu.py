@@ -1,0 +1,52 @@
+"""What a case is drawn from, and which faults the guides call the user's own."""
+
+SOURCES = ["sqs", "fifo", "kinesis", "dynamodb", "kafka", "rabbitmq", "activemq"]
+FORMS = ["own", "short", "redis"]
+
+_ORMS = ["drizzle on pg", "prisma", "knex", "typeorm", "sequelize"]
+CLIENTS = {
+    ("node", "own"): ["pg", "pg", "postgres", "one client", "postgres3", *_ORMS],
+    ("node", "short"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", *_ORMS],
+    ("node", "redis"): ["redis", "redis", "ioredis", "iovalkey", "redis cluster", "ioredis cluster"],
+    ("python", "own"): ["psycopg", "psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"],
+    ("python", "short"): [
+        *["psycopg", "psycopg by a function", "sqlalchemy on psycopg", "sqlalchemy on psycopg2", "django", "own"],
+        *["asyncpg", "async psycopg", "async sqlalchemy on asyncpg", "async sqlalchemy on psycopg"],
+    ],
+    ("python", "redis"): ["redis", "redis", "valkey", "redis.asyncio", "redis.asyncio", "redis cluster"],
+}
+
+# These take longer than any turn.
+HANGING = ["hangs", "hangs in a query", "is late", "catches the stop", "blocks", "blocks for a while"]
+# These end after the fault's `seconds`, or twice as many.
+TIMED = ["is late", "catches the stop", "blocks for a while", "leaves a timer"]
+# No package can answer after these.
+DEADLY = ["exits", "blocks"]
+ENDING = ["commits", "rolls back"]
+LEAVING = ["leaves a query", "leaves a failing query", "leaves a publish", "leaves a timer", "leaves a task"]
+ACTS = ["throws", "exits", *HANGING, *ENDING, *LEAVING, "swallows an error", "kills its session"]
+
+_WITHOUT_SQL = ["throws", "exits", "hangs", "is late", "catches the stop", "blocks", "blocks for a while"]
+
+# The guide says that with these, a write commits if it follows the handler's own ROLLBACK.
+_UNGUARDED = {"node": ["postgres", "drizzle on postgres", "prisma", "kysely"], "python": ["own"]}
+
+
+def acts_for(form):
+    return {"redis": _WITHOUT_SQL, "short": ACTS, "own": [act for act in ACTS if act != "leaves a publish"]}[form]
+
+
+def can_run_at_once(language, form, client):
+    return client != "one client" if language == "node" else form == "short" and "async" in client
+
+
+def is_users_fault(case, fault):
+    """Whether the guides warn that this may repeat the message's own effect. It never excuses harm to another message."""
+    if not fault:
+        return False
+    if case.form == "own":
+        return fault.act in ENDING + LEAVING or (fault.act, case.client) == ("kills its session", "postgres3")
+    if fault.act in LEAVING:
+        # A synchronous handler leaves its work to a thread, which no package can see.
+        return case.language == "python" and "async" not in case.client
+    return fault.act in ENDING and case.client in _UNGUARDED[case.language]

@@ -1,0 +1,61 @@
+'use strict';
+
+// The function of a case. Each line of standard input has an event, its deadline, and a plan for each message. See function.py.
+
+const { writeSync } = require('node:fs');
+const { createInterface } = require('node:readline');
+const { createInbox, exactlyOnce, onceOnRedis } = require('lambda-inbox');
+const shortClients = require('../../node/short-clients');
+const { ownTransactions, redisClient } = require('./clients');
+const { perform } = require('./perform');
+
+const { form, client: name, url, pool, concurrency, notes } = JSON.parse(process.argv[2]);
+const QUEUE = 'arn:aws:sqs:eu-central-1:123456789012:next';
+
+const tell = (note) => writeSync(notes, `${JSON.stringify({ ...note, at: Date.now() / 1000 })}\n`);
+let invocation;
+
+/** Call it as soon as the handler is called, because a later invocation has other plans. */
+function runOf(text) {
+  const [name] = text.match(/message-\d+/);
+  const run = [invocation.number, name];
+  return { ...invocation.plans[name], name, note: (what) => tell({ run, what }) };
+}
+
+const forms = {
+  async own() {
+    const { query, transaction } = await ownTransactions(name, url, pool);
+    const handler = (record, claim) => {
+      const run = runOf(record.body);
+      return transaction((sql) => claim(sql).then(() => perform(run, { sql })));
+    };
+    return exactlyOnce('hostile', query, handler, { concurrency });
+  },
+
+  async short() {
+    const client = await shortClients[name](url, pool);
+    const inbox = createInbox('hostile', client.db, { concurrency });
+    return inbox.handler((message, tx) =>
+      perform(runOf(message.text), { sql: (text) => client.run(tx, text), publish: (body) => inbox.publish(tx, QUEUE, body) }),
+    );
+  },
+
+  redis: async () => onceOnRedis('hostile', await redisClient(name, url), (record) => perform(runOf(record.body), {}), { concurrency }),
+};
+
+async function main() {
+  const handler = await forms[form]();
+  tell({});
+  for await (const line of createInterface({ input: process.stdin })) {
+    const { event, ends } = (invocation = JSON.parse(line));
+    try {
+      tell({ response: await handler(event, { getRemainingTimeInMillis: () => Math.round(1000 * ends - Date.now()) }) });
+    } catch (error) {
+      console.error(`the invocation has failed: ${error}`);
+      tell({ error: true });
+    }
+  }
+  process.exit();
+}
+
+main();

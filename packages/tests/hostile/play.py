@@ -1,0 +1,52 @@
+"""Plays one case: its messages until none is open, then good messages, then duplicates of all that is done."""
+
+from contextlib import closing
+
+from .case import Message
+from .function import Function
+from .history import History, Invocation
+from .on_postgres import OnPostgres
+from .on_redis import OnRedis
+from .plants import Plant
+from .source import Source, event_of
+
+
+def play(case, plant=Plant):
+    with closing((OnRedis if case.form == "redis" else OnPostgres)(case)) as store:
+        game = _Game(case, store, plant())
+        try:
+            game.play()
+        finally:
+            game.history.log = game.function.close()
+    return game.history
+
+
+class _Game:
+    def __init__(self, case, store, plant):
+        self.case, self.store, self.plant = case, store, plant
+        self.function, self.history = Function(case, store.url), History()
+        self.afterwards = [Message(len(case.messages) + number) for number in (1, 2, 3)]
+
+    def play(self):
+        source = Source(self.case, self.case.messages)
+        while source.open:
+            self.deliver(source)
+        source = Source(self.case, self.afterwards)
+        chances = 2
+        while source.open and chances:
+            self.deliver(source)
+            chances -= not self.case.was_starved(self.history.invocations[-1])
+        self.history.left_afterwards = list(source.open)
+        acknowledged = {message for it in self.history.invocations for message in it.acknowledged}
+        if again := [it for it in self.case.messages if it in acknowledged]:
+            self.deliver(Source(self.case, again))
+
+    def deliver(self, source):
+        history, invocation = self.history, Invocation(source.receive())
+        faults = {it: it.fault if it.fault and len(history.runs_of(it)) < it.fault.runs else None for it, _ in invocation.batch}
+        batch, faults = self.plant.before(self.store, history, invocation.batch, faults)
+        history.invocations.append(invocation)
+        failures = self.function.invoke(invocation, event_of(self.case, batch), faults, self.store.on_run)
+        source.conclude(invocation, self.plant.after(failures))
+        invocation.stored = self.store.read([*self.case.messages, *self.afterwards], history)
+        self.store.let_time_pass()
