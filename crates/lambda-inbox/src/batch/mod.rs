@@ -157,8 +157,7 @@ impl Batch {
     /// Gives a lane back that was not begun.
     pub(crate) fn put_lane(&self, lane: VecDeque<usize>) {
         if !lane.is_empty() {
-            let open = lane.iter().filter(|&&it| self.records[it].is_open());
-            lock(&self.waiting).extend(open);
+            self.start_waiting(lane.iter().copied());
             lock(&self.lanes).push_front(lane);
         }
     }
@@ -168,6 +167,11 @@ impl Batch {
         let lanes = lock(&self.lanes);
         let later = lanes.iter().skip(self.settings.connections.get() - 1);
         later.flatten().copied().take(count).collect()
+    }
+
+    /// Those of these records that are open wait for a worker from now on.
+    pub(crate) fn start_waiting(&self, positions: impl Iterator<Item = usize>) {
+        lock(&self.waiting).extend(positions.filter(|&it| self.records[it].is_open()));
     }
 
     /// No handler is stopped for this record from now on, for example because it is known to be a duplicate.

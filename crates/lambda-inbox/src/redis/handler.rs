@@ -128,13 +128,8 @@ async fn take_turn(
     work: impl Future<Output = Result<(), HandlerError>>,
 ) -> Verdict {
     let turn = batch.turns.begin();
-    let until = || {
-        batch
-            .turns
-            .stop_at(turn, batch.demand(record.receives))
-            .min(latest)
-    };
-    match supervise(until, work).await {
+    let turn_ends = || batch.turns.stop_at(turn, batch.demand(record.receives));
+    match supervise(|| turn_ends().min(latest), work).await {
         Ok(()) => {
             batch.turns.succeeded(turn);
             Verdict::processed()

@@ -1,6 +1,7 @@
 //! What `inboxctl doctor` asks a server.
 
-use super::server::{Connection, NEW_MAX, Server, by};
+use super::connection::{Connection, NEW_MAX, by, connect, explain};
+use super::server::Server;
 use crate::inbox::BuildError;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
@@ -14,7 +15,7 @@ pub async fn inspect(url: &str) -> Result<BTreeMap<String, String>, String> {
     let server = Server::new(url).ok_or_else(|| BuildError::RedisUrl.to_string())?;
     let (address, info) = (format!("{server:?}"), redis::cmd("INFO"));
     let ask = async {
-        match server.connect().await? {
+        match connect(&server.info).await? {
             Connection::Single(mut single) => {
                 let text = info.query_async(&mut single).await?;
                 Ok(BTreeMap::from([(address.clone(), text)]))
@@ -22,6 +23,6 @@ pub async fn inspect(url: &str) -> Result<BTreeMap<String, String>, String> {
             Connection::Cluster(mut cluster) => info.query_async(&mut cluster).await,
         }
     };
-    let answer = by(Instant::now() + NEW_MAX, ask).await;
-    answer.map_err(|error| server.explain(&error))
+    let answer = by(Instant::now() + NEW_MAX, ask).await.flatten();
+    answer.map_err(|error| explain(&server.info, &error))
 }

@@ -19,9 +19,12 @@
 //! "Redis" in the guide says when to take Postgres instead, and what each fault of the server does.
 
 mod builder;
+mod connection;
+mod engine;
+mod floor;
 mod handler;
 mod inspect;
-mod rounds;
+mod keys;
 mod server;
 mod step;
 
@@ -30,8 +33,8 @@ pub use handler::Handler;
 #[doc(hidden)]
 pub use inspect::inspect;
 
+use self::engine::RedisEngine;
 use self::handler::Decoding;
-use self::rounds::Rounds;
 use self::server::Server;
 use crate::handler::body;
 use crate::handler::body::Decode;
@@ -76,12 +79,12 @@ impl RedisInbox {
         decode: Decode<T>,
         handler: impl Handler<T>,
     ) -> InboxService {
-        let rounds = Rounds {
+        let engine = RedisEngine {
             server: self.server,
             retention: self.retention,
             handler: Box::new(Decoding { decode, handler }),
         };
-        InboxService::new(self.settings, rounds)
+        InboxService::new(self.settings, engine)
     }
 }
 

@@ -1,49 +1,45 @@
-//! One connection to a server or a cluster, shared by all invocations of the process.
+//! A server or a cluster, shared by all invocations of the process: which connection a command takes, and when it is repeated.
+//!
+//! A command that fails is sent again on a newer connection. That one replaces the kept connection only when it has answered.
+//! So one silent node of a cluster does not cost us the connection to the others.
 
-use super::step::Answer;
+use super::connection::{Connection, NEW_MAX, by, connect, explain};
 use crate::error::Outage;
 use crate::process::connections::Connections;
-use futures_util::future::join_all;
-use redis::aio::MultiplexedConnection;
-use redis::cluster::ClusterClient;
-use redis::cluster_async::ClusterConnection;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
 use redis::io::tcp::TcpSettings;
-use redis::{
-    AsyncConnectionConfig, Client, Cmd, ConnectionAddr, ConnectionInfo, ErrorKind,
-    IntoConnectionInfo, RedisError, RedisResult,
-};
-use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use redis::{Cmd, ConnectionInfo, IntoConnectionInfo};
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use std::{fmt, io};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
-/// How long we wait for the answers on a kept connection. It may have died while the function was frozen.
+/// How long we wait for an answer on the kept connection. It may have died while the function was frozen.
 const KEPT_MAX: Duration = Duration::from_secs(1);
-/// How long we wait for a new connection and its first answers.
-pub(super) const NEW_MAX: Duration = Duration::from_secs(5);
-/// How long we wait for each node of a cluster. The client connects to all, and a silent one must not use up [`NEW_MAX`].
-const NODE_MAX: Duration = Duration::from_secs(1);
 /// How long we repeat a command that must not be given up lightly. A failover usually takes less.
 const INSIST_MAX: Duration = Duration::from_secs(30);
 /// The pause before a third attempt, and before each later one.
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct Server {
-    info: ConnectionInfo,
-    kept: Mutex<Option<Connection>>,
+    pub(super) info: ConnectionInfo,
+    state: Mutex<State>,
 }
 
+#[derive(Default)]
+struct State {
+    /// Takes the first attempt of each command.
+    kept: Option<Link>,
+    /// Takes the later attempts.
+    newest: Option<Link>,
+}
+
+/// A connection that may still be opening. All commands that need it wait for the same one.
 #[derive(Clone)]
-pub(super) enum Connection {
-    Single(MultiplexedConnection),
-    Cluster(ClusterConnection),
-}
-
-/// A command that does no harm if it arrives twice.
-pub(super) struct Request {
-    pub(super) command: Cmd,
-    /// Whether to go on after the second attempt.
-    pub(super) insists: bool,
+struct Link {
+    opened: Instant,
+    connection: Shared<BoxFuture<'static, Result<Connection, Outage>>>,
 }
 
 impl Server {
@@ -58,198 +54,96 @@ impl Server {
         }
         Some(Self {
             info: info.set_tcp_settings(TcpSettings::default().set_nodelay(true)),
-            kept: Mutex::default(),
+            state: Mutex::default(),
         })
     }
 
-    /// Sends all requests in one pipeline, and those that fail again on a new connection. The results are in their order.
-    /// There is also an outage if in the end the server could not be reached at all.
+    /// Sends a command that does no harm if it arrives twice. It gets two attempts, or more if it `insists`.
     pub(super) async fn send(
         &self,
-        requests: &[Request],
+        command: &Cmd,
+        insists: bool,
         until: Instant,
-    ) -> (Vec<Result<Answer, String>>, Option<Outage>) {
+    ) -> Result<String, Outage> {
         let until = until.min(Instant::now() + INSIST_MAX);
-        let mut texts = vec![Err(String::new()); requests.len()];
-        let mut open: Vec<_> = (0..requests.len()).collect();
-        let mut outage = None;
-        for attempt in 1.. {
-            let commands: Vec<_> = open.iter().map(|&it| &requests[it].command).collect();
-            let sent = self.attempt(&commands, until).await;
-            outage = sent.as_ref().err().cloned().map(Outage);
-            let sent = sent.unwrap_or_else(|reason| vec![Err(reason); open.len()]);
-            for (&index, text) in open.iter().zip(sent) {
-                texts[index] = text;
-            }
-            open.retain(|&it| texts[it].is_err());
-            if open.is_empty() {
-                break;
-            }
-            // It may lead to a server that has become a replica.
-            self.forget();
-            if attempt > 1 {
-                if !open.iter().any(|&it| requests[it].insists) || until <= Instant::now() + PAUSE {
-                    break;
-                }
-                sleep(PAUSE).await;
+        let mut last_attempt = None;
+        loop {
+            let link = self.link(last_attempt);
+            let is_retry = last_attempt.replace(Instant::now()).is_some();
+            let is_kept = !is_retry && link.connection.peek().is_some();
+            let wait = if is_kept { KEPT_MAX } else { NEW_MAX };
+            match self
+                .attempt(link, command, until.min(Instant::now() + wait))
+                .await
+            {
+                Err(_) if !is_retry && Instant::now() < until => {}
+                Err(_) if insists && Instant::now() + PAUSE < until => sleep(PAUSE).await,
+                result => return result,
             }
         }
-        let answers = texts.into_iter().map(|it| Ok(Answer::read(&it?)));
-        (answers.collect(), outage)
     }
 
-    async fn attempt(
-        &self,
-        commands: &[&Cmd],
-        until: Instant,
-    ) -> Result<Vec<Result<String, String>>, String> {
-        let kept = self.kept().clone();
-        let wait = if kept.is_some() { KEPT_MAX } else { NEW_MAX };
-        let until = until.min(Instant::now() + wait);
-        let answers = async {
-            let connection = match kept {
-                Some(connection) => connection,
-                None => by(until, self.connect()).await?,
-            };
-            connection.pipeline(commands, until).await
-        };
-        let answers = answers
-            .await
-            .map_err(|error| self.explain(&error))?
-            .into_iter();
-        let explained = answers.map(|answer| match answer {
-            Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-            // The key holds a list or the like. That is no outage.
-            Err(error) if error.code() == Some("WRONGTYPE") => Ok(String::new()),
-            Err(error) => Err(self.explain(&error)),
-        });
-        Ok(explained.collect())
-    }
-
-    pub(super) async fn connect(&self) -> RedisResult<Connection> {
-        if matches!(self.info.addr(), ConnectionAddr::TcpTls { .. }) {
-            // The client takes the process's provider, and panics if a program links two and has chosen none.
-            let _ = rustls::crypto::ring::default_provider().install_default();
+    async fn attempt(&self, link: Link, command: &Cmd, until: Instant) -> Result<String, Outage> {
+        let explained = |error| Outage(explain(&self.info, &error));
+        let connection = by(until, link.connection.clone()).await;
+        let connection = connection.map_err(explained)??;
+        let answer = by(until, connection.ask(command)).await;
+        let answer = answer.flatten().map_err(explained)?;
+        let mut state = self.state();
+        if state
+            .kept
+            .as_ref()
+            .is_some_and(|it| it.opened < link.opened)
+        {
+            state.kept = Some(link);
         }
-        let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(None)
-            .set_response_timeout(None);
-        let client = Client::open(self.info.clone())?;
-        let single = client.get_multiplexed_async_connection_with_config(&config);
-        let mut single = single.await?;
-        // ElastiCache forbids CONFIG, but not INFO. If the user may not ask, we assume a single server.
-        let info = redis::cmd("INFO").query_async::<String>(&mut single).await;
-        let info = info.unwrap_or_default();
-        let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
-        if field("maxmemory:") != Some("0") {
-            warn_if_it_evicts(field("maxmemory_policy:"));
-        }
-        let connection = match field("cluster_enabled:") {
-            Some("1") => {
-                let client = ClusterClient::builder([self.info.clone()])
-                    .tcp_settings(self.info.tcp_settings().clone())
-                    .connection_timeout(NODE_MAX)
-                    // Enough to follow a slot that moves. After other faults we repeat the command ourselves.
-                    .retries(2)
-                    .min_retry_wait(10)
-                    .max_retry_wait(100);
-                Connection::Cluster(client.build()?.get_async_connection().await?)
-            }
-            _ => Connection::Single(single),
-        };
-        *self.kept() = Some(connection.clone());
-        Ok(connection)
+        Ok(answer)
     }
 
-    pub(super) fn explain(&self, error: &RedisError) -> String {
-        let fix = match error.code() {
-            Some("OOM") => "; give it more memory, or keep keys for a shorter time",
-            Some("READONLY") => "; take the primary's endpoint",
-            Some("NOPERM" | "MOVED") => {
-                "; the user needs EVAL, GET, SET and DEL on `lambda-inbox|*`, INFO, PING and CLUSTER SLOTS, and SELECT if the URL names a database"
-            }
-            Some("NOAUTH") => "; the URL needs a password",
-            _ if error.kind() == ErrorKind::AuthenticationFailed => {
-                "; check the URL's user and password"
-            }
-            _ if error.is_timeout() => {
-                "; check the security groups (Serverless has ports 6379 and 6380), and that the URL begins with rediss:// if \
-                 the server wants TLS"
-            }
-            _ if error.is_io_error() => {
-                "; check the address, that the URL begins with rediss:// if the server wants TLS, and that the system or \
-                 SSL_CERT_FILE has its certificate authority"
-            }
-            _ => "",
+    /// The connection for an attempt. A retry needs one that is still opening, or was opened after its last attempt began. An older
+    /// one may be dead too, or lead to a server that has become a replica.
+    fn link(&self, last_attempt: Option<Instant>) -> Link {
+        let mut state = self.state();
+        let is_usable = |link: &Link| match (link.connection.peek(), last_attempt) {
+            (None, _) => link.opened.elapsed() < NEW_MAX,
+            (Some(connection), None) => connection.is_ok(),
+            (Some(_), Some(began)) => began < link.opened,
         };
-        format!("Redis at {} cannot be used: {error}{fix}", self.info.addr())
+        let slot = match last_attempt {
+            None => &mut state.kept,
+            Some(_) => &mut state.newest,
+        };
+        let link = slot.take().filter(is_usable).unwrap_or_else(|| self.open());
+        slot.insert(link).clone()
     }
 
-    fn kept(&self) -> MutexGuard<'_, Option<Connection>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn open(&self) -> Link {
+        let (info, opened) = (self.info.clone(), Instant::now());
+        let connection = async move {
+            let connection = by(opened + NEW_MAX, connect(&info)).await.flatten();
+            connection.map_err(|error| Outage(explain(&info, &error)))
+        };
+        let connection = connection.boxed().shared();
+        Link { opened, connection }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Connections for Server {
     fn forget(&self) {
-        *self.kept() = None;
+        *self.state() = State::default();
     }
 
     #[cfg(feature = "poll")]
-    fn check(&self, until: Instant) -> futures_util::future::BoxFuture<'_, Result<(), String>> {
+    fn check(&self, until: Instant) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             // With an argument, the answer is a string of bytes, as the script's is.
-            let answers = self.attempt(&[redis::cmd("PING").arg("ok")], until).await?;
-            answers.into_iter().try_for_each(|answer| answer.map(drop))
+            let answer = self.send(redis::cmd("PING").arg("ok"), false, until).await;
+            answer.map(drop).map_err(|Outage(reason)| reason)
         })
-    }
-}
-
-impl Connection {
-    async fn pipeline(
-        self,
-        commands: &[&Cmd],
-        until: Instant,
-    ) -> RedisResult<Vec<RedisResult<Vec<u8>>>> {
-        match self {
-            Self::Single(mut single) => {
-                let mut pipeline = redis::pipe();
-                for &command in commands {
-                    pipeline.add_command(command.clone());
-                }
-                by(until, pipeline.ignore_errors().query_async(&mut single)).await
-            }
-            // A cluster's pipeline takes the keys of one slot only. Commands that are sent at once are pipelined for each node.
-            Self::Cluster(cluster) => {
-                let sent = commands.iter().map(|command| {
-                    let mut cluster = cluster.clone();
-                    // Each has its own limit, so that a silent node does not cost the answers of the others.
-                    async move { by(until, command.query_async(&mut cluster)).await }
-                });
-                Ok(join_all(sent).await)
-            }
-        }
-    }
-}
-
-/// Waits for an answer until then.
-pub(super) async fn by<T>(
-    until: Instant,
-    answer: impl Future<Output = RedisResult<T>>,
-) -> RedisResult<T> {
-    let late = |_| io::Error::new(io::ErrorKind::TimedOut, "it did not answer in time");
-    timeout_at(until, answer).await.map_err(late)?
-}
-
-fn warn_if_it_evicts(policy: Option<&str>) {
-    static SAID: Once = Once::new();
-    if let Some(policy) = policy.filter(|it| *it != "noeviction") {
-        SAID.call_once(|| {
-            tracing::warn!(
-                policy,
-                "Redis drops keys if its memory is full, and their messages can run again: set maxmemory-policy to noeviction"
-            );
-        });
     }
 }
 

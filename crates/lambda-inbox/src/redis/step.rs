@@ -1,9 +1,9 @@
-//! What a key holds, and the three things that we do to it. The packages for Node and Python do the same.
+//! What a key holds, and what we do to it. The packages for Node and Python write the same.
 //!
 //! A key holds `claim:<token>` while a handler may run, and `done:<fingerprint>` afterwards. Both expire. We give the times
 //! as durations, so the function's clock and the server's need not agree.
 //!
-//! Each step is one call of `step.lua`: it replaces the value if that is our claim or if there is none, and otherwise returns it.
+//! Each step that writes is one call of `step.lua`: it replaces the value if that is our claim or if there is none, and otherwise returns it.
 //! So any step can be sent again. The script deletes before it writes a mark, because a full server refuses a script's
 //! first write only, and never a DEL. It is sent in full, because a new primary may not know it by its hash.
 
@@ -15,6 +15,8 @@ const SCRIPT: &str = include_str!("step.lua");
 
 #[derive(Clone, Copy)]
 pub(super) enum Step {
+    /// Changes nothing. An empty key is [`Answer::Foreign`] then.
+    Read,
     /// Takes the key for this long, or renews our claim.
     Claim(Duration),
     /// Marks the message as done, and keeps the key for this long.
@@ -37,6 +39,7 @@ impl Step {
     pub(super) fn command(self, entry: &Entry, token: &str) -> Cmd {
         let claim = format!("claim:{token}");
         let (value, time) = match self {
+            Self::Read => return Cmd::get(name(entry)),
             Self::Claim(time) => (claim.clone(), time),
             Self::Mark(time) => {
                 let fingerprint = hex::encode(entry.fingerprint.as_bytes());

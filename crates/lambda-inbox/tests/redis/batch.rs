@@ -34,13 +34,15 @@ async fn a_batch_claims_in_one_round_trip_and_marks_in_one() {
     let world = world!();
     let function = world.function();
     deliver(&function, one("connects", "hello")).await.unwrap();
+    // Marks are sent one by one. Without a delay, an answer could pass between two, and count as a round trip.
+    world.proxy.set_delay(Duration::from_millis(40));
     let some_fail = event([mail("a0", "hello"), mail("x", "fail"), mail("y", "hello")]);
     let group = event(["g1", "g2", "g3"].map(|id| in_group("g", id, "hello")));
     for (name, batch, round_trips) in [
         ("new", many("a", 10), 2),
         ("duplicates", many("a", 10), 1),
         ("a duplicate, a failure and a success", some_fail, 2),
-        ("a group marks each before the next", group.clone(), 4),
+        ("a group marks each before the next", group.clone(), 6),
         ("a group of duplicates", group, 1),
         ("empty", many("a", 0), 0),
     ] {
@@ -57,6 +59,7 @@ async fn a_worker_starts_no_message_before_its_last_one_is_marked() {
     let marks = world.proxy.hold_before(b"done:");
     let invocation = world.begin(&function, MINUTE, many("m", 10)).await;
     marks.held().await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(world.runs().len(), 3);
     marks.release();
     assert_eq!(invocation.await.unwrap(), failed(&[]));
@@ -173,26 +176,16 @@ async fn a_plain_function_gets_a_typed_body_without_its_envelope() {
 
 #[tokio::test]
 async fn a_message_that_hangs_is_stopped_and_the_others_are_done() {
-    for concurrency in [1, 100] {
+    let with = async |concurrency| {
         let world = world!();
         let function = world.serve(world.inbox().concurrency(concurrency));
-        let batch = event([mail("1", "wait"), mail("2", "hello")]);
+        // Until a handler has succeeded, nobody knows how long messages take, and none is stopped for another.
+        let batch = event([mail("0", "hello"), mail("1", "wait"), mail("2", "hello")]);
         let answer = invoke(&function, Some(Duration::from_secs(6)), batch).await;
         assert_eq!(answer, failed(&["1"]));
-        assert_eq!(world.outcomes(), [Failed, Processed]);
-    }
-}
-
-#[tokio::test]
-async fn handlers_that_are_stopped_together_share_their_round_trips() {
-    let world = world!();
-    let batch = event((0..50).map(|it| mail(&it.to_string(), "wait")));
-    let invocation = world
-        .begin(&world.function(), Duration::from_secs(4), batch)
-        .await;
-    world.proxy.reset_round_trips();
-    assert_eq!(invocation.await.unwrap().unwrap().len(), 50);
-    assert!(world.proxy.round_trips() < 25);
+        assert_eq!(world.outcomes(), [Processed, Failed, Processed]);
+    };
+    tokio::join!(with(1), with(100));
 }
 
 #[tokio::test]

@@ -79,12 +79,11 @@ async fn a_late_failure_does_not_take_a_mark_away() {
 }
 
 #[tokio::test]
-async fn a_message_that_has_waited_for_its_turn_runs_only_if_it_still_has_its_claim() {
+async fn a_message_that_has_waited_for_its_turn_runs_only_if_no_other_delivery_has_done_it() {
     let world = world!();
     let function = world.serve(world.inbox().concurrency(1));
     let batch = event([mail("1", "wait"), mail("2", "hello")]);
     let invocation = world.begin(&function, MINUTE, batch).await;
-    assert_eq!(world.ask(&["DEL", &key("2")]).await, "1");
     deliver(&world.function(), one("2", "hello")).await.unwrap();
     world.open_gate();
     assert_eq!(invocation.await.unwrap(), failed(&[]));

@@ -1,18 +1,10 @@
-//! Passwords, TLS, clusters and variables.
+//! Passwords, TLS and variables.
 
 use crate::support::*;
-use lambda_inbox::Outcome::Duplicate;
 use lambda_inbox::redis::RedisInbox;
-use lambda_inbox_testkit::redis::Redis;
 use lambda_inbox_testkit::tls::Authority;
-use std::net::TcpListener;
 
 const URL: &str = "LAMBDA_INBOX_REDIS_URL";
-
-fn free_port() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port().to_string()
-}
 
 /// Runs the example with one message, and returns all that it prints.
 async fn example(variables: &[(&str, &str)]) -> String {
@@ -169,64 +161,5 @@ async fn with_tls_the_server_must_prove_who_it_is() {
         let url = format!("{scheme}://127.0.0.1:{port}");
         let said = example(&[(URL, &url), ("SSL_CERT_FILE", trusted)]).await;
         assert!(said.contains(text), "{said}");
-    }
-}
-
-#[tokio::test]
-async fn a_cluster_is_recognised_and_each_node_has_its_own_keys() {
-    let (bus, other_bus) = (free_port(), free_port());
-    let world = world!("--cluster-enabled", "yes", "--cluster-port", &bus);
-    let arguments = ["--cluster-enabled", "yes", "--cluster-port", &other_bus];
-    let other = Redis::start_with(&arguments, &[]).await.unwrap();
-    world.ask(&["CLUSTER", "ADDSLOTSRANGE", "0", "8191"]).await;
-    other
-        .ask(&["CLUSTER", "ADDSLOTSRANGE", "8192", "16383"])
-        .await
-        .unwrap();
-    world
-        .ask(&[
-            "CLUSTER",
-            "MEET",
-            "127.0.0.1",
-            &other.port().to_string(),
-            &other_bus,
-        ])
-        .await;
-    for node in [&world.redis, &other] {
-        let info = async || node.ask(&["CLUSTER", "INFO"]).await.unwrap().unwrap();
-        until(async || info().await.contains("cluster_state:ok")).await;
-    }
-    let function = world.serve(world.inbox_at(&world.redis.url()));
-    assert_eq!(deliver(&function, many("m", 50)).await, failed(&[]));
-    world.reports();
-    let function = world.serve(world.inbox_at(&other.url()));
-    assert_eq!(deliver(&function, many("m", 50)).await, failed(&[]));
-    assert_eq!(world.outcomes(), [Duplicate; 50]);
-    assert!((1..50).contains(&world.ask(&["DBSIZE"]).await.parse().unwrap()));
-
-    // The second copy's claim must not overtake the first one's mark.
-    let copies = lambda_inbox_testkit::event::event(vec![mail("copy", "hello"); 5]);
-    assert_eq!(deliver(&function, copies).await, failed(&[]));
-    assert_eq!(world.runs().len(), 51);
-
-    // A node that is silent, and then gone, holds up only its own keys.
-    let function = world.serve(world.inbox_at(&world.redis.url()).concurrency(50));
-    let info = other.ask(&["INFO", "server"]).await.unwrap().unwrap();
-    let process = info
-        .lines()
-        .find_map(|it| it.strip_prefix("process_id:"))
-        .unwrap();
-    world
-        .ask(&["CONFIG", "SET", "cluster-require-full-coverage", "no"])
-        .await;
-    for signal in ["STOP", "KILL"] {
-        let kill = std::process::Command::new("sh")
-            .args(["-c", r#"kill -s "$0" "$1""#, signal, process])
-            .status();
-        assert!(kill.unwrap().success());
-        world.ask(&["FLUSHALL"]).await;
-        let back = deliver(&function, many(signal, 20)).await.unwrap().len();
-        assert!((1..20).contains(&back), "{signal}: {back}");
-        assert_eq!(world.ask(&["DBSIZE"]).await, (20 - back).to_string());
     }
 }

@@ -5,6 +5,7 @@ use lambda_inbox::Outcome::*;
 use lambda_inbox_testkit::event::event;
 use lambda_inbox_testkit::redis::Redis;
 use std::time::{Duration, SystemTime};
+use tokio::time::sleep;
 
 #[tokio::test]
 async fn a_lost_request_or_answer_is_repeated_and_nothing_runs_twice() {
@@ -34,6 +35,17 @@ async fn a_kept_connection_that_has_died_silently_costs_no_delivery() {
 }
 
 #[tokio::test]
+async fn all_messages_share_the_connection_that_replaces_a_closed_one() {
+    let world = world!();
+    let function = world.function();
+    deliver(&function, one("1", "hello")).await.unwrap();
+    world.proxy.cut();
+    sleep(Duration::from_millis(50)).await;
+    assert_eq!(deliver(&function, many("m", 30)).await, failed(&[]));
+    assert_eq!(world.proxy.connections(), 2);
+}
+
+#[tokio::test]
 async fn without_a_server_nothing_runs_and_the_invocation_fails() {
     let world = world!();
     let function = world.serve(world.inbox().concurrency(1));
@@ -45,6 +57,21 @@ async fn without_a_server_nothing_runs_and_the_invocation_fails() {
     world.proxy.refuse(false);
     assert_eq!(deliver(&function, many("m", 3)).await, failed(&[]));
     assert_eq!(world.runs().len(), 3);
+}
+
+#[tokio::test]
+async fn if_the_server_goes_away_the_messages_that_wait_do_not_each_try_to_connect() {
+    let world = world!();
+    let function = world.serve(world.inbox().concurrency(1));
+    let batch = event((0..50).map(|it| mail(&it.to_string(), "wait, fail")));
+    let invocation = world.begin(&function, MINUTE, batch).await;
+    world.proxy.refuse(true);
+    world.proxy.cut();
+    world.open_gate();
+    let error = invocation.await.unwrap().unwrap_err();
+    assert!(error.contains("Redis at 127.0.0.1"), "{error}");
+    assert_eq!(world.runs(), ["0"]);
+    assert!(world.proxy.connections() < 10);
 }
 
 #[tokio::test]

@@ -14,6 +14,8 @@ macro_rules! world {
 
 mod batch;
 mod claims;
+mod cluster;
 mod connecting;
 mod faults;
 mod support;
+mod time;

@@ -7,6 +7,7 @@ use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::proxy::Proxy;
 use lambda_inbox_testkit::redis::Redis;
 use serde_json::Value;
+use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 use tokio::sync::Semaphore;
@@ -42,10 +43,16 @@ impl Handler<String> for Mailer {
         if message.body.starts_with("wait") {
             self.gate.acquire().await?.forget();
         }
+        if let Some(time) = message.body.strip_suffix(" ms") {
+            sleep(Duration::from_millis(time.parse()?)).await;
+        }
         match message.body.trim_start_matches("wait, ") {
             "fail" => Err("the mail server is down".into()),
             "poison" => Err(HandlerError::permanent("there is no such address")),
             "panic" => panic!("a bug"),
+            "block" => loop {
+                std::thread::park();
+            },
             _ => Ok(()),
         }
     }
@@ -131,6 +138,11 @@ impl World {
     pub(crate) async fn life(&self, id: &str) -> Duration {
         Duration::from_millis(self.ask(&["PTTL", &key(id)]).await.parse().unwrap())
     }
+}
+
+pub(crate) fn free_port() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.local_addr().unwrap().port().to_string()
 }
 
 pub(crate) fn key(id: &str) -> String {
