@@ -22,6 +22,8 @@ class Patience(WithJournal):
 
     def test_a_message_that_never_starts_is_parked_before_its_broker_gives_it_up(self):
         def check(consumer):
+            # The driver's import must not count against so short a timeout.
+            self.succeeds(consumer, WAKE_UP)
             for _ in range(4):
                 self.fails(consumer, activemq("m1"), seconds=0.5)
             self.succeeds(consumer, activemq("m1"), seconds=0.5)

@@ -125,7 +125,7 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None) -> 
         if not grace:
             stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
             raise stops[-1]
-        signal.setitimer(signal.ITIMER_REAL, grace)
+        signal.setitimer(signal.ITIMER_REAL, grace, GRACE if repeats_in else 0)
         grace = 0
 
     before = signal.signal(signal.SIGALRM, stop)

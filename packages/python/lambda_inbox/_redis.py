@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from ._batch import Function
 from ._deadline import Stopped, _stopped_after, clean_up_after
+from ._driver import _finish
 from ._fingerprint import agrees
 from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE, end_process
 from ._item import Record
@@ -244,11 +245,16 @@ class _Run:
 def _call(function: Callable[[], Any], seconds: float) -> tuple[Any, BaseException | None]:
     """Calls the handler or the client, and awaits the result if it can be awaited. The error is `Stopped` if we have stopped it."""
     until, result, error, stops = time.monotonic() + seconds, None, None, list[Stopped]()
+
+    async def call() -> Any:
+        value = function()
+        return _await(value, until - time.monotonic(), stops) if inspect.isawaitable(value) else value
+
+    work = call()
     try:
-        with _stopped_after(seconds, GRACE) as stops:
-            result = function()
-            if inspect.isawaitable(result):
-                result = _await(result, until - time.monotonic(), stops)
+        # The signal repeats, because Python drops an exception that lands in a finalizer.
+        with _stopped_after(seconds, GRACE, repeats_in=work) as stops:
+            result = _finish(work)
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the handler returned work that has not run: is an await missing, or does it have a yield?")
     except BaseException as raised:
@@ -272,6 +278,8 @@ def _await(work: Any, seconds: float, stops: list[Stopped]) -> Any:
         return loop.run_until_complete(task)
     finally:
         timer.cancel()
+        # The signal may have ended the loop before the timer ran.
+        task.cancel()
 
 
 def _explain(message: Message, claim: _Claim | None) -> tuple[str, int, str]:

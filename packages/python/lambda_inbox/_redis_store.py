@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 import time
@@ -71,14 +72,17 @@ class Store:
             # A client for asyncio learns its nodes only at its first use.
             self._call(lambda: self._client.initialize(), self._patience())
         insists, until = is_last or not self._is_cluster, min(time.monotonic() + INSIST, self._ends - RESERVE / 2)
-        missing, tries, problems = [it for it in steps if self.is_usable(it[0]) or (insists and _is_mark(it))], 0, {}
-        while missing and (tries == 0 or (time.monotonic() < until and (tries == 1 or (insists and any(map(_is_mark, missing)))))):
-            time.sleep(PAUSE if tries > 1 else 0)
+        missing = [it for it in steps if self.is_usable(it[0]) or (insists and _is_mark(it))]
+        for tries in itertools.count(1):
             nodes: dict[str | None, list[Step]] = {}
             for step in missing:
                 nodes.setdefault(self._node_of(step[0]), []).append(step)
             problems = {node: why for node in sorted(nodes, key=self.problems.__contains__) if (why := self._send(nodes[node], answers))}
-            missing, tries = [it for it in missing if it not in answers], tries + 1
+            missing, pause = [it for it in missing if it not in answers], PAUSE if tries > 1 else 0
+            goes_on = bool(missing) if tries == 1 else insists and any(map(_is_mark, missing))
+            if not goes_on or time.monotonic() + pause >= until:
+                break
+            time.sleep(pause)
         self.problems.update(problems)
         return [answers.get(it) for it in steps]
 
@@ -88,8 +92,9 @@ class Store:
         A client for asyncio is stopped only where it waits, and then closes the connection itself."""
         if hasattr(self._client, "__aenter__"):
             return
-        for client in [node.redis_connection for node in self._client.get_nodes()] if self._is_cluster else [self._client]:
+        for it in self._client.get_nodes() if self._is_cluster else [self._client]:
             with suppress(Exception):
+                client = getattr(it, "redis_connection", None) or getattr(it, "valkey_connection", it)
                 client.connection_pool.disconnect(inuse_connections=False)
 
     def _send(self, steps: list[Step], answers: dict[Step, str]) -> str | None:

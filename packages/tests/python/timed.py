@@ -1,0 +1,63 @@
+"""Like consumer.py, in the form that the command line names, and with a pool of one. A body says how many seconds its handler takes,
+and whether it blocks the event loop."""
+
+import asyncio
+import json
+import logging
+import os
+import sys
+import time
+
+import asyncpg
+from lambda_inbox import create_inbox, exactly_once
+
+form, options, pools = sys.argv[1], json.loads(sys.argv[2]), []
+logging.basicConfig(format="%(message)s")
+
+
+async def pool():
+    if not pools:
+        pools.append(await asyncpg.create_pool(os.environ["DATABASE_URL"], min_size=1, max_size=1))
+    return pools[0]
+
+
+async def work(id, body, connection):
+    await connection.execute("INSERT INTO effect VALUES ($1)", id)
+    if body.get("blocks"):
+        time.sleep(60)  # noqa: ASYNC251
+    await asyncio.sleep(body.get("takes", 0))
+
+
+async def query(sql):
+    return await (await pool()).fetchval(sql)
+
+
+async def book(record, claim):
+    async with (await pool()).acquire() as connection, connection.transaction():
+        await claim(connection.fetchval)
+        await work(record["messageId"], json.loads(record["body"]), connection)
+
+
+async def handle(message, tx):
+    await work(message.id, message.body, tx)
+
+
+class Context:
+    def __init__(self, seconds):
+        self.ends = time.monotonic() + seconds
+
+    def get_remaining_time_in_millis(self):
+        return 1000 * (self.ends - time.monotonic())
+
+
+if form == "short":
+    consume = create_inbox("payments", pool, logger=logging.getLogger(), **options).handler(handle)
+else:
+    consume = exactly_once("payments", query, **options)(book)
+for line in sys.stdin:
+    delivery = json.loads(line)
+    try:
+        answer = consume(delivery["event"], Context(delivery["seconds"]))
+    except Exception as error:  # noqa: BLE001 - Lambda reports any error
+        answer = {"error": f"{type(error).__name__}: {error}"}
+    print(json.dumps(answer), flush=True)
