@@ -11,8 +11,13 @@ from support import Consumer, Database, record
 
 FORMS = [(language, form) for language in ("node", "python") for form in ("short", "released")]
 
-# The handlers have one of these two seconds. A slow one needs more than half of that.
-TIMEOUT, SLOW = 2, '{"takes": 0.6}'
+# A function's timeout in seconds, of which the handlers get all but one. The short one is for tests that need many invocations.
+SHORT, LONG = 2, 4
+
+
+def slow(timeout):
+    """A body whose handler needs more than half of the time."""
+    return json.dumps({"takes": 0.6 * (timeout - 1)})
 
 
 def ids(*records):
@@ -27,14 +32,18 @@ class Lambda:
     """Runs timed.js or timed.py. It ends a process that overruns its timeout, and then starts another."""
 
     def __init__(self, package, url, pool=3, **options):
-        self.arguments, self.pool, self.consumer = (*package, url, options), pool, None
+        self.arguments, self.pool = (*package, url, options), pool
+        self.start()
 
-    def invoke(self, event, seconds=TIMEOUT):
+    def start(self):
+        self.consumer = Consumer(*self.arguments, function="payments", program="timed", variables={"POOL": str(self.pool)})
+        # The start of the process must not count against the first timeout.
+        self.consumer.deliver([record("{}")])
+
+    def invoke(self, event, seconds):
         """Returns None if the process has ended."""
         if not self.consumer:
-            self.consumer = Consumer(*self.arguments, function="payments", program="timed", variables={"POOL": str(self.pool)})
-            # The start of the process must not count against the first timeout.
-            self.consumer.deliver([record("{}")])
+            self.start()
         timeout = threading.Timer(seconds + 0.5, self.consumer.process.kill)
         timeout.start()
         answer = self.consumer.invoke(event, seconds)
@@ -43,16 +52,16 @@ class Lambda:
             self.stop()
         return answer
 
-    def deliver(self, records, seconds=TIMEOUT):
+    def deliver(self, records, seconds):
         """Returns the ids that go back to the queue."""
         answer = self.invoke({"Records": records}, seconds) or {}
         return [it["itemIdentifier"] for it in answer["batchItemFailures"]] if "batchItemFailures" in answer else ids(*records)
 
-    def dead_letters(self, records, receives, bad=None):
+    def dead_letters(self, records, receives, seconds, bad=None):
         """Delivers what comes back in one batch, as a quiet queue does. Returns the ids of the good messages that are left."""
         for count in range(1, receives + 1):
             if records not in ([], [bad]):
-                back = self.deliver(at_receive(count, *records))
+                back = self.deliver(at_receive(count, *records), seconds)
                 records = [it for it in records if it["messageId"] in back]
         return ids(*(it for it in records if it is not bad))
 
@@ -72,11 +81,14 @@ class Time(unittest.TestCase):
     def start(self, package, **options):
         function = Lambda(package, self.database.url, **options)
         self.addCleanup(function.stop)
+        # Starting the other processes must not slow this one's handlers.
+        self.all_started.wait(120)
         return function
 
     def each(self, *checks):
         """Runs the checks side by side, because most of their time is spent waiting."""
         cases = [(check, package) for check in checks for package in FORMS]
+        self.all_started = threading.Barrier(len(cases))
         with ThreadPoolExecutor(len(cases)) as pool:
             for name, result in [((check.__name__, *package), pool.submit(check, package)) for check, package in cases]:
                 with self.subTest(name):
@@ -89,19 +101,19 @@ class Time(unittest.TestCase):
         self.each(self.slow_group, self.slow_queue, self.slow_stream, self.blocker, self.pool_of_one)
 
     def slow_group(self, package):
-        group = [record(SLOW, "a") for _ in range(3)]
-        self.assertEqual(self.start(package).dead_letters(group, receives=5), [])
+        group = [record(slow(LONG), "a") for _ in range(3)]
+        self.assertEqual(self.start(package).dead_letters(group, receives=5, seconds=LONG), [])
         self.assertCountEqual(self.booked(ids(*group)), ids(*group))
 
     def slow_queue(self, package):
-        batch = [record(SLOW) for _ in range(3)]
-        self.assertEqual(self.start(package).dead_letters(batch, receives=21), [])
+        batch = [record(slow(SHORT)) for _ in range(3)]
+        self.assertEqual(self.start(package).dead_letters(batch, receives=21, seconds=SHORT), [])
         self.assertCountEqual(self.booked(ids(*batch)), ids(*batch))
 
     def slow_stream(self, package):
         function, names = self.start(package), [str(uuid.uuid4()) for _ in range(2)]
-        event = kinesis(*((name, name, SLOW) for name in names))
-        self.assertTrue(any(function.invoke(event) == {"batchItemFailures": []} for _ in range(21)))
+        event = kinesis(*((name, name, slow(SHORT)) for name in names))
+        self.assertTrue(any(function.invoke(event, SHORT) == {"batchItemFailures": []} for _ in range(21)))
         # A parked record would have no effect.
         self.assertCountEqual(self.booked(names), names)
 
@@ -113,7 +125,7 @@ class Time(unittest.TestCase):
 
     def among_nine(self, function, bad):
         good = [record("{}") for _ in range(9)]
-        self.assertEqual(function.dead_letters([*good[:4], bad, *good[4:]], receives=5, bad=bad), [])
+        self.assertEqual(function.dead_letters([*good[:4], bad, *good[4:]], receives=5, seconds=LONG, bad=bad), [])
         self.assertCountEqual(self.booked(ids(bad, *good)), ids(*good))
 
     def test_only_a_finished_message_at_its_third_receive_holds_others(self):
