@@ -46,6 +46,17 @@ class Server:
         self.folder.cleanup()
 
 
+def start_cluster(keep):
+    """Two nodes, of which the first has the slots below 8192. `keep` gets each, and returns it."""
+    bus = [str(free_port()) for _ in range(2)]
+    nodes = [keep(Server("--cluster-enabled", "yes", "--cluster-port", port)) for port in bus]
+    for number, node in enumerate(nodes):
+        node.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 8192 * number, 8192 * number + 8191)
+    nodes[0].client.execute_command("CLUSTER", "MEET", "127.0.0.1", nodes[1].port, bus[1])
+    wait_until(lambda: all(node.client.cluster("INFO")["cluster_state"] == "ok" for node in nodes))
+    return nodes
+
+
 class Proxy:
     """Counts the scripts that a client sends. With that count, `decide` says what happens to the bytes that have arrived:
 

@@ -9,7 +9,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from redis_mailer import ASYNCIO, NODE, PYTHON, WithRedis, ids, key, states
-from redis_support import Proxy, Server, free_port, wait_until
+from redis_support import Proxy, Server, start_cluster, wait_until
 from support import ROOT, record
 
 CLIENTS = [NODE, ("node", "redis"), PYTHON, ASYNCIO]
@@ -37,12 +37,7 @@ class OnRedis(WithRedis):
         self.each(CLIENTS + MORE_CLIENTS, lambda package: self.check_the_usual(self.start(package)))
 
     def test_clients_for_clusters_do_the_same(self):
-        bus = [str(free_port()) for _ in range(2)]
-        nodes = [self.keep(Server("--cluster-enabled", "yes", "--cluster-port", port)) for port in bus]
-        for number, node in enumerate(nodes):
-            node.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 8192 * number, 8192 * number + 8191)
-        nodes[0].client.execute_command("CLUSTER", "MEET", "127.0.0.1", nodes[1].port, bus[1])
-        wait_until(lambda: all(node.client.cluster("INFO")["cluster_state"] == "ok" for node in nodes))
+        nodes = start_cluster(self.keep)
         self.each(CLUSTER_CLIENTS, lambda package: self.check_the_usual(self.start(package, nodes[0].url)))
         self.assertTrue(all(node.client.dbsize() for node in nodes))
 

@@ -24,6 +24,7 @@ async function send({ messageId, body }, idempotencyKey) {
   if (body === 'fails') throw new Error('the mailbox is full');
   if (body === 'dies') process.kill(process.pid, 'SIGKILL');
   if (body.startsWith('{')) JSON.parse(body);
+  if (body.startsWith('takes')) await sleep(1000 * body.split(' ')[1]);
   if (body.startsWith('hangs')) await new Promise(() => {});
   while (body === 'waits' && !existsSync(`${SENT}.go`)) await sleep(10);
 }

@@ -37,6 +37,8 @@ def send(record, idempotency_key):
         os.kill(os.getpid(), signal.SIGKILL)
     if body.startswith("{"):
         json.loads(body)
+    if body.startswith("takes"):
+        time.sleep(float(body.split()[1]))
     if body == "hangs":
         time.sleep(60)
     if body == "hangs and catches":
