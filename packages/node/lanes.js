@@ -38,8 +38,8 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
   /** @type {(message: Message, longestSuccess?: number) => number | undefined} */
   const limitOf = (message, longestSuccess = progress.longestSuccess) => {
     const given = { ...rule, ...progress, longestSuccess, elapsed: time - (ends - Date.now()), receives: receivesOf(message) };
-    // If we cannot give a handler up, it gets all the time, as if nobody waited.
-    return turnOf({ ...given, waiting: guard?.isUnsafe ? 0 : waiting });
+    // If we cannot give a handler up, it starts only if it can finish, and it gets all the time, as if nobody waited.
+    return turnOf(guard?.isUnsafe ? { ...given, waiting: 0, isPatient: true } : { ...given, waiting });
   };
 
   /** The longest success, if the handler that began then has succeeded. @param {number} began */
