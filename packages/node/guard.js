@@ -58,8 +58,7 @@ class Guard {
 
   /** @type {(sql: string, ends: number) => Promise<unknown>} */
   async query(sql, ends) {
-    const left = ends - Date.now();
-    return this.notice(await within(Math.max(left - RESERVE_MS / 2, left / 2), this.#query(sql)));
+    return this.notice(await within(Math.max(ends - RESERVE_MS / 2 - Date.now(), RESERVE_MS / 2), this.#query(sql)));
   }
 
   /** Recognises version 3 of postgres.js by a result. Version 4 has these properties on the prototype. @param {unknown} result */

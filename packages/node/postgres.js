@@ -139,7 +139,9 @@ async function canCompareBodies(invocation) {
 async function insist(invocation, sql, fix) {
   try {
     return first(await invocation.query(sql));
-  } catch {
+  } catch (error) {
+    // With exactlyOnce, the question has had all the time that was left.
+    if (error instanceof Late && !invocation.runsTransactions) giveUp(invocation, error);
     await invocation.rollBack();
     try {
       return first(await invocation.query(sql));

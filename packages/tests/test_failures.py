@@ -9,9 +9,9 @@ from events import PLAIN, WithJournal, encode, kinesis, rabbitmq
 
 class Stopped(WithJournal):
     def after_two_failures(self, body):
-        """An event whose first record is parked if it fails once more. With four seconds, its handler is stopped after two."""
-        event = kinesis(("a1", "a", body), ("a2", "a", ""))
-        self.refuse("a1")
+        """An event whose record a1 is parked if it fails once more. It runs first, and with four seconds it is stopped after two for b1."""
+        event = kinesis(("b1", "b", ""), ("a1", "a", body), ("a2", "a", ""))
+        self.refuse("a1", "b1")
         other = self.start("python", "psycopg")
         for _ in range(2):
             self.fails(other, event)
@@ -21,7 +21,7 @@ class Stopped(WithJournal):
     def test_a_stopped_handler_in_node_cannot_claim_after_its_group_has_gone_on(self):
         self.succeeds(self.start("node", "pg", patience="0"), self.after_two_failures("claims late"), seconds=4)
         time.sleep(1)
-        self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
+        self.assertEqual((self.booked(), self.rows()), (["a2", "b1"], [("a1", "parked", 3)]))
 
     def test_on_lambda_node_ends_with_a_stopped_handler_that_could_still_commit(self):
         event = self.after_two_failures("has many queries")
@@ -29,15 +29,15 @@ class Stopped(WithJournal):
         answer = consumer.invoke(event, seconds=4)
         self.succeeds(self.start("node", "pg"), event)
         time.sleep(1.5)
-        self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
+        self.assertEqual((self.booked(), self.rows()), (["b1", "a2"], [("a1", "parked", 3)]))
         self.assertIsNone(answer)
         self.assertIn("a stopped handler could still commit", consumer.logged())
 
     def test_a_stopped_handler_in_node_that_commits_during_the_batch_is_not_parked(self):
         event = self.after_two_failures("has many queries")
-        # These keep the batch running for a second after the first was stopped.
-        event["Records"] += kinesis(("b1", "b", ""), ("b2", "b", "hangs"))["Records"]
-        self.fails(self.start("node", "pg", {"concurrency": 2}, patience="0", function="payments"), event, seconds=5)
+        # This keeps the batch running for a second after the first was stopped.
+        event["Records"] += kinesis(("b2", "b", "hangs"))["Records"]
+        self.fails(self.start("node", "pg", patience="0", function="payments"), event, seconds=5)
         self.assertEqual((self.booked(), self.rows()), (["b1", "a1"], [("b2", "failing", 1)]))
 
     def test_a_slow_query_of_psycopg2_is_noted_before_the_function_times_out(self):

@@ -142,9 +142,9 @@ class OnRedis(WithRedis):
 
     def test_a_handler_that_returns_after_its_share_of_the_time_is_marked(self):
         def check(package):
-            # Its share is 2 s.
-            mailer, batch = self.start(package), [record("is late"), record(), record()]
-            self.assertEqual(mailer.deliver(batch, seconds=5), [], mailer.logged())
+            # After the first success, its share is 2 s, because so many others wait.
+            mailer, batch = self.start(package), [record(), record("is late"), *(record() for _ in range(40))]
+            self.assertNotIn(batch[1]["messageId"], mailer.deliver(batch, seconds=5), mailer.logged())
 
         self.each([PYTHON, ASYNCIO, ("python", "redis in a thread")], check)
 
@@ -191,23 +191,22 @@ class OnRedis(WithRedis):
 
     def test_a_handler_that_hangs_keeps_its_claim_and_its_neighbours_are_marked(self):
         def check(case):
-            package, body, options, ends = case
-            mailer, batch = self.start(package, **options), [record(body), record(), record()]
+            package, body, options = case
+            mailer, batch = self.start(package, **options), [record(), record(body), record()]
             self.assertEqual(mailer.deliver([record()]), [])
             with ThreadPoolExecutor() as pool:
                 answer = pool.submit(mailer.deliver, batch, 4)
-                wait_until(lambda: len(mailer.sent()) > 1)
+                wait_until(lambda: len(mailer.sent()) > 2)
                 # The test must not depend on when the claim expires.
-                self.redis.persist(key(batch[0]))
-                self.assertEqual(answer.result(), None if ends else ids(batch[0]), mailer.logged())
-            self.assertEqual([value[:5] for value in self.redis.mget(map(key, batch))], ["claim", "done:", "done:"])
-            self.assertEqual(mailer.outcomes()[1:], ["failed", "processed", "processed"])
+                self.redis.persist(key(batch[1]))
+                self.assertEqual(answer.result(), ids(batch[1]), mailer.logged())
+            self.assertEqual([value[:5] for value in self.redis.mget(map(key, batch))], ["done:", "claim", "done:"])
+            self.assertEqual(mailer.outcomes()[1:], ["processed", "failed", "processed"])
 
         on_lambda = {"function": "mailer"}
-        cases = [(NODE, "hangs", {}, False), (NODE, "hangs", on_lambda | {"concurrency": 2}, False)]
-        cases += [(PYTHON, "hangs", on_lambda, False), (PYTHON, "hangs and catches", on_lambda, False)]
-        cases += [(ASYNCIO, "hangs", on_lambda, False), (ASYNCIO, "hangs and catches", on_lambda, False)]
-        self.each([*cases, (PYTHON, "hangs elsewhere", on_lambda, True), (ASYNCIO, "hangs elsewhere", on_lambda, True)], check)
+        cases = [(NODE, "hangs", {}), (NODE, "hangs", on_lambda | {"concurrency": 1})]
+        cases += [(package, f"hangs{how}", on_lambda) for package in (PYTHON, ASYNCIO) for how in ("", " and catches", " elsewhere")]
+        self.each(cases, check)
 
     def test_work_that_is_not_awaited_is_not_done(self):
         def check(case):

@@ -25,7 +25,7 @@ class Time(WithRedis):
         cases += [(self.a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start,)]
         clusters = [("ioredis cluster", 100), ("redis cluster", 1)]
         cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("node", client), {"concurrency": number}) for client, number in clusters]
-        cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("python", "redis.asyncio cluster"), {})]
+        cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("python", f"{it} cluster"), {}) for it in ("redis", "redis.asyncio", "valkey")]
         self.each(cases, lambda case: case[0](*case[1:]))
 
     def connected(self, package, url=None, **options):
