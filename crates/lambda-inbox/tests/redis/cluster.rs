@@ -67,7 +67,12 @@ async fn a_cluster_is_recognised_and_each_node_has_its_own_keys() {
     for signal in ["STOP", "KILL"] {
         send_signal(signal, &process);
         world.ask(&["FLUSHALL"]).await;
-        let back = deliver(&function, many(signal, 20)).await.unwrap().len();
+        let back = deliver(&function, many(signal, 20)).await.unwrap();
+        for id in &back {
+            let moved = world.redis.ask(&["GET", &key(id)]).await;
+            assert!(moved.is_err(), "{signal}: {id} is on the healthy node");
+        }
+        let back = back.len();
         assert!((1..20).contains(&back), "{signal}: {back}");
         assert_eq!(world.ask(&["DBSIZE"]).await, (20 - back).to_string());
     }

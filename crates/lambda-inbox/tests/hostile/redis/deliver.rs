@@ -2,7 +2,7 @@
 
 use super::case::Case;
 use super::handler::{Event, Journal, Performer};
-use super::judge::{judge, judge_batch, judge_keys};
+use super::judge::{Delivered, judge, judge_batch, judge_keys};
 use crate::finding::{Finding, Rule};
 use lambda_inbox::InboxService;
 use lambda_inbox::key::JsonPointer;
@@ -66,7 +66,11 @@ pub(super) async fn run(
         let mut records = Vec::new();
         for it in &batch {
             let id = &it.delivery.message_id;
-            records.push((numbers[id], done.contains(id)));
+            records.push(Delivered {
+                number: numbers[id],
+                receives: it.delivery.receive_count,
+                is_done: done.contains(id),
+            });
             if done.contains(id) {
                 journal.note(numbers[id], Event::Done);
                 queue.delete(&it.receipt_handle).unwrap();
@@ -76,7 +80,7 @@ pub(super) async fn run(
         let events = journal.read();
         judge(case, &events)?;
         judge_keys(&serde_json::from_str(&values).unwrap(), &events)?;
-        judge_batch(case, &records, &events[before..])?;
+        judge_batch(case, &records, events.split_at(before))?;
     }
     let text = format!("the queue is not empty after {POLLS_MAX} polls");
     Err(Finding::new(Rule::Endless, text))
