@@ -31,6 +31,7 @@ mod mismatch;
 mod observation;
 mod one_flush;
 mod order;
+mod out_of_time;
 mod outage;
 mod outbox;
 mod outbox_ids;

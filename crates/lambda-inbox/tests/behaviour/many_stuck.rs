@@ -18,7 +18,7 @@ const SHORT_FUNCTION: Duration = Duration::from_millis(1700);
 /// A body says how long its message takes, in milliseconds.
 const NEVER: u32 = u32::MAX;
 
-async fn with_a_still_clock<T>(work: impl Future<Output = T>) -> T {
+pub(crate) async fn with_a_still_clock<T>(work: impl Future<Output = T>) -> T {
     pause();
     // While a blocking task runs, tokio does not move a paused clock on by itself.
     let (_running, ended) = mpsc::channel::<()>();

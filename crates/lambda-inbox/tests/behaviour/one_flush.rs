@@ -430,3 +430,19 @@ async fn duplicates_are_found_on_tables_that_cannot_flush() {
         assert_eq!((answer, world.outcomes()), (Ok(vec![]), vec![outcome; 2]));
     }
 }
+
+#[tokio::test]
+async fn a_message_that_is_acknowledged_first_outlives_a_power_cut() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    server.leave_unflushed(&["m-1"]).await;
+    let service = server.serve(server.world.inbox());
+    let again = event(records(&["m-1", "m-2"]).map(|it| it.receive_count(3)));
+    assert_eq!(
+        invoke(&service, MINUTE, again).await,
+        Ok(vec!["m-2".into()])
+    );
+    assert_eq!(server.world.outcomes(), [Duplicate, NotStarted]);
+    assert_eq!(server.after_a_power_cut().await, ["m-1"]);
+}

@@ -2,6 +2,7 @@
 
 use crate::support::{MINUTE, World, many, store_effect};
 use lambda_inbox::sqlx::{Connection, PgConnection};
+use lambda_inbox_testkit::event::{Record, event};
 use std::time::Duration;
 
 /// Sends `ids` over a warm connection and counts.
@@ -36,6 +37,25 @@ async fn duplicates_that_come_together_take_two_round_trips() {
     let world = World::new().await;
     let ids = ["m-1", "m-2", "m-3", "m-4", "m-5"];
     assert_eq!(round_trips(&world, &ids, &ids).await, 2);
+}
+
+#[tokio::test]
+async fn only_a_suspect_beside_another_message_that_has_come_back_costs_a_look_up() {
+    let world = World::new().await;
+    let proxy = world.proxy().await;
+    let inbox = world.inbox_behind(&proxy).build().unwrap();
+    let service = inbox.text_handler(store_effect);
+    let answer = world.deliver(&service, MINUTE, many(["m-0"])).await;
+    assert_eq!(answer, Ok(vec![]));
+    for (receives, look_ups) in [([2, 2], 0), ([3, 1], 0), ([3, 2], 1)] {
+        let records = receives.iter().enumerate().map(|(position, count)| {
+            let id = format!("{receives:?}-{position}");
+            Record::new(&id).message_id(id).receive_count(*count)
+        });
+        proxy.reset_round_trips();
+        let answer = world.deliver(&service, MINUTE, event(records)).await;
+        assert_eq!((answer, proxy.round_trips()), (Ok(vec![]), 5 + look_ups));
+    }
 }
 
 /// No pings, and one round trip to set up a connection.

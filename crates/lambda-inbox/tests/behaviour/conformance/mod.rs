@@ -2,6 +2,7 @@
 
 mod observe;
 mod stored;
+mod time;
 
 use self::observe::{Settings, observe};
 use serde::Deserialize;
