@@ -1,14 +1,16 @@
 //! Delivers the messages of a case until the queue is empty.
 
-use crate::case::Case;
+use crate::case::{Case, Sent};
 use crate::finding::{Finding, Rule};
 use crate::judge::{Ended, judge};
 use crate::mapped;
+use crate::program::{Program, Step};
 use crate::published::judge_outbox;
 use crate::service::{FUNCTION_TIMEOUT, Verdicts, body, of_numbers, service};
 use crate::world::World;
 use lambda_inbox::Inbox;
-use lambda_inbox_testkit::consumer::InProcess;
+use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
+use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::queue::{Outgoing, QueueConfig, Simulator};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -19,6 +21,9 @@ const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Far more than any case needs.
 const POLLS_MAX: usize = 500;
+
+/// How many good messages follow a case.
+const GOOD_MESSAGES: usize = 4;
 
 /// `patience` multiplies all real times.
 pub(crate) async fn run(case: &Case, patience: u32) -> Result<(), Finding> {
@@ -34,7 +39,8 @@ pub(crate) async fn run(case: &Case, patience: u32) -> Result<(), Finding> {
 async fn deliver(case: &Case, patience: u32, world: &mut World) -> Result<(), Finding> {
     let verdicts = Verdicts::default();
     let inbox = Inbox::builder("hostile", world.database.options());
-    let mut consumer = InProcess::new(service(case, patience, inbox, Arc::clone(&verdicts)));
+    let longer = with_good_messages(case);
+    let mut consumer = InProcess::new(service(&longer, patience, inbox, Arc::clone(&verdicts)));
     let (mut queue, ids) = queue(case, patience);
     let (mut deleted, mut first_effects) = (HashSet::new(), None);
     for _ in 0..POLLS_MAX {
@@ -57,7 +63,7 @@ async fn deliver(case: &Case, patience: u32, world: &mut World) -> Result<(), Fi
             judge_outbox(case, world, first_effects.get_or_insert(ended.effects)).await?;
             let Some((id, number)) = last.filter(|(id, _)| forgets && queue.deliver_again(id))
             else {
-                return Ok(());
+                return works_afterwards(&longer, patience, &mut consumer).await;
             };
             world.forget(*number, id).await;
             deleted.remove(number);
@@ -71,6 +77,43 @@ async fn deliver(case: &Case, patience: u32, world: &mut World) -> Result<(), Fi
     }
     let text = format!("the queue is not empty after {POLLS_MAX} polls");
     Err(Finding::new(Rule::Endless, text))
+}
+
+/// The case with the messages that [`works_afterwards`] sends.
+fn with_good_messages(case: &Case) -> Case {
+    let program = Program {
+        steps: vec![Step::Effect],
+        receives: 0,
+    };
+    let mut case = case.clone();
+    case.messages
+        .extend(vec![Sent { group: 0, program }; GOOD_MESSAGES]);
+    case
+}
+
+/// A function that has met bad messages must book a batch of good ones in one delivery.
+async fn works_afterwards(
+    case: &Case,
+    patience: u32,
+    consumer: &mut impl Consumer,
+) -> Result<(), Finding> {
+    let good = (0..case.messages.len()).rev().take(GOOD_MESSAGES);
+    let records =
+        good.map(|number| Record::new(body(case, number)).message_id(format!("good-{number}")));
+    let text = match consumer
+        .invoke(event(records), FUNCTION_TIMEOUT * patience)
+        .await
+    {
+        invocation if invocation == Invocation::success() => return Ok(()),
+        Invocation::Response(response) => String::from_utf8_lossy(&response).into_owned(),
+        other @ (Invocation::FunctionError(_) | Invocation::TimedOut | Invocation::Crashed) => {
+            format!("{other:?}")
+        }
+    };
+    Err(Finding::new(
+        Rule::Unwell,
+        format!("a good batch after the case ended with {text}"),
+    ))
 }
 
 /// The queue, and the number of each message by its MessageId.

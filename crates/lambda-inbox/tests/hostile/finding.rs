@@ -27,6 +27,8 @@ pub(crate) enum Rule {
     Polled,
     /// A transaction, a lock or a claim outlived the response.
     LeftBehind,
+    /// After a case, a batch of good messages did not succeed in one delivery.
+    Unwell,
     /// The queue was never empty, or a batch never succeeded.
     Endless,
 }
@@ -39,7 +41,9 @@ impl Rule {
             Self::Harmed => true,
             #[cfg(feature = "redis")]
             Self::Overlap => false,
-            Self::DeadLetter | Self::HalfDone | Self::LeftBehind | Self::Endless => true,
+            Self::DeadLetter | Self::HalfDone | Self::LeftBehind | Self::Unwell | Self::Endless => {
+                true
+            }
             Self::Doubled
             | Self::DoubledByAnother
             | Self::Lost
