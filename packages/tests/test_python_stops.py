@@ -10,11 +10,12 @@ from contextlib import suppress
 
 import asyncpg
 import psycopg
+from psycopg_pool import ConnectionPool
 from support import HERE, ROOT
 from test_python import BOOKED, Case
 
 sys.path.insert(0, str(ROOT / "packages/python"))
-from lambda_inbox import Stopped, exactly_once
+from lambda_inbox import Stopped, create_inbox, exactly_once
 
 # Neither `claim` nor `query` shows the connection here, so we cannot close it.
 HIDDEN = """
@@ -71,6 +72,26 @@ class Stops(Case):
         answered = [line.split()[1] for line in ran.stdout.splitlines() if line.startswith("answered")]
         self.assertEqual((ran.returncode, answered), (1, ["fails", "60", "0", "fails", "60", "60"]), ran.stderr)
         self.assertIn("since one was stopped", ran.stderr)
+
+    def test_a_turn_that_ends_while_the_pool_hands_out_a_connection_loses_none(self):
+        class Pool(ConnectionPool):
+            def getconn(self, timeout=None):
+                connection = super().getconn(timeout)
+                if is_late and is_late.pop():
+                    time.sleep(timeout + 0.01 if timeout else 10)
+                return connection
+
+        is_late = []
+        with Pool(self.database.url, min_size=1, max_size=1, timeout=2) as pool:
+
+            @create_inbox("payments", pool).handler
+            def handler(message, tx):
+                tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
+
+            # The first connection is for the question about duplicates, and the second for the message.
+            is_late += [True, False]
+            self.deliver(handler, "", seconds=1.3)
+            self.assertEqual((is_late, self.deliver(handler, "")), ([], [BOOKED]))
 
     def test_a_cancellation_within_begin_breaks_no_later_message(self):
         class Replaceable(asyncpg.Connection):

@@ -20,7 +20,6 @@ from ._log import log
 from ._messages import Message, _message, _read
 from ._parking import Parking, is_hopeless
 from ._postgres import _give_up, _insist, _settle
-from ._redis import once_on_redis
 from ._report import _count, _explain, _text
 from ._setup import FIX, first_line, name_the_fix
 from ._shared_name import check_name
@@ -58,6 +57,7 @@ if TYPE_CHECKING:
     from ._inbox_message import InboxMessage
     from ._pause import RetryAfter
     from ._publish import OutboxError
+    from ._redis import once_on_redis
     from ._strategy import Attribute, Custom, DeduplicationId, EventBridgeId, JsonPointer, KeyContent, MessageId, SnsId
     from ._types import Adapter, AsyncAdapter
 
@@ -73,6 +73,7 @@ else:
             "_inbox_message": ["InboxMessage"],
             "_pause": ["RetryAfter"],
             "_publish": ["OutboxError"],
+            "_redis": ["once_on_redis"],
             "_strategy": ["Attribute", "Custom", "DeduplicationId", "EventBridgeId", "JsonPointer", "KeyContent", "MessageId", "SnsId"],
             "_types": ["Adapter", "AsyncAdapter"],
         }.items():

@@ -10,9 +10,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
-from ._driver import is_a, shut_socket
-
-PSYCOPG_ACTIVE = 1
+from ._driver import PSYCOPG_ACTIVE, is_a, shut_socket
 
 
 class Connections:
@@ -20,6 +18,7 @@ class Connections:
         # The driver's connections that `claim` and `query` have shown last, by those names.
         self._drivers: dict[str, Any] = {}
         self._engine: Any = None
+        self._interrupted: Any = None
 
     def note(self, name: str, value: Any) -> None:
         """`value` may be a connection or a cursor, one of their methods, or anything else."""
@@ -32,25 +31,30 @@ class Connections:
 
     @property
     def has_psycopg2(self) -> bool:
-        return is_a(self._drivers.get("query"), "psycopg2", "connection")
+        return any(is_a(it, "psycopg2", "connection") for it in self._drivers.values())
 
     def interrupt(self) -> None:
         """Ends a `query` of psycopg2 from another thread, because no signal does."""
         with suppress(Exception):
-            shut_socket(self._drivers["query"])
+            self._interrupted = next(it for it in map(self._drivers.get, ("query", "claim")) if is_a(it, "psycopg2", "connection"))
+            shut_socket(self._interrupted)
 
     async def close_after_stop(self) -> None:
         """Closes what will be replaced, and what can run no further query."""
         for it in self._drivers.values():
             if is_a(it, "psycopg", "BaseConnection") and it.pgconn.transaction_status == PSYCOPG_ACTIVE:
                 _close(it)
+        if self._interrupted:
+            self._interrupted.close()
+            self._interrupted = None
         if self._engine:
             with suppress(Exception):
                 self._engine.dispose()
         if "django.db.backends.postgresql.base" in sys.modules:
             from ._clients.django import discard_all
 
-            await discard_all()
+            with suppress(Exception):
+                await discard_all()
 
     def close_miscounted(self) -> None:
         """Closes what still counts a transaction as open, although no handler runs. It could answer a query, but never commit."""

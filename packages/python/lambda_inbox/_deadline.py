@@ -78,6 +78,21 @@ class Deadline:
         return task.result() if task.done() else None
 
 
+@contextmanager
+def postponed() -> Iterator[float | None]:
+    """For work that must not be stopped, and can limit its own time. Yields that time. The signal comes only if it overruns it."""
+    seconds, interval = signal.getitimer(signal.ITIMER_REAL) if _can_signal() else (0, 0)
+    if not seconds:
+        yield None
+        return
+    until = time.monotonic() + seconds
+    signal.setitimer(signal.ITIMER_REAL, seconds + GRACE, interval)
+    try:
+        yield seconds
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, max(until - time.monotonic(), LEAST), interval)
+
+
 def clean_up_after(stop: BaseException) -> None:
     """If a stop lands at the edge of a `with`, its cleanup runs only when the frames are freed. That must not be during a later handler."""
     traceback.clear_frames(stop.__traceback__)

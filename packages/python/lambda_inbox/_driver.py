@@ -5,6 +5,9 @@ import logging
 import os
 from typing import Any
 
+# The status of a connection of psycopg that waits for an answer.
+PSYCOPG_ACTIVE = 1
+
 
 async def _execute(run: Any, sql: str) -> Any:
     """`run` is a function, or a cursor of the DB-API, or a connection of SQLAlchemy."""

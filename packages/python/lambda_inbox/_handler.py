@@ -191,5 +191,8 @@ class HandlerWorker:
             if self._invocation.left < -RESERVE / 2:
                 why = "ignores that it was cancelled, so the process ends and the whole batch comes again; let CancelledError through"
                 end_process(self._invocation.log, why, {"message_id": message.record["messageId"]})
+                # Outside of Lambda we wait only for the handler itself, because another task may never end.
+                if tasks[0].done():
+                    return
             tasks[0].cancel()
             await sys.modules["asyncio"].wait(running, timeout=GRACE)

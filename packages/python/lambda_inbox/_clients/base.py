@@ -8,14 +8,13 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any
 
-from .._driver import _below_session, _execute, _first, _value, is_a
+from .._driver import PSYCOPG_ACTIVE, _below_session, _execute, _first, _value, is_a
 from .._setup import BoundaryViolation, Unusable
 
 # A plain driver may return only the number of rows of a query's last statement. So the transaction keeps its own id.
 KEPT_ID = "current_setting('inbox.transaction', true)"
 
 PSYCOPG2_IDLE = 0
-PSYCOPG_ACTIVE = 1
 
 # The time for the server to cancel the query of a connection that we close, in seconds.
 CLOSE = 0.2

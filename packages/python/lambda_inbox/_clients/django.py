@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Any
 
 from django.db import connections, transaction
@@ -42,8 +42,7 @@ async def discard_all() -> None:
     """Closes this thread's connections to Postgres. Django connects again at the next query."""
     for connection in connections.all():
         if connection.vendor == "postgresql":
-            with suppress(Exception):
-                await DjangoLink(connection).discard()
+            await DjangoLink(connection).discard()
 
 
 class DjangoLink(Link):

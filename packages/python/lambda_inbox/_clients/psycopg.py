@@ -10,6 +10,7 @@ from typing import Any
 
 from psycopg import pq, rows
 
+from .._deadline import postponed
 from .._driver import _first, _value, is_a
 from .._setup import Unusable
 from .base import Client, Link, PlainLink, cancel_query, replaced
@@ -33,9 +34,16 @@ class PsycopgPool(Client):
                 "the pool was opened on another event loop, so it cannot replace a connection: make it with open=False, and let the "
                 "inbox open it"
             )
-        link = PsycopgLink(await _value(self._pool.getconn()), lambda it, _: self._pool.putconn(it))
+        link = PsycopgLink(await _value(self._take()), lambda it, _: self._pool.putconn(it))
         link.reset_sql = None if self._pool._reset else ""
         return await link.prepared()
+
+    def _take(self) -> Any:
+        if self.is_async:
+            return self._pool.getconn()
+        # If a stop landed in the pool's book-keeping, the pool would lack a connection for ever.
+        with postponed() as seconds:
+            return self._pool.getconn(seconds and min(seconds, self._pool.timeout))
 
     def _workers_loop(self) -> Any:
         """An open pool for asyncio connects in tasks of its own."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from sqlalchemy import event
@@ -25,12 +26,8 @@ class SqlAlchemy(Client):
         self._new_session = db if is_maker else _session_class(self.is_async)
 
     async def open(self) -> Link:
-        try:
+        with _pool_kept_whole(self._engine):
             return SqlAlchemyLink(await _value(self._engine.connect()), self._new_session)
-        except Stopped:
-            # The signal may have landed in the pool's book-keeping, which would then lack a connection for ever.
-            self._engine.dispose()
-            raise
 
 
 class SqlAlchemyLink(Link):
@@ -69,7 +66,8 @@ class SqlAlchemyLink(Link):
     async def release(self) -> None:
         if self.tx is not None:
             await _value(self.tx.close())
-        await _value(self._connection.close())
+        with _pool_kept_whole(self._connection.engine):
+            await _value(self._connection.close())
 
     async def discard(self) -> None:
         try:
@@ -112,6 +110,16 @@ class SqlAlchemyLink(Link):
 
     async def _execute(self, connection: Any, sql: str) -> Any:
         return await _value(connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))
+
+
+@contextmanager
+def _pool_kept_whole(engine: Any) -> Iterator[None]:
+    try:
+        yield
+    except Stopped:
+        # The signal may have landed in the pool's book-keeping, which would then lack a connection for ever.
+        engine.dispose()
+        raise
 
 
 def _session_class(is_async: bool) -> Any:
