@@ -49,7 +49,8 @@ def _report(case, played, counts):
 
 
 def _command(given, seed):
-    options = {name: getattr(given, name) for name in ("language", "store", "form", "client", "source", "only", "plant")} | {"seed": seed}
+    names = ("language", "store", "form", "client", "source", "only", "timeout", "plant")
+    options = {name: getattr(given, name) for name in names} | {"seed": seed}
     texts = [f"--{name} {shlex.quote(','.join(it) if isinstance(it, tuple) else str(it))}" for name, it in options.items() if it or it == 0]
     return f'make hostile ARGS="{" ".join(texts)}"'
 
@@ -83,6 +84,7 @@ def _arguments():
     parser.add_argument("--client", **_list_of([name for names in menu.CLIENTS.values() for name in names]), help="such as pg,knex")
     parser.add_argument("--source", **_list_of(menu.SOURCES), help=f"of {', '.join(menu.SOURCES)}")
     parser.add_argument("--only", **_list_of(menu.ACTS), help="what bad handlers may do, such as hangs,exits")
+    parser.add_argument("--timeout", type=int, choices=range(3, 31), metavar="S", help="in place of 2.5 or 3, for a busy machine")
     parser.add_argument("--plant", choices=PLANTS, help="a fault that a judgement must find")
     parser.add_argument("--at-once", type=int, default=12, metavar="N", help="how many cases run side by side (without it: 12)")
     parser.add_argument("--keep-going", action="store_true", help="begin new cases after a failure too")
@@ -90,7 +92,7 @@ def _arguments():
     if given.minutes <= 0 or given.at_once <= 0:
         parser.error("--minutes and --at-once must be above 0")
     forms = tuple(it for it in given.form or menu.FORMS if given.store in (None, "redis" if it == "redis" else "postgres"))
-    choices = Choices(given.language, forms, given.client, given.source, given.only)
+    choices = Choices(given.language, forms, given.client, given.source, given.only, given.timeout)
     if not forms or not choices.setups():
         parser.error("no case fits all of these options; leave one out")
     return given, choices

@@ -16,6 +16,7 @@ class Choices:
     clients: tuple[str, ...] = ()
     sources: tuple[str, ...] = ()
     acts: tuple[str, ...] = ()
+    timeout: float | None = None
 
     def setups(self):
         """Each form with a client and a source. What is listed twice is drawn twice as often."""
@@ -40,7 +41,7 @@ def generate(seed, choices):
         source=source,
         pool=dice.choice([size for size in (1, 2, 10) if size >= concurrency]),
         concurrency=dice.choice([concurrency, 100]) if (choices.language, form) == ("node", "redis") else concurrency,
-        seconds=dice.choice([2.5, 3]),
+        seconds=max(dice.choice([2.5, 3]), choices.timeout or 0),
         redelivery=dice.choice(["same", "same", "shuffled", "mixed"]),
         has_idle_thread=choices.language == "python" and dice.random() < 0.4,
         seed=seed,

@@ -32,6 +32,8 @@ def _excuse(case, invocation, run):
 
 def _could_not_be_foreseen(case, invocation, run):
     """A handler is promised twice the longest success so far. Before any success it is promised half of the time, and the first all."""
+    if run.has_succeeded and run.ended < invocation.began + case.seconds - RESERVE - SLACK:
+        return False
     successes = [it.ended - it.began for it in invocation.runs if it.has_succeeded and it.ended <= run.began]
     if successes:
         return run.message.seconds + SLACK / 2 > 2 * max(successes) and run.message.seconds > 0
