@@ -67,15 +67,23 @@ def out_of_order(case, history):
         passed |= {it.name for it in invocation.dead}
 
 
-def was_too_slow(case, history):
+def given_up(case, history):
+    if not _was_too_slow(case, history):
+        yield from _good_and_given_up(case, history)
+
+
+def is_undecided(case, history):
+    """Whether a good message was given up, and the machine may be the reason."""
+    return _was_too_slow(case, history) and any(_good_and_given_up(case, history))
+
+
+def _was_too_slow(case, history):
     """On a machine that is too busy, no consumer gets its messages through. ActiveMQ has no delivery to spare."""
     starved = sum(map(case.was_starved, history.invocations))
     return starved > (0 if case.source == "activemq" else len(history.invocations) / 3)
 
 
-def given_up(case, history):
-    if was_too_slow(case, history):
-        return
+def _good_and_given_up(case, history):
     dead = {message for it in history.invocations for message in it.dead}
     for message in case.messages:
         if message.fault or (case.source == "fifo" and any(it.fault for it in case.before(message))):
@@ -90,7 +98,7 @@ def broken_afterwards(case, history):
     for message in history.left_afterwards:
         yield f"{message.name} is good and came after all others, and two deliveries have not finished it"
     for name in history.invocations[-1].stored.parked - {it.name for it in case.messages}:
-        if not was_too_slow(case, history):
+        if not _was_too_slow(case, history):
             yield f"{name} is good and came after all others, and is parked"
 
 

@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 
 from .case import ALWAYS
-from .judge import was_too_slow
+from .judge import is_undecided
 from .menu import TIMED
 from .repeats import repeats
 
@@ -55,16 +55,21 @@ def _invocation(invocation):
 class Counts:
     def __init__(self):
         self.kinds = defaultdict(Counter)
+        self.undecided = []
 
     def add(self, case, history):
         self.kinds["cases by form"][FORMS[case.form]] += 1
         self.kinds["cases by source"][case.source] += 1
         self.kinds["cases by client"][case.client] += 1
-        self.kinds["cases too starved to judge their dead letters"].update([case.language] * was_too_slow(case, history))
+        if is_undecided(case, history):
+            self.undecided.append(str(case.seed))
         self.kinds["messages"].update(it.fault.act if it.fault else "good and slow" if it.seconds else "good" for it in case.messages)
         self.kinds["invocations"].update(it.end for it in history.invocations)
         self.kinds["repeats on Redis"].update(excuse or "no reason" for _, _, excuse in repeats(case, history))
 
     def __str__(self):
         listed = [(name, kinds) for name, kinds in self.kinds.items() if kinds]
-        return "\n".join(f"{it.total()} {name}: {', '.join(f'{kind} {n}' for kind, n in it.most_common())}" for name, it in listed)
+        lines = [f"{it.total()} {name}: {', '.join(f'{kind} {n}' for kind, n in it.most_common())}" for name, it in listed]
+        if self.undecided:
+            lines.append(f"A good message was given up while the machine was too busy. Run these seeds again: {','.join(self.undecided)}")
+        return "\n".join(lines)

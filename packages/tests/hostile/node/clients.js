@@ -2,7 +2,6 @@
 
 // The clients for exactlyOnce, with a pool of any size, and those for Redis.
 
-const { once } = require('node:events');
 const shortClients = require('../../node/short-clients');
 
 const ignore = () => {};
@@ -57,7 +56,7 @@ async function redisClient(name, url) {
     return client;
   }
   const client = (isCluster ? new library.Cluster([url]) : new library.Redis(url)).on('error', ignore);
-  await once(client, 'ready');
+  await new Promise((ready) => client.once('ready', ready));
   return client;
 }
 

@@ -1,0 +1,49 @@
+"""The short form of the generator of hostile handlers, and a planted fault for each of its judgements."""
+
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from hostile import plants, words
+from hostile.case import Case, Fault, Message
+from hostile.generate import Choices, generate
+from hostile.judge import judge
+from hostile.play import play
+
+# Each of them takes few invocations. A change to the generator gives them other cases, so look at the time afterwards.
+SEEDS = {"node": [34, 450, 637, 1617, 3217], "python": [70, 189, 351, 490, 6619]}
+
+
+def planted(form, source="sqs", runs=1):
+    """Its timeout is long, so that a busy machine excuses nothing. None of its handlers waits."""
+    group = "group-0" if source == "fifo" else None
+    messages = (Message(1, group), Message(2, group, fault=Fault("throws", runs, is_before_write=True)))
+    return Case("node", form, "ioredis" if form == "redis" else "pg", messages, source, seconds=30)
+
+
+PLANTED = [
+    (plants.AcknowledgesAll, planted("short"), {"lost"}),
+    (plants.ForgetsKeys, planted("own"), {"twice", "without key"}),
+    (plants.ForgetsKeys, planted("redis"), {"repeated", "run after done"}),
+    (plants.RunsBackwards, planted("short", "fifo"), {"out of order"}),
+    (plants.AnswersNothingAfterAFailure, planted("short", runs=21), {"given up"}),
+    (plants.StaysBroken, planted("short"), {"broken afterwards"}),
+]
+
+
+class Hostile(unittest.TestCase):
+    def test_drawn_cases_keep_each_promise(self):
+        cases = [generate(seed, Choices(language)) for language, seeds in SEEDS.items() for seed in seeds]
+        with ThreadPoolExecutor(len(cases)) as threads:
+            histories = list(threads.map(play, cases))
+        for case, history in zip(cases, histories):
+            with self.subTest(f'make hostile ARGS="--language {case.language} --seed {case.seed}"'):
+                if findings := judge(case, history):
+                    self.fail(words.failure(case, history, findings))
+
+    def test_each_judgement_finds_its_planted_fault(self):
+        with ThreadPoolExecutor(len(PLANTED)) as threads:
+            histories = [threads.submit(play, case, plant) for plant, case, _ in PLANTED]
+        for (plant, case, expected), history in zip(PLANTED, histories):
+            with self.subTest(plant.__name__, form=case.form):
+                findings = judge(case, history.result())
+                self.assertEqual(set(findings), expected, words.failure(case, history.result(), findings))
