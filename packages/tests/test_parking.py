@@ -139,6 +139,8 @@ class Rules(WithJournal):
 
     def test_a_handler_that_hangs_has_failed_and_lack_of_time_is_no_failure(self):
         def check(consumer):
+            # The driver's import must not count against so short a timeout.
+            self.succeeds(consumer, WAKE_UP)
             self.fails(consumer, BATCH, seconds=0.5)
             self.assertEqual((self.booked(), self.rows()), ([], []))
             self.fails(consumer, kinesis(("a1", "a", "hangs"), ("a2", "a", "")), seconds=4)

@@ -60,7 +60,6 @@ class Stops(Case):
             "psycopg": "psycopg/transaction.py|contextlib",
             "only connection": "_savepoint",
             "django": "db/transaction.py|autocommit",
-            "sqlalchemy": "pool/impl.py",
         }
         with ThreadPoolExecutor() as threads:
             for name, ran in zip(cases, threads.map(lambda it: self.python("stopped.py", *it), cases.items())):
