@@ -7,6 +7,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use std::env::var;
+use std::time::Duration;
 
 const INSERT: &str = "INSERT INTO entry (service, writer, number, account, amount, key)";
 
@@ -16,7 +17,7 @@ struct Payment {
     number: i64,
     account: i64,
     amount: i64,
-    /// What goes wrong at the first receive. `kills` does so at each.
+    /// What goes wrong at the first receive. `kills`, `slow-` and `always-` do so at each.
     trouble: Option<String>,
 }
 
@@ -78,8 +79,16 @@ async fn insert(messages: &[Message<Payment>], conn: &mut PgConnection) -> sqlx:
 }
 
 async fn make_trouble(message: &Message<Payment>, conn: &mut PgConnection) -> sqlx::Result<()> {
-    if message.body.trouble.as_deref() == Some("kills") {
-        std::process::exit(137);
+    let trouble = message.body.trouble.as_deref().unwrap_or_default();
+    if let Some(Ok(ms)) = trouble.strip_prefix("slow-").map(str::parse) {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        return Ok(());
+    }
+    match trouble {
+        "kills" => std::process::exit(137),
+        "always-hangs" => std::future::pending().await,
+        "always-blocks" => std::thread::sleep(Duration::MAX),
+        _ => {}
     }
     let (Some(trouble), 1) = (&message.body.trouble, message.receive_count().get()) else {
         return Ok(());

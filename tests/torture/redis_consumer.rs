@@ -17,7 +17,7 @@ static RUNS: AtomicU32 = AtomicU32::new(0);
 #[derive(Deserialize)]
 struct Mail {
     number: u64,
-    /// What goes wrong at the first receive.
+    /// What goes wrong at the first receive. `slow-` and `always-` do so at each, after the effect.
     trouble: Option<String>,
 }
 
@@ -44,6 +44,17 @@ async fn send(mail: &Message<Mail>) -> Result<(), HandlerError> {
     if mail.attribute("kill").is_some() {
         let kill = ["-c", "kill -s KILL $PPID"];
         Command::new("/bin/sh").args(kill).status()?;
+    }
+    let trouble = mail.body.trouble.as_deref().unwrap_or_default();
+    if trouble.starts_with("slow-") || trouble.starts_with("always-") {
+        note("effect", run.0, run.1);
+        note(trouble, run.0, run.1);
+        match trouble.trim_start_matches("slow-").parse() {
+            Ok(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Err(_) if trouble == "always-hangs" => std::future::pending().await,
+            Err(_) => std::thread::sleep(Duration::MAX),
+        }
+        return Ok(());
     }
     let is_first = mail.receive_count().get() == 1;
     let trouble = mail.body.trouble.as_deref().filter(|_| is_first);

@@ -15,5 +15,9 @@ while True:
     with urlopen(f"{api}/next") as invocation:
         event, headers = json.load(invocation), invocation.headers
     ends = int(headers["Lambda-Runtime-Deadline-Ms"])
-    response = handler(event, SimpleNamespace(get_remaining_time_in_millis=lambda ends=ends: ends - 1000 * time.time()))
-    urlopen(f"{api}/{headers['Lambda-Runtime-Aws-Request-Id']}/response", json.dumps(response).encode()).close()
+    context = SimpleNamespace(get_remaining_time_in_millis=lambda ends=ends: ends - 1000 * time.time())
+    try:
+        kind, answer = "response", handler(event, context)
+    except Exception as error:  # noqa: BLE001 - Lambda reports any error
+        kind, answer = "error", {"errorType": type(error).__name__, "errorMessage": str(error)}
+    urlopen(f"{api}/{headers['Lambda-Runtime-Aws-Request-Id']}/{kind}", json.dumps(answer).encode()).close()

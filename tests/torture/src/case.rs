@@ -4,6 +4,7 @@ use crate::faults::{Fault, Plant};
 use crate::lock::lock;
 use crate::name::name;
 use crate::world::World;
+use crate::world::language::Language;
 use anyhow::Result;
 use clap::ValueEnum;
 use lambda_inbox_testkit::source::Source;
@@ -12,6 +13,7 @@ use std::fmt;
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub(crate) seed: u64,
+    pub(crate) language: Language,
     pub(crate) messages: u32,
     pub(crate) faults: Vec<Fault>,
     pub(crate) plant: Option<Plant>,
@@ -27,11 +29,15 @@ impl fmt::Display for Case {
             "scripts/dev/torture storm --seed {} --messages {}",
             self.seed, self.messages
         )?;
+        if self.language != Language::Rust {
+            write!(f, " --language {}", name(self.language))?;
+        }
         if !self.sources.is_empty() {
             let names: Vec<_> = self.sources.iter().map(|it| it.name()).collect();
             write!(f, " --source {}", names.join(","))?;
         }
         let all = Fault::all(self.sources.is_empty()).into_iter();
+        let all = all.filter(|it| self.language.can_have(*it));
         let (only, without): (Vec<_>, Vec<_>) = all.partition(|it| self.faults.contains(it));
         let (option, faults) = if (1..without.len()).contains(&only.len()) {
             ("only", only)

@@ -6,6 +6,7 @@ use crate::faults::{Faults, Plant};
 use crate::findings::Findings;
 use crate::verdict;
 use crate::world::lambda::{self, Function};
+use crate::world::language::Language;
 use crate::world::service::{SERVICES, Service};
 use crate::world::{PATIENCE, World, nap, operator, program};
 use anyhow::{Result, ensure};
@@ -19,12 +20,12 @@ const BATCH: usize = 2;
 /// With a `stride` above 1, the seed chooses which places are cut.
 pub(crate) async fn run(seed: u64, stride: u64, plant: Option<Plant>) -> Result<Findings> {
     println!("Cuts: after 1 in {stride} of the messages between a function and Postgres");
-    let (world, mut tasks) = World::start(Faults::new(seed, &[]), plant).await?;
+    let (world, mut tasks) = World::start(Faults::new(seed, &[]), plant, Language::Rust).await?;
     let swept = try_join_all(Service::first().map(|it| sweep(&world, it, stride))).await;
     // Only now, because a relay that takes a function's rows would shorten its conversation.
     tasks.spawn(operator::relay(world.clone()));
     for service in SERVICES {
-        tasks.spawn(lambda::run(world.clone(), service, program::CONSUMER));
+        tasks.spawn(lambda::run(world.clone(), service, world.consumer()));
         tasks.spawn(operator::redrive(world.clone(), service));
     }
     verdict::after(&world, tasks, swept.map(drop), true).await

@@ -12,6 +12,8 @@ pub(crate) enum Rule {
     Balance,
     GivenUp,
     NotParked,
+    GoodLetter,
+    Broken,
     Model,
     Panic,
     Stuck,
@@ -26,6 +28,12 @@ pub(crate) struct Findings(pub(crate) BTreeMap<Rule, (u64, String)>);
 impl Findings {
     pub(crate) fn add(&mut self, rule: Rule, example: impl Into<String>) {
         self.0.entry(rule).or_insert((0, example.into())).0 += 1;
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        for (rule, (count, example)) in other.0 {
+            self.0.entry(rule).or_insert((0, example)).0 += count;
+        }
     }
 
     pub(crate) fn print_counts(&self) {

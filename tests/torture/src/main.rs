@@ -13,6 +13,7 @@ mod shrink;
 mod soak;
 mod sources;
 mod storm;
+mod time;
 mod verdict;
 mod world;
 
@@ -24,15 +25,25 @@ use lambda_inbox_testkit::source::Source;
 use name::name;
 use soak::{Host, Soak};
 use std::time::{Duration, Instant, UNIX_EPOCH};
+use time::Time;
+use time::trial::RECEIVES;
+use time::waves::Wave;
 use tokio::signal::unix::{SignalKind, signal};
+use world::language::Language;
 use world::program;
 
 /// Runs the real binaries under faults, and checks that no message is lost, doubled or out of order.
 #[derive(Parser)]
-#[command(bin_name = "scripts/dev/torture")]
+#[command(
+    bin_name = "scripts/dev/torture",
+    after_help = "`scripts/dev/torture packages` runs `long` for Node, and then for Python."
+)]
 struct Options {
     #[arg(default_value = "short")]
     form: Form,
+    /// The language of the consumers. Without it, `short` runs all three side by side, and the other forms run Rust
+    #[arg(long, default_value = "rust", hide_default_value = true)]
+    language: Language,
     /// As an earlier run has printed it
     #[arg(long)]
     seed: Option<u64>,
@@ -62,6 +73,22 @@ struct Options {
     /// How long to look for a smaller case if the storm fails
     #[arg(long, default_value_t = 5)]
     shrink_minutes: u32,
+    /// In `time`, how often a bad message runs without a good one, before its other tries are skipped [default: 21, and 1 in `short`]
+    #[arg(long, value_parser = value_parser!(u32).range(1..=100))]
+    alone: Option<u32>,
+    /// In `time`, only these functions, with commas between their names
+    #[arg(long, value_delimiter = ',', value_name = "NAMES")]
+    function: Vec<String>,
+    /// The waves in `time`
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "slow,very-slow,hangs,blocks"
+    )]
+    waves: Vec<Wave>,
+    /// The timeout of the functions in `time`
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u64).range(2..=30))]
+    timeout_seconds: u64,
     /// How long the soak runs
     #[arg(long, default_value_t = 30, value_parser = value_parser!(u32).range(1..=1000))]
     minutes: u32,
@@ -72,9 +99,9 @@ struct Options {
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Form {
-    /// A fifth of the cuts, a storm of 2,000 messages without the older release, one of 300 records on each other source, and 1,000 messages on Redis
+    /// A fifth of the cuts, a storm of 2,000 messages without the older release, one of 300 records on each other source, 1,000 messages on Redis, and `time`. The packages get no cuts, fewer messages, and a storm on only two other sources
     Short,
-    /// The cuts, a storm of 100,000 messages, one of 10,000 records on each other source, and `redis`
+    /// The cuts, a storm of 100,000 messages, one of 10,000 records on each other source, `redis` and `time`. The packages get no cuts, 10,000 messages and 2,000 records
     Long,
     /// The wire to Postgres is cut after each single message
     Cuts,
@@ -86,6 +113,20 @@ enum Form {
     Soak,
     /// The inbox on Redis, or on the server that REDIS_SERVER names: 10,000 messages with 50 kills
     Redis,
+    /// Slow, hanging and blocking handlers without other faults, on each source and on Redis
+    Time,
+}
+
+impl Form {
+    fn has(self, plant: Plant) -> bool {
+        match plant {
+            Plant::Loss | Plant::Doubling | Plant::Disorder => self != Self::Time,
+            Plant::Unsent | Plant::Leak => !matches!(self, Self::Redis | Self::Time),
+            Plant::Overlap => self == Self::Redis,
+            Plant::Repeats => matches!(self, Self::Redis | Self::Time),
+            Plant::GoodLetters | Plant::Broken => self == Self::Time,
+        }
+    }
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -107,17 +148,18 @@ async fn main() -> Result<()> {
         "`redis` always has all of its faults: leave out --only and --without"
     );
     if let Some(plant) = options.plant {
-        let foreign = match is_redis {
-            true => [Plant::Unsent, Plant::Leak],
-            false => [Plant::Overlap, Plant::Repeats],
-        };
         ensure!(
-            !foreign.contains(&plant),
+            options.form.has(plant),
             "`{}` has no --plant {}",
             name(options.form),
             name(plant)
         );
     }
+    ensure!(
+        options.language == Language::Rust || !matches!(options.form, Form::Cuts | Form::Soak),
+        "`{}` runs only Rust: leave out --language",
+        name(options.form)
+    );
     ensure!(
         program::path(world::shim::LIBRARY)?.exists(),
         "start this program with scripts/dev/torture"
@@ -152,9 +194,21 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
     let storm = async |sources| run_storm(options, seed, sources).await;
     match options.form {
         Form::Short | Form::Long => {
-            let on_postgres = cuts().await? && storm(&[]).await? && storm(Source::ALL).await?;
-            Ok(on_postgres && run_redis(options, seed).await?)
+            // A package's processes are slow to start, so the seed chooses two sources. `time` has all five.
+            let sources = match options.form == Form::Short && options.language != Language::Rust {
+                true => &Source::ALL[seed as usize % (Source::ALL.len() - 1)..][..2],
+                false => Source::ALL,
+            };
+            let storms = async {
+                let has_passed = options.language != Language::Rust || cuts().await?;
+                let has_passed = has_passed && storm(&[]).await? && storm(sources).await?;
+                anyhow::Ok(has_passed && run_redis(options, seed).await?)
+            };
+            // `time` mostly waits.
+            let passed = tokio::try_join!(Box::pin(storms), Box::pin(run_time(options, seed)))?;
+            Ok(passed == (true, true))
         }
+        Form::Time => run_time(options, seed).await,
         Form::Redis => run_redis(options, seed).await,
         Form::Cuts => cuts().await,
         Form::Storm => storm(&[]).await,
@@ -183,24 +237,44 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
     }
 }
 
+async fn run_time(options: &Options, seed: u64) -> Result<bool> {
+    let alone = if options.form == Form::Short {
+        1
+    } else {
+        RECEIVES
+    };
+    let time = Time {
+        seed,
+        language: options.language,
+        plant: options.plant,
+        timeout: Duration::from_secs(options.timeout_seconds),
+        alone: options.alone.unwrap_or(alone),
+        functions: options.function.clone(),
+        waves: options.waves.clone(),
+    };
+    Ok(time.run().await?.report().is_none())
+}
+
 async fn run_redis(options: &Options, seed: u64) -> Result<bool> {
     if options.form != Form::Redis && !lambda_inbox_testkit::redis::is_installed() {
         println!("Left out: the inbox on Redis, which needs redis-server or valkey-server");
         return Ok(true);
     }
-    let (messages, kills) = match options.form == Form::Short {
-        true => (1000, 12),
-        false => (10_000, 50),
+    let (messages, kills) = match (options.form, options.language) {
+        (Form::Short, Language::Rust) => (1000, 12),
+        (Form::Short, _) => (300, 6),
+        _ => (10_000, 50),
     };
     let messages = options.messages.unwrap_or(messages) as usize;
     let kills = options.kills.unwrap_or(kills) as usize;
-    let findings = redis::run(seed, messages, kills, options.plant).await?;
+    let findings = redis::run(seed, options.language, messages, kills, options.plant).await?;
     Ok(findings.report().is_none())
 }
 
 /// Without `sources`, it runs on SQS.
 async fn run_storm(options: &Options, seed: u64, sources: &[Source]) -> Result<bool> {
     let mut faults = Fault::all(sources.is_empty());
+    faults.retain(|it| options.language.can_have(*it));
     faults.retain(|it| {
         (options.only.is_empty() || options.only.contains(it)) && !options.without.contains(it)
     });
@@ -214,7 +288,12 @@ async fn run_storm(options: &Options, seed: u64, sources: &[Source]) -> Result<b
         );
         faults.retain(|it| *it != Fault::OlderRelease);
     }
+    let is_package = options.language != Language::Rust;
     let messages = options.messages.unwrap_or(match (options.form, sources) {
+        (Form::Long, []) if is_package => 10_000,
+        (Form::Long, _) if is_package => 2000,
+        (Form::Short, []) if is_package => 300,
+        (Form::Short, _) if is_package => 100,
         (Form::Long, []) => 100_000,
         (_, []) => 2000,
         (Form::Short, _) => 300,
@@ -222,6 +301,7 @@ async fn run_storm(options: &Options, seed: u64, sources: &[Source]) -> Result<b
     });
     let mut case = Case {
         seed,
+        language: options.language,
         messages,
         faults,
         plant: options.plant,

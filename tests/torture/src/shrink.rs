@@ -44,12 +44,14 @@ fn smaller(case: &Case) -> Vec<Case> {
 mod tests {
     use super::*;
     use crate::faults::Fault;
+    use crate::world::language::Language;
 
     #[tokio::test]
     async fn only_the_faults_that_a_failure_needs_are_left() {
         let faults = Fault::all(true);
         let mut case = Case {
             seed: 7,
+            language: Language::Rust,
             messages: 100_000,
             faults,
             plant: None,

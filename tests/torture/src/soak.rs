@@ -4,6 +4,7 @@ use crate::faults::{Faults, Plant};
 use crate::findings::{Findings, Rule};
 use crate::lock::lock;
 use crate::verdict;
+use crate::world::language::Language;
 use crate::world::producer::Producer;
 use crate::world::service::SERVICES;
 use crate::world::{SESSIONS, World, lambda, operator, poller, program};
@@ -41,12 +42,15 @@ pub(crate) struct Soak {
 impl Soak {
     /// `turn` keeps the reports of two soaks apart.
     pub(crate) async fn run(&self, host: Host, turn: &tokio::sync::Mutex<()>) -> Result<Findings> {
-        let (world, mut tasks) = World::start(Faults::new(self.seed, &[]), self.plant).await?;
+        let (world, mut tasks) =
+            World::start(Faults::new(self.seed, &[]), self.plant, Language::Rust).await?;
         for service in SERVICES {
             match host {
-                Host::Functions => {
-                    tasks.spawn(lambda::run(world.clone(), service, program::CONSUMER))
-                }
+                Host::Functions => tasks.spawn(lambda::run(
+                    world.clone(),
+                    service,
+                    program::CONSUMER.into(),
+                )),
                 Host::Pollers => tasks.spawn(poller::run(world.clone(), service)),
             };
         }

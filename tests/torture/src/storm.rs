@@ -1,4 +1,4 @@
-//! All faults at once. Each service has two functions and a program that polls.
+//! All faults at once. Each service has two functions, and in Rust also a program that polls.
 
 use crate::case::{Case, missing, print_faults};
 use crate::faults::{Fault, Faults};
@@ -6,6 +6,7 @@ use crate::findings::{Findings, Rule};
 use crate::lanes;
 use crate::name::name;
 use crate::verdict;
+use crate::world::language::Language;
 use crate::world::producer::Producer;
 use crate::world::service::SERVICES;
 use crate::world::{PATIENCE, Tasks, World, lambda, operator, poller, program};
@@ -20,7 +21,12 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
     if !case.sources.is_empty() {
         return crate::sources::run(case, prints).await;
     }
-    let (world, mut tasks) = World::start(Faults::new(case.seed, &case.faults), case.plant).await?;
+    let (world, mut tasks) = World::start(
+        Faults::new(case.seed, &case.faults),
+        case.plant,
+        case.language,
+    )
+    .await?;
     world.faults.switch(true);
     let ran = tokio::try_join!(
         deploy(&world, &mut tasks),
@@ -41,12 +47,12 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
 async fn deploy(world: &Arc<World>, tasks: &mut Tasks) -> Result<()> {
     let has_older = world.faults.has(Fault::OlderRelease);
     let first = if has_older {
-        program::OLDER_CONSUMER
+        program::OLDER_CONSUMER.into()
     } else {
-        program::CONSUMER
+        world.consumer()
     };
     for service in SERVICES {
-        tasks.spawn(lambda::run(world.clone(), service, first));
+        tasks.spawn(lambda::run(world.clone(), service, first.clone()));
     }
     if has_older {
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -54,8 +60,10 @@ async fn deploy(world: &Arc<World>, tasks: &mut Tasks) -> Result<()> {
     }
     tasks.spawn(operator::relay(world.clone()));
     for service in SERVICES {
-        tasks.spawn(lambda::run(world.clone(), service, program::CONSUMER));
-        tasks.spawn(poller::run(world.clone(), service));
+        tasks.spawn(lambda::run(world.clone(), service, world.consumer()));
+        if world.language == Language::Rust {
+            tasks.spawn(poller::run(world.clone(), service));
+        }
         tasks.spawn(operator::redrive(world.clone(), service));
     }
     lanes::run(world, lanes::UPKEEP).await

@@ -122,8 +122,12 @@ pub(crate) enum Plant {
     Leak,
     /// Two functions do not see each other's claims (for Redis)
     Overlap,
-    /// Handlers fail after their effect, which repeats more than the kills explain (for Redis)
+    /// Handlers fail after their effect, which repeats more than the kills explain (for Redis and `time`)
     Repeats,
+    /// One failed message fails its whole batch, and records are parked without patience (for `time`)
+    GoodLetters,
+    /// A function fails each invocation after it has met a hanging handler (for `time`)
+    Broken,
 }
 
 pub(crate) struct Faults {

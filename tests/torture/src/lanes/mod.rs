@@ -41,10 +41,10 @@ pub(crate) const OUTSIDE: &[Lane] = &[
         &[
             (Fault::WireCut, |it| fired(it.proxy.cut_before(b"")).boxed()),
             (Fault::CommitLost, |it| {
-                fired(it.proxy.cut_before(b"; COMMIT")).boxed()
+                fired(it.proxy.cut_before(it.commit())).boxed()
             }),
             (Fault::CommitReplyLost, |it| {
-                fired(it.proxy.lose_reply_to(b"; COMMIT")).boxed()
+                fired(it.proxy.lose_reply_to(it.commit())).boxed()
             }),
         ],
     ),

@@ -1,5 +1,6 @@
 //! Faults of the run's own Postgres. The test kit starts it again whenever it ends.
 
+use crate::world::language::Language;
 use crate::world::program::signal;
 use crate::world::shim::{Cell, Disk};
 use crate::world::{SESSIONS, World, until};
@@ -27,7 +28,10 @@ pub(super) async fn restart(world: &World, with: &str) -> Result<u64> {
 
 /// In the middle of a batch, if we can: then some of its messages have committed and are not on disk.
 pub(super) async fn cut_power(world: &World) -> Result<u64> {
-    let hold = world.proxy.hold_before(b"/*flush later");
+    let hold = world.proxy.hold_before(match world.language {
+        Language::Rust => b"/*flush later",
+        Language::Node | Language::Python => world.commit(),
+    });
     _ = timeout(WAIT, hold.held()).await;
     hold.release();
     world.cluster.cut_power().await?;
@@ -57,7 +61,8 @@ pub(super) async fn demote(world: &World) -> Result<u64> {
     restart(world, "INT").await?;
     let mut text = String::new();
     let struck = last(world, || {
-        log.read_to_string(&mut text).is_ok() && text.contains("during recovery")
+        log.read_to_string(&mut text).is_ok()
+            && (text.contains("during recovery") || text.contains("in a read-only transaction"))
     })
     .await;
     until("Postgres is promoted", || async {

@@ -4,8 +4,8 @@ use super::state::{CONCURRENCY, Run};
 use super::steps::{Cut, Kill};
 use crate::lock::lock;
 use crate::name::name;
-use crate::world::program;
 use crate::world::queues::text;
+use crate::world::{lambda, program};
 use anyhow::{Context, Result};
 use lambda_inbox_testkit::consumer::Invocation;
 use lambda_inbox_testkit::event::event;
@@ -20,8 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// About how long an invocation takes. Faults without a step are spread over that time.
 const USUAL: Duration = Duration::from_millis(30);
 const REPLY_DELAY: Duration = Duration::from_millis(300);
-/// The first command of an invocation is a claim.
-const CLAIM: &[u8] = b"EVAL";
+/// Each command has this, and the first one of an invocation is a claim.
+const CLAIM: &[u8] = b"claim:";
 const MARK: &[u8] = b"done:";
 
 pub(super) struct Function {
@@ -33,19 +33,15 @@ impl Function {
     pub(super) async fn start(run: &Run, consumer: &str) -> Result<Self> {
         let proxy = Proxy::start("127.0.0.1", run.redis.port()).await?;
         let file = |name| run.folder.path().join(name);
-        let builder = LocalRuntime::builder(program::path(program::REDIS_CONSUMER)?)
+        let program = program::path(&run.language.program(program::REDIS_CONSUMER))?;
+        let mut builder = LocalRuntime::builder(program)
             .stdout(Sink::File(file("stdout")))
-            .stderr(Sink::File(file("stderr")))
-            .env("SERVICE", consumer)
-            .env("JOURNAL", file("journal").display().to_string())
-            .env("AWS_EC2_METADATA_DISABLED", "true")
-            .env("AWS_LAMBDA_LOG_LEVEL", "WARN")
-            .env("LAMBDA_INBOX_CONCURRENCY", CONCURRENCY.to_string())
-            .env(
-                "LAMBDA_INBOX_REDIS_URL",
-                format!("redis://{}", proxy.addr()),
-            );
-        let runtime = builder.start().await?;
+            .stderr(Sink::File(file("stderr")));
+        let port = proxy.addr().port();
+        for (name, value) in program::on_redis(consumer, &file("journal"), port, CONCURRENCY) {
+            builder = builder.env(name, value);
+        }
+        let runtime = lambda::start(builder).await?;
         Ok(Self { runtime, proxy })
     }
 

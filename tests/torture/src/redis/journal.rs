@@ -7,8 +7,8 @@ use anyhow::{Result, bail};
 use std::collections::{HashMap, HashSet};
 
 #[derive(Default)]
-pub(super) struct Journal {
-    pub(super) findings: Findings,
+pub(crate) struct Journal {
+    pub(crate) findings: Findings,
     lines: HashMap<String, usize>,
     /// For each effect that was repeated: its message, and the process that had it before.
     repeats: Vec<(usize, u32)>,
@@ -32,7 +32,7 @@ struct Message {
 
 impl Journal {
     /// `groups` has each message's FIFO group.
-    pub(super) fn read(text: &str, groups: &[Option<usize>]) -> Result<Self> {
+    pub(crate) fn read(text: &str, groups: &[Option<usize>]) -> Result<Self> {
         let (mut journal, mut messages) = (Self::default(), vec![Message::default(); groups.len()]);
         let (mut running, mut last_of_group) = (HashMap::<u32, usize>::new(), HashMap::new());
         for line in text.lines() {

@@ -2,7 +2,7 @@
 //! and a kill repeats no more messages than one process runs at once.
 
 mod function;
-mod journal;
+pub(crate) mod journal;
 mod poller;
 mod state;
 mod steps;
@@ -11,6 +11,7 @@ use crate::faults::{Faults, Plant};
 use crate::findings::{Findings, Rule};
 use crate::lock::lock;
 use crate::name::name;
+use crate::world::language::Language;
 use crate::world::{PATIENCE, Tasks, nap};
 use anyhow::{Result, ensure};
 use journal::Journal;
@@ -30,6 +31,7 @@ const GROUPS: usize = 60;
 
 pub(crate) async fn run(
     seed: u64,
+    language: Language,
     messages: usize,
     kills: usize,
     plant: Option<Plant>,
@@ -45,6 +47,7 @@ pub(crate) async fn run(
     let run = Arc::new(Run {
         dice: Faults::new(seed, &[]),
         plant,
+        language,
         redis: Redis::start().await?,
         queues: [queue(false)?, queue(true)?],
         sent: Mutex::default(),

@@ -3,6 +3,7 @@
 use super::steps::Kill;
 use crate::faults::{Faults, Plant};
 use crate::lock::lock;
+use crate::world::language::Language;
 use anyhow::Result;
 use lambda_inbox_testkit::queue::Simulator;
 use lambda_inbox_testkit::redis::Redis;
@@ -19,6 +20,7 @@ pub(super) struct Run {
     /// Only its random numbers are used.
     pub(super) dice: Faults,
     pub(super) plant: Option<Plant>,
+    pub(super) language: Language,
     pub(super) redis: Redis,
     /// A standard queue and a FIFO queue.
     pub(super) queues: [Mutex<Simulator>; 2],

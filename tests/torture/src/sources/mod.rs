@@ -10,6 +10,7 @@ use crate::lanes;
 use crate::lock::lock;
 use crate::name::name;
 use crate::world::lambda::Function;
+use crate::world::language::{Language, Setup};
 use crate::world::service::Handler;
 use crate::world::{PATIENCE, World, nap, program, until};
 use anyhow::{Result, ensure};
@@ -31,19 +32,43 @@ const BACKOFF: Duration = Duration::from_millis(20);
 /// A poller waits this long for each item, so that the records last for many faults.
 const PACE: Duration = Duration::from_millis(8);
 
-const HANDLERS: [Handler; 3] = [Handler::One, Handler::Many, Handler::Statement];
+/// Rust has three kinds of handlers, and the packages have two forms.
+fn consumers(language: Language) -> &'static [(Handler, Setup)] {
+    const ALL: &[(Handler, Setup)] = &[
+        (Handler::One, Setup::InboxPoolOfTwo),
+        (Handler::Many, Setup::OwnPoolOfTwo),
+        (Handler::Statement, Setup::InboxPoolOfOne),
+    ];
+    if language == Language::Rust {
+        ALL
+    } else {
+        &ALL[..2]
+    }
+}
 
 pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
-    let (world, _tasks) = World::start(Faults::new(case.seed, &case.faults), case.plant).await?;
+    let (world, _tasks) = World::start(
+        Faults::new(case.seed, &case.faults),
+        case.plant,
+        case.language,
+    )
+    .await?;
     for sql in [include_str!("parked.sql"), "CHECKPOINT"] {
         sqlx::raw_sql(sql).execute(&world.database).await?;
     }
-    let of_source = |source| HANDLERS.map(|it| Mutex::new(Stream::new(source, it, case.seed)));
+    let of_source = |source| {
+        let consumers = consumers(case.language).iter();
+        consumers
+            .map(move |&(handler, setup)| Mutex::new(Stream::new(source, handler, setup, case)))
+    };
     let streams: Vec<_> = case.sources.iter().copied().flat_map(of_source).collect();
-    let pollers = streams
-        .iter()
-        .flat_map(|stream| [0, 1].map(|it| Poller::start(&world, stream, it)));
-    let mut pollers = try_join_all(pollers).await?;
+    // One after the other, or on a small machine none would start within Lambda's ten seconds.
+    let mut pollers = Vec::new();
+    for stream in &streams {
+        for index in [0, 1] {
+            pollers.push(Poller::start(&world, stream, index).await?);
+        }
+    }
     world.faults.switch(true);
     let mut findings = Findings::default();
     let ran = async {
@@ -109,7 +134,7 @@ async fn watch(world: &World, streams: &[Mutex<Stream>], case: &Case) -> Result<
 
 /// How many records each consumer gets at least.
 fn share(case: &Case) -> usize {
-    (case.messages as usize).div_ceil(HANDLERS.len())
+    (case.messages as usize).div_ceil(consumers(case.language).len())
 }
 
 /// A person mends the handler, and makes the parked records due until all have run that can. Both functions of a consumer are
@@ -168,14 +193,11 @@ struct Poller<'a> {
 impl<'a> Poller<'a> {
     async fn start(world: &'a World, stream: &'a Mutex<Stream>, index: usize) -> Result<Self> {
         let service = lock(stream).service;
-        let mut variables = program::of_consumer(world, service, "functions");
-        variables.retain(|it| {
-            !["LAMBDA_INBOX_QUEUE_URL", "LAMBDA_INBOX_RETRY_PAUSE_MAX_S"].contains(&it.0)
-        });
+        let mut variables = program::without_a_queue(world, service);
         variables.push(("LAMBDA_INBOX_PARK_AFTER_S", "1".into()));
         // Thirty functions share the server's hundred connections.
         variables.push(("LAMBDA_INBOX_CONNECTIONS", "2".into()));
-        let mut function = Function::start(world, program::CONSUMER, variables).await?;
+        let mut function = Function::start(world, &world.consumer(), variables).await?;
         function.odds = 20;
         Ok(Self {
             world,
@@ -234,8 +256,7 @@ impl<'a> Poller<'a> {
                 item.partition += 1000 * self.index as u32;
                 item.id = item.id.map(|id| format!("{id}-{}", self.index));
             }
-            Some(Plant::Loss | Plant::Unsent | Plant::Leak | Plant::Overlap | Plant::Repeats)
-            | None => {}
+            _ => {}
         }
         item
     }

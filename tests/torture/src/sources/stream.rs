@@ -1,7 +1,9 @@
 //! The records of one consumer, in shards with checkpoints. A shard also stands for a partition of Kafka or a queue of a broker.
 
+use crate::case::Case;
 use crate::faults::{Fault, Faults};
 use crate::name::name;
+use crate::world::language::{Language, Setup};
 use crate::world::service::{Handler, Payment, Service};
 use anyhow::Result;
 use lambda_inbox_testkit::source::{Item, Source, pack};
@@ -51,6 +53,8 @@ pub(super) struct Stream {
     pub(super) successes: usize,
     pub(super) invocations: u32,
     pub(super) reshardings: u32,
+    /// A statement cannot kill its process, and the packages do not park a record that does.
+    has_killers: bool,
     /// The closed ones too.
     shards: Vec<Shard>,
     /// The shard that each of the two pollers works on.
@@ -59,18 +63,25 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(source: Source, handler: Handler, seed: u64) -> Self {
+    pub(super) fn new(source: Source, handler: Handler, setup: Setup, case: &Case) -> Self {
         let has_a_true_time = matches!(source, Source::Kinesis | Source::DynamoDb);
         let layout = match handler {
             Handler::Statement if has_a_true_time => "time-ordered",
             Handler::One | Handler::Many | Handler::Statement => "keyed",
         };
-        let name = format!("{source}-{handler:?}").to_lowercase().leak();
-        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let is_rust = case.language == Language::Rust;
+        let kind = if is_rust {
+            format!("{handler:?}")
+        } else {
+            name(setup)
+        };
+        let name = format!("{source}-{kind}").to_lowercase().leak();
+        let mut random = ChaCha8Rng::seed_from_u64(case.seed);
         random.set_stream(source as u64 * 3 + handler as u64);
         Self {
             source,
-            service: Service::new(name, handler, layout, None),
+            service: Service::new(name, handler, layout, setup, None),
+            has_killers: is_rust && !matches!(handler, Handler::Statement),
             sent: Vec::new(),
             given_up: Vec::new(),
             redriven: 0,
@@ -115,7 +126,8 @@ impl Stream {
             while let Some(head) = rest.first() {
                 let key = |it: &Sent| it.payment.account.to_string();
                 let mut item = Item::new(head.payment.number as u64, &*head.body).key(key(head));
-                item.partition = self.shards.len() as u32;
+                // From 1, or DynamoDB's first id would have only zeros, which the inbox refuses.
+                item.partition = 1 + self.shards.len() as u32;
                 let packs = self.source == Source::Kinesis && self.random.random_ratio(1, 4);
                 let most = if packs {
                     self.random.random_range(1..=8)
@@ -141,7 +153,7 @@ impl Stream {
     fn produce(&mut self, faults: &Faults) -> Result<()> {
         let number = self.sent.len();
         let poison = match number % 400 {
-            30 if !matches!(self.service.handler, Handler::Statement) => Some(Poison::Kills),
+            30 if self.has_killers => Some(Poison::Kills),
             60 => Some(Poison::Undecodable),
             80 => Some(Poison::Fails),
             _ => None,

@@ -2,14 +2,14 @@
 
 use super::program::{self, Variables, signal};
 use super::service::Service;
-use super::{World, nap};
+use super::{PATIENCE, World, nap};
 use crate::faults::{Fault, Plant};
 use crate::lock::lock;
 use anyhow::{Context, Result};
 use lambda_inbox_model::Event;
 use lambda_inbox_testkit::consumer::Invocation;
 use lambda_inbox_testkit::event::event;
-use lambda_inbox_testkit::runtime::{LocalRuntime, Sink};
+use lambda_inbox_testkit::runtime::{LocalRuntime, LocalRuntimeBuilder, Sink, StartError};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,6 +17,7 @@ use tokio::time::sleep;
 
 pub(crate) struct Function {
     runtime: LocalRuntime,
+    builder: LocalRuntimeBuilder,
     pub(crate) timeout: Duration,
     /// One of so many invocations is killed. Half as many are frozen.
     pub(crate) odds: u32,
@@ -32,14 +33,23 @@ impl Function {
         for (name, value) in variables {
             builder = builder.env(name, value);
         }
-        let runtime = builder.start().await;
+        let runtime = start(builder.clone()).await;
         Ok(Self {
             runtime: runtime
                 .with_context(|| format!("{binary}: {}", world.stderr().unwrap_or_default()))?,
+            builder,
             timeout: Duration::from_secs(4),
             odds: 40,
             took: Duration::from_millis(50),
         })
+    }
+
+    /// Starts a process if the last one has ended, so that a slow start costs the next batch nothing.
+    pub(crate) async fn warm_up(&mut self) -> Result<()> {
+        if self.runtime.pid().is_none() {
+            self.runtime = start(self.builder.clone()).await?;
+        }
+        Ok(())
     }
 
     /// Invokes the function, and perhaps kills it, freezes it or gives it too little time.
@@ -126,8 +136,19 @@ impl Function {
     }
 }
 
+/// On a busy machine, a process may not start within Lambda's ten seconds. Lambda then starts it again.
+pub(crate) async fn start(builder: LocalRuntimeBuilder) -> Result<LocalRuntime, StartError> {
+    let began = Instant::now();
+    loop {
+        match builder.clone().start().await {
+            Err(StartError::TimedOut) if began.elapsed() < PATIENCE => {}
+            started => return started,
+        }
+    }
+}
+
 /// One execution environment of a service.
-pub(crate) async fn run(world: Arc<World>, service: Service, binary: &str) -> Result<()> {
+pub(crate) async fn run(world: Arc<World>, service: Service, binary: String) -> Result<()> {
     let is_older = binary == program::OLDER_CONSUMER;
     let writer = if is_older {
         "older functions"
@@ -135,7 +156,7 @@ pub(crate) async fn run(world: Arc<World>, service: Service, binary: &str) -> Re
         "functions"
     };
     let variables = program::of_consumer(&world, service, writer);
-    let mut function = Function::start(&world, binary, variables).await?;
+    let mut function = Function::start(&world, &binary, variables).await?;
     loop {
         match function
             .consume(&world, service, Duration::from_secs(6))

@@ -1,6 +1,7 @@
 //! What every run has: a Postgres of its own behind a proxy, the queues, and the real binaries.
 
 pub(crate) mod lambda;
+pub(crate) mod language;
 pub(crate) mod operator;
 pub(crate) mod poller;
 pub(crate) mod producer;
@@ -17,6 +18,7 @@ use anyhow::{Result, ensure};
 use lambda_inbox_model::Event;
 use lambda_inbox_testkit::postgres::Cluster;
 use lambda_inbox_testkit::proxy::Proxy;
+use language::Language;
 use queues::Queues;
 use service::Service;
 use shim::Shim;
@@ -41,6 +43,7 @@ pub(crate) type Tasks = JoinSet<Result<()>>;
 pub(crate) struct World {
     pub(crate) faults: Faults,
     pub(crate) plant: Option<Plant>,
+    pub(crate) language: Language,
     /// Our own connections, which do not pass the proxy.
     pub(crate) database: PgPool,
     pub(crate) proxy: Proxy,
@@ -55,6 +58,19 @@ pub(crate) struct World {
 }
 
 impl World {
+    /// The name of the consumer's program.
+    pub(crate) fn consumer(&self) -> String {
+        self.language.program(program::CONSUMER)
+    }
+
+    /// The bytes by which the proxy knows a COMMIT. A handler that runs its own transaction sends the word alone.
+    pub(crate) fn commit(&self) -> &'static [u8] {
+        match self.language != Language::Rust && self.faults.below(2) == 0 {
+            true => b"COMMIT\0",
+            false => b"; COMMIT",
+        }
+    }
+
     pub(crate) fn queues(&self) -> MutexGuard<'_, Queues> {
         lock(&self.queues)
     }
@@ -127,13 +143,14 @@ impl World {
     pub(crate) fn keep_logs(&self) -> Result<PathBuf> {
         let kept = TempDir::with_prefix("torture-logs-")?.keep();
         fs::copy(self.cluster.folder().join("log"), kept.join("postgres"))?;
-        for name in ["stdout", "stderr"] {
-            fs::copy(self.log(name), kept.join(name))?;
+        for file in fs::read_dir(&self.folder)? {
+            let file = file?;
+            fs::copy(file.path(), kept.join(file.file_name()))?;
         }
         Ok(kept)
     }
 
-    fn log(&self, name: &str) -> PathBuf {
+    pub(crate) fn log(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 }

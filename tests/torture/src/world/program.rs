@@ -3,9 +3,10 @@
 use super::World;
 use super::service::{ACCOUNT, REGION, Service, arn};
 use crate::faults::{Fault, Plant};
+use crate::name::name;
 use anyhow::Result;
 use sqlx::ConnectOptions;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub(crate) const CONSUMER: &str = "torture-consumer";
 pub(crate) const REDIS_CONSUMER: &str = "torture-redis-consumer";
@@ -54,6 +55,7 @@ pub(crate) fn of_consumer(world: &World, service: Service, writer: &str) -> Vari
         ("SERVICE", service.name),
         ("WRITER", writer),
         ("HANDLER", &format!("{:?}", service.handler)),
+        ("SETUP", &name(service.setup)),
         ("LAMBDA_INBOX_QUEUE_URL", &url),
         ("LAMBDA_INBOX_LAYOUT", service.layout),
         ("LAMBDA_INBOX_SEND_OUTBOX", "on"),
@@ -69,6 +71,27 @@ pub(crate) fn of_consumer(world: &World, service: Service, writer: &str) -> Vari
     all.extend(service.next().map(|next| ("NEXT_QUEUE", arn(next.name))));
     all.extend((world.plant == Some(Plant::Leak)).then(|| ("LEAK", "on".into())));
     all
+}
+
+/// For a function whose source is not one of the world's queues.
+pub(crate) fn without_a_queue(world: &World, service: Service) -> Variables {
+    let mut all = of_consumer(world, service, "functions");
+    all.retain(|it| !["LAMBDA_INBOX_QUEUE_URL", "LAMBDA_INBOX_RETRY_PAUSE_MAX_S"].contains(&it.0));
+    all
+}
+
+pub(crate) fn on_redis(consumer: &str, journal: &Path, port: u16, concurrency: usize) -> Variables {
+    vec![
+        ("SERVICE", consumer.into()),
+        ("JOURNAL", journal.display().to_string()),
+        ("AWS_EC2_METADATA_DISABLED", "true".into()),
+        ("AWS_LAMBDA_LOG_LEVEL", "WARN".into()),
+        ("LAMBDA_INBOX_CONCURRENCY", concurrency.to_string()),
+        (
+            "LAMBDA_INBOX_REDIS_URL",
+            format!("redis://127.0.0.1:{port}"),
+        ),
+    ]
 }
 
 /// Signals a process that this run has started. Returns whether it was still there.

@@ -1,5 +1,6 @@
 //! The six services. Each has a queue and a consumer of its own name.
 
+use super::language::Setup;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const REGION: &str = "eu-central-1";
@@ -28,19 +29,52 @@ pub(crate) enum Handler {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Service {
     pub(crate) name: &'static str,
+    /// Only Rust has a choice of handlers and layouts.
     pub(crate) handler: Handler,
     pub(crate) layout: &'static str,
+    /// For Node and Python.
+    pub(crate) setup: Setup,
     /// The service whose outbox fills the queue. Without one, the producer does.
     pub(crate) behind: Option<&'static str>,
 }
 
 pub(crate) const SERVICES: [Service; 6] = [
-    Service::new("payments", Handler::One, "keyed", None),
-    Service::new("accounts.fifo", Handler::One, "keyed", None),
-    Service::new("sales", Handler::Many, "keyed", None),
-    Service::new("fees", Handler::Statement, "time-ordered", None),
-    Service::new("receipts", Handler::Many, "time-ordered", Some("payments")),
-    Service::new("audit.fifo", Handler::One, "keyed", Some("accounts.fifo")),
+    Service::new(
+        "payments",
+        Handler::One,
+        "keyed",
+        Setup::InboxPoolOfTwo,
+        None,
+    ),
+    Service::new(
+        "accounts.fifo",
+        Handler::One,
+        "keyed",
+        Setup::InboxPoolOfOne,
+        None,
+    ),
+    Service::new("sales", Handler::Many, "keyed", Setup::OwnPoolOfTwo, None),
+    Service::new(
+        "fees",
+        Handler::Statement,
+        "time-ordered",
+        Setup::InboxPoolOfOne,
+        None,
+    ),
+    Service::new(
+        "receipts",
+        Handler::Many,
+        "time-ordered",
+        Setup::OwnPoolOfOne,
+        Some("payments"),
+    ),
+    Service::new(
+        "audit.fifo",
+        Handler::One,
+        "keyed",
+        Setup::OwnPoolOfTwo,
+        Some("accounts.fifo"),
+    ),
 ];
 
 impl Service {
@@ -48,12 +82,14 @@ impl Service {
         name: &'static str,
         handler: Handler,
         layout: &'static str,
+        setup: Setup,
         behind: Option<&'static str>,
     ) -> Self {
         Self {
             name,
             handler,
             layout,
+            setup,
             behind,
         }
     }

@@ -1,5 +1,6 @@
 //! Starts what every run has.
 
+use super::language::Language;
 use super::queues::Queues;
 use super::shim::{self, Shim};
 use super::{Tasks, World, operator, program, sqs};
@@ -16,7 +17,11 @@ use tokio::net::TcpListener;
 
 impl World {
     /// Starts the servers, and makes the tables. No consumer runs yet.
-    pub(crate) async fn start(faults: Faults, plant: Option<Plant>) -> Result<(Arc<Self>, Tasks)> {
+    pub(crate) async fn start(
+        faults: Faults,
+        plant: Option<Plant>,
+        language: Language,
+    ) -> Result<(Arc<Self>, Tasks)> {
         let folder = TempDir::with_prefix("torture-")?;
         // Postgres may run as another user, who cannot read the target folder.
         let library = folder.path().join(shim::LIBRARY);
@@ -37,6 +42,7 @@ impl World {
             queues: Mutex::new(Queues::new(faults.seed)?),
             faults,
             plant,
+            language,
             proxy: Proxy::start(options.get_host(), options.get_port()).await?,
             database: PgPoolOptions::new().connect_lazy_with(options),
             cluster,

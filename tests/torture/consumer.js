@@ -1,0 +1,85 @@
+'use strict';
+
+// The twin of consumer.rs for Node, with node-postgres. SETUP names the form of the handler and its connections.
+
+const { setTimeout: sleep } = require('node:timers/promises');
+const { Permanent, createInbox, exactlyOnce } = require('lambda-inbox');
+const { Client, Pool } = require('pg');
+
+const { DATABASE_URL: connectionString, NEXT_QUEUE, SERVICE, SETUP, WRITER } = process.env;
+const INSERT = 'INSERT INTO entry (service, writer, number, account, amount, key) VALUES ($1, $2, $3, $4, $5, $6)';
+
+const ignore = () => {};
+// Standard error is for the lines that the torture counts.
+const logger = { debug: ignore, info: ignore, warn: console.log, error: console.log };
+process.on('uncaughtExceptionMonitor', (error) => console.error(`panicked: ${error}`));
+
+/** A record of DynamoDB has the payment as a text in its new image. */
+function paymentOf(text) {
+  try {
+    const body = JSON.parse(text);
+    return body.dynamodb ? JSON.parse(body.dynamodb.NewImage.body.S) : body;
+  } catch {
+    throw new Permanent('the body is no payment');
+  }
+}
+
+async function book(client, { number, account, amount, trouble }, key, receives) {
+  // It writes afterwards, because nothing must let that write commit without its key.
+  if (trouble?.startsWith('slow-')) await sleep(Number(trouble.slice('slow-'.length)));
+  await client.query(INSERT, [SERVICE, WRITER, number, account, amount, key]);
+  if (trouble === 'always-hangs') await new Promise(ignore);
+  if (trouble === 'always-blocks') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+  if (!trouble?.startsWith('handler-') || receives > 1) return;
+  // A parked record that is due runs with a receive count of 1 each time.
+  if ((await client.query("SELECT to_regclass('public.mended') AS mended")).rows[0].mended) return;
+  console.error(trouble);
+  const result = client.query(trouble === 'handler-hangs' ? 'SELECT pg_sleep(10)' : 'SELECT 1 / 0');
+  // Half of the handlers ignore the error.
+  await (number % 2 ? result : result.catch(ignore));
+}
+
+function newPool() {
+  const pool = new Pool({ connectionString, max: SETUP.endsWith('two') ? 2 : 1 });
+  return pool.on('error', ignore).on('connect', (client) => client.on('error', ignore));
+}
+
+/** One client in place of a pool. The guide forbids it, but it must not book twice. */
+function newClient() {
+  const client = new Client({ connectionString }).on('error', ignore);
+  client.connect().catch(ignore);
+  client.release = ignore;
+  return { query: (sql) => client.query(sql), connect: async () => client };
+}
+
+function withInbox(pool) {
+  // The torture's SQS sends no checksums.
+  const sqs = NEXT_QUEUE && new (require('@aws-sdk/client-sqs').SQS)({ md5: false });
+  const inbox = createInbox(SERVICE, pool, { concurrency: pool.options.max, logger, sqs });
+  return inbox.handler(async (message, tx) => {
+    const payment = paymentOf(message.text);
+    if (NEXT_QUEUE) await inbox.publish(tx, NEXT_QUEUE, payment, { group: message.group });
+    await book(tx, payment, message.key.id, message.receiveCount);
+  });
+}
+
+/** As in the guide "Running the transaction yourself". */
+function withOwnTransaction(pool) {
+  const handler = async (record, claim) => {
+    const client = await pool.connect();
+    try {
+      await client.query('BEGIN');
+      await claim((sql) => client.query(sql));
+      await book(client, paymentOf(record.body), '', Number(record.attributes.ApproximateReceiveCount));
+      await client.query('COMMIT');
+    } catch (error) {
+      await client.query('ROLLBACK').catch(ignore);
+      throw error;
+    } finally {
+      client.release();
+    }
+  };
+  return exactlyOnce(SERVICE, (sql) => pool.query(sql), handler, { logger });
+}
+
+exports.handler = SETUP.startsWith('inbox') ? withInbox(newPool()) : withOwnTransaction(SETUP === 'own-client' ? newClient() : newPool());
