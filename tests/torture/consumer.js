@@ -7,7 +7,9 @@ const { Permanent, createInbox, exactlyOnce } = require('lambda-inbox');
 const { Client, Pool } = require('pg');
 
 const { DATABASE_URL: connectionString, NEXT_QUEUE, SERVICE, SETUP, WRITER } = process.env;
-const INSERT = 'INSERT INTO entry (service, writer, number, account, amount, key) VALUES ($1, $2, $3, $4, $5, $6)';
+// exactlyOnce tells no key, so we take it from what the claim has noted in the transaction.
+const KEY = "coalesce($6, split_part(current_setting('inbox.claimed', true), ' ', 3), '')";
+const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key) VALUES ($1, $2, $3, $4, $5, ${KEY})`;
 
 const ignore = () => {};
 // Standard error is for the lines that the torture counts.
@@ -70,7 +72,7 @@ function withOwnTransaction(pool) {
     try {
       await client.query('BEGIN');
       await claim((sql) => client.query(sql));
-      await book(client, paymentOf(record.body), '', Number(record.attributes.ApproximateReceiveCount));
+      await book(client, paymentOf(record.body), null, Number(record.attributes.ApproximateReceiveCount));
       await client.query('COMMIT');
     } catch (error) {
       await client.query('ROLLBACK').catch(ignore);

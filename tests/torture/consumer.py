@@ -16,7 +16,9 @@ from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 URL, SERVICE, SETUP, WRITER = (os.environ[name] for name in ("DATABASE_URL", "SERVICE", "SETUP", "WRITER"))
 NEXT_QUEUE = os.environ.get("NEXT_QUEUE")
-INSERT = "INSERT INTO entry (service, writer, number, account, amount, key) VALUES (%s, %s, %s, %s, %s, %s)"
+# exactly_once tells no key, so we take it from what the claim has noted in the transaction.
+KEY = "coalesce(%s, split_part(current_setting('inbox.claimed', true), ' ', 3), '')"
+INSERT = f"INSERT INTO entry (service, writer, number, account, amount, key) VALUES (%s, %s, %s, %s, %s, {KEY})"
 IS_MENDED = "SELECT to_regclass('public.mended') IS NOT NULL"
 
 # Standard error is for the lines that the torture counts.
@@ -136,7 +138,7 @@ def with_own_transaction():
     def handle(record, claim):
         with borrow() as connection, connection.transaction():
             claim(connection)
-            book(connection, Payment(record["body"], "", int(record["attributes"]["ApproximateReceiveCount"])))
+            book(connection, Payment(record["body"], None, int(record["attributes"]["ApproximateReceiveCount"])))
 
     return handle
 
