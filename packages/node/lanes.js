@@ -6,7 +6,7 @@ const { Permanent } = require('./item');
 const { RESERVE_MS, isOpen, receivesOf } = require('./messages');
 const { settle } = require('./postgres');
 const { isUnstorable, unlisted } = require('./setup');
-const { isPatient, lanesOf, turnOf } = require('./turns');
+const { isOneAtATime, isPatient, lanesOf, turnOf } = require('./turns');
 
 /** @import { Invocation, Worker } from './invocation.js' */
 /** @import { Message } from './messages.js' */
@@ -29,7 +29,7 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
   const isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
   const open = messages.filter(isOpen);
   const lanes = lanesOf(open).map(untilHeld).filter((lane) => lane.length);
-  const firstLanes = lanes.splice(0, guard?.isShared ? 1 : concurrency);
+  const firstLanes = lanes.splice(0, guard?.isShared || isOneAtATime(open) ? 1 : concurrency);
   const rule = { time, workers: firstLanes.length, isPatient: isPatient('postgres', open) };
   let waiting = lanes.flat().filter(canRun).length;
   /** @type {Message[]} */

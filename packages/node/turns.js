@@ -10,8 +10,8 @@ const { RESERVE_MS, isSuspect, receivesOf } = require('./messages');
 /** No turn is shorter than the function's time divided by this. */
 const TURNS_MAX = 100;
 
-/** On Postgres, a batch is not patient at this many first receives, nor at their multiples. */
-const IMPATIENT_RECEIVES = 5;
+/** After so many receives a message of SQS is overdue, except at each multiple of it. */
+const OVERDUE_AFTER = 5;
 
 const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
 
@@ -48,13 +48,25 @@ function turnOf({ time, elapsed, waiting, workers, receives, isPatient, longestS
 }
 
 /**
- * Whether a batch starts only the messages that can probably finish.
+ * Whether a batch starts only the messages that can probably finish. Other sources than SQS do from the third try on, because a third
+ * stop can park a record.
  * @type {(engine: 'postgres' | 'redis', messages: Message[]) => boolean}
  */
 function isPatient(engine, messages) {
   const receives = mostReceives(messages);
-  return engine === 'redis' || (receives > IMPATIENT_RECEIVES && receives % IMPATIENT_RECEIVES !== 0);
+  return messages[0]?.item ? isSuspect(receives) : engine === 'redis' || isOverdue(receives);
 }
+
+/**
+ * Whether a batch runs one message at a time. A message never finishes beside one that blocks the thread or ends the process.
+ * @type {(messages: Message[]) => boolean}
+ */
+function isOneAtATime(messages) {
+  return 2 * messages.filter((message) => !message.item && isOverdue(receivesOf(message))).length > messages.length;
+}
+
+/** @param {number} receives */
+const isOverdue = (receives) => receives > OVERDUE_AFTER && receives % OVERDUE_AFTER !== 0;
 
 /**
  * The lanes of a batch, in the order in which they start.
@@ -118,4 +130,4 @@ function split(messages) {
 /** @type {(messages: Message[]) => number} */
 const mostReceives = (messages) => messages.reduce((most, message) => Math.max(most, receivesOf(message)), 1);
 
-module.exports = { HELD, heldOf, hold, isPatient, lanesOf, mayHold, turnOf };
+module.exports = { HELD, heldOf, hold, isOneAtATime, isPatient, lanesOf, mayHold, turnOf };

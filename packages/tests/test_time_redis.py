@@ -84,6 +84,12 @@ class Time(WithRedis):
             self.assertEqual(answer.result(), ids(*far), mailer.logged())
         self.assertEqual([healthy.client.get(key(it))[:5] for it in near], 5 * ["done:"])
 
+    def test_messages_that_keep_coming_back_run_one_at_a_time(self):
+        # A third receive starts before later ones.
+        good = record("takes 0.2", receives=3)
+        self.start(NODE).deliver([good, record("dies", receives=6), record("dies", receives=6)])
+        self.assertEqual(states(self.redis, [good]), ["done:"])
+
     def test_finished_messages_are_acknowledged_first_after_two_invocations_have_died(self):
         def check(package):
             mailer, finished = self.start(package), record()

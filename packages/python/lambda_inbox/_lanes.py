@@ -10,7 +10,7 @@ from ._invocation import RESERVE, Invocation, Worker
 from ._messages import Message
 from ._parking import Parking, is_hopeless
 from ._postgres import _settle
-from ._turns import Turns, Waiting, in_order, is_patient, lanes_of
+from ._turns import Turns, Waiting, in_order, is_one_at_a_time, is_patient, lanes_of
 
 # A handler that is stopped has failed only if it had the function's time divided by this. Otherwise no record is parked for it.
 TURNS_FAIR = 10
@@ -30,10 +30,11 @@ class Lanes:
         # An ordered source needs each outcome at once, because a group waits for it. So does one whose failures we must note.
         self._settles_each = parking is not None or any(message.group is not None for message in messages)
         self._unsettled: list[Message] = []
-        workers, unfinished = invocation.settings.concurrency, [message for message in messages if message.is_open]
+        unfinished = [message for message in messages if message.is_open]
+        workers = 1 if is_one_at_a_time(unfinished) else invocation.settings.concurrency
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
         self._waiting = Waiting(unfinished, _can_run)
-        self._turns = Turns(invocation.total, workers, is_patient((it.receives for it in unfinished), rolls_back=True))
+        self._turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
 
     async def run(self) -> None:
         """Runs each message that is open, and finds out which have committed."""

@@ -168,7 +168,7 @@ class _Run:
     def __init__(self, store: Store, batch: _Batch, reports: bool, total: float, ends: float):
         self._store, self._batch, self._reports, self._ends = store, batch, reports, ends
         self._claims = {id(message): claim for message, claim in batch if claim}
-        self._turns = Turns(total, workers=1, is_patient=is_patient((it.receives for it, _ in batch), rolls_back=False))
+        self._turns = Turns(total, workers=1, is_patient=is_patient([it for it, _ in batch], rolls_back=False))
 
     def run(self, handler: RedisHandler, log: Log) -> None:
         claims = list({claim.name: claim for claim in self._claims.values()}.values())

@@ -17,8 +17,8 @@ from ._messages import Message
 # From this receive on, a message is a suspect: its handler may never end.
 SUSPECT = 3
 
-# On Postgres the first five receives share the time, and so does each fifth after them.
-SHARING = 5
+# After so many receives a message of SQS is overdue, except at each multiple of it.
+OVERDUE_AFTER = 5
 
 # A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 TURNS_MAX = 100
@@ -61,10 +61,20 @@ class Turns:
         self.longest_success = max(self.longest_success or 0, took)
 
 
-def is_patient(receives: Iterable[int], rolls_back: bool) -> bool:
-    """`rolls_back` says whether a stop takes the handler's work back, as on Postgres."""
-    highest = max(receives, default=1)
-    return not rolls_back or (highest > SHARING and highest % SHARING != 0)
+def is_patient(messages: list[Message], rolls_back: bool) -> bool:
+    """`rolls_back` says whether a stop takes the handler's work back, as on Postgres. Other sources than SQS are patient from the third
+    try on, because a third stop can park a record."""
+    highest = max((it.receives for it in messages), default=1)
+    return highest >= SUSPECT if messages and messages[0].item else not rolls_back or _is_overdue(highest)
+
+
+def is_one_at_a_time(messages: list[Message]) -> bool:
+    """A message never finishes beside one that blocks the thread or ends the process."""
+    return 2 * sum(not it.item and _is_overdue(it.receives) for it in messages) > len(messages)
+
+
+def _is_overdue(receives: int) -> bool:
+    return receives > OVERDUE_AFTER and receives % OVERDUE_AFTER != 0
 
 
 def lanes_of(messages: list[Message]) -> list[list[Message]]:

@@ -38,6 +38,8 @@ pub(crate) struct Batch {
     pub(crate) records: Vec<Record>,
     pub(crate) span: Span,
     pub(crate) turns: Timekeeper,
+    /// How many of its messages may run at once.
+    pub(crate) workers: usize,
     /// What its handlers have put into the outbox.
     pub(crate) published: Arc<Published>,
     /// The lanes that no worker has taken.
@@ -54,8 +56,14 @@ impl Batch {
         rolls_back: bool,
     ) -> Self {
         let unparked = records.iter().filter(|it| !it.row.is_parked());
-        let is_patient = turns::is_patient(rolls_back, unparked.map(|it| it.receives));
+        let receives: Vec<_> = unparked.map(|it| it.receives).collect();
+        let is_sqs = records.iter().all(|it| it.raw.origin.is_none());
+        let is_patient = turns::is_patient(rolls_back, is_sqs, &receives);
         Self {
+            workers: match turns::is_one_at_a_time(is_sqs, &receives) {
+                true => 1,
+                false => settings.connections.get(),
+            },
             turns: Timekeeper::new(deadline.clone(), is_patient),
             span: span::batch(&settings.consumer, &records),
             published: Published::new(&settings.table),
@@ -165,7 +173,7 @@ impl Batch {
     /// The first `count` records that wait for a worker, without the lanes that the other workers take next.
     pub(crate) fn next_waiting(&self, count: usize) -> Vec<usize> {
         let lanes = lock(&self.lanes);
-        let later = lanes.iter().skip(self.settings.connections.get() - 1);
+        let later = lanes.iter().skip(self.workers - 1);
         later.flatten().copied().take(count).collect()
     }
 
@@ -184,7 +192,7 @@ impl Batch {
         Demand {
             receives,
             waiting: lock(&self.waiting).len(),
-            workers: self.settings.connections.get(),
+            workers: self.workers,
         }
     }
 

@@ -1,8 +1,5 @@
 //! The rule for time: which message runs next, whether it may start, and for how long. `docs/guide/time.md` has the rule
 //! in words, and `tests/conformance/time` has its cases. Nothing here reads a clock or needs the rest of the crate.
-//!
-//! A table that remembers who was stopped would help long messages a little, but would need its own grant and prune. We never
-//! run on behind a stuck message of a FIFO group: that needs `maxReceiveCount`, and a wrong value would break the order.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -15,8 +12,8 @@ pub(crate) const SUSPECT_FROM: u32 = 3;
 /// From this receive count on, messages run in random order.
 pub(crate) const RANDOM_FROM: u32 = 4;
 
-/// On Postgres, batches are patient after so many receives, except at each multiple of it.
-const PATIENT_AFTER: u32 = 5;
+/// After so many receives a message of SQS is overdue, except at each multiple of it.
+const OVERDUE_AFTER: u32 = 5;
 
 /// A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 const TURNS_MAX: u32 = 100;
@@ -125,10 +122,23 @@ impl Moment {
     }
 }
 
-/// Whether a batch starts only the messages that can finish. It always does if a stop is not rolled back.
-pub(crate) fn is_patient(rolls_back: bool, receives: impl Iterator<Item = u32>) -> bool {
-    let highest = receives.max().unwrap_or_default();
-    !rolls_back || highest > PATIENT_AFTER && !highest.is_multiple_of(PATIENT_AFTER)
+/// Whether a batch starts only the messages that can finish. It always does if a stop is not rolled back. Other sources than SQS
+/// do from the third try on, because a third stop can park a record.
+pub(crate) fn is_patient(rolls_back: bool, is_sqs: bool, receives: &[u32]) -> bool {
+    let highest = receives.iter().copied().max().unwrap_or_default();
+    match is_sqs {
+        true => !rolls_back || is_overdue(highest),
+        false => highest >= SUSPECT_FROM,
+    }
+}
+
+/// Whether a batch runs one message at a time. A message never finishes beside one that blocks the thread or ends the process.
+pub(crate) fn is_one_at_a_time(is_sqs: bool, receives: &[u32]) -> bool {
+    is_sqs && 2 * receives.iter().filter(|&&it| is_overdue(it)).count() > receives.len()
+}
+
+fn is_overdue(receives: u32) -> bool {
+    receives > OVERDUE_AFTER && !receives.is_multiple_of(OVERDUE_AFTER)
 }
 
 /// The indices of the lanes in the order in which they run, from the highest receive count of each.

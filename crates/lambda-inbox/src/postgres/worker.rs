@@ -54,7 +54,7 @@ impl<'a> Worker<'a> {
     /// connection only, and holds none while it waits, so that two invocations in one environment cannot block each
     /// other. Empty if there is nothing to do or no time for it.
     pub(crate) async fn up_to(wanted: usize, store: &Store, batch: &'a Batch) -> Vec<Self> {
-        let wanted = wanted.min(batch.settings.connections.get());
+        let wanted = wanted.min(batch.workers);
         if wanted == 0 || !batch.deadline.may_start() {
             return Vec::new();
         }

@@ -6,6 +6,7 @@ use crate::support::{MINUTE, World, invoke, store_id};
 use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{BulkError, HandlerError, InboxBuilder, InboxEvent, InboxService, Message};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
+use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::queue::{Outgoing, QueueConfig, Simulator};
 use lambda_inbox_testkit::source::{Item, Source};
 use serde_json::Value;
@@ -88,6 +89,21 @@ async fn a_handler_that_blocks_the_thread_takes_no_good_message_along_with_five_
 }
 
 #[tokio::test]
+async fn messages_that_keep_coming_back_do_not_run_beside_each_other() {
+    let world = World::new().await;
+    let service = KINDS[0](world.inbox().connections(2));
+    let sessions = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()";
+    let mut counts = Vec::new();
+    for receives in [6, 10] {
+        let batch = event([(); 4].map(|()| Record::new("0").receive_count(receives)));
+        assert_eq!(invoke(&service, MINUTE, batch).await, Ok(vec![]));
+        counts.push(world.count(sessions).await);
+    }
+    // Only the second batch has opened the second connection.
+    assert_eq!(counts[0] + 1, counts[1]);
+}
+
+#[tokio::test]
 async fn ten_slow_messages_all_finish_within_the_receives_of_the_template() {
     let world = World::new().await;
     for (seed, kind) in (1..).zip(KINDS) {
@@ -107,7 +123,9 @@ async fn ten_slow_records_of_a_stream_all_finish_and_none_is_parked() {
         let item =
             |it: u64| Item::new(run * 10 + it, SLOW.to_string()).key((it % groups).to_string());
         let batch = Source::Kinesis.event(&Vec::from_iter((0..10).map(item)));
-        let (service, before) = (kind(world.inbox()), world.effects().await);
+        // With a long timeout, the time for parking is over before the third failure.
+        let inbox = world.inbox().park_after(Duration::ZERO);
+        let (service, before) = (kind(inbox), world.effects().await);
         let mut deliveries = 1;
         while with_a_still_clock(invoke(&service, MINUTE, batch.clone()))
             .await

@@ -89,11 +89,13 @@ fn batches_are_patient_as_the_cases_say() {
         name: String,
         given: Given,
         is_patient: bool,
+        is_one_at_a_time: bool,
     }
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Given {
         engine: Engine,
+        source: Source,
         receives: Vec<u32>,
     }
     #[derive(Deserialize, PartialEq)]
@@ -102,10 +104,21 @@ fn batches_are_patient_as_the_cases_say() {
         Postgres,
         Redis,
     }
+    #[derive(Deserialize, PartialEq)]
+    #[serde(rename_all = "lowercase")]
+    enum Source {
+        Sqs,
+        Other,
+    }
     for case in cases::<Case>("patience.json") {
         let rolls_back = case.given.engine == Engine::Postgres;
-        let got = turns::is_patient(rolls_back, case.given.receives.into_iter());
-        assert_eq!(got, case.is_patient, "{}", case.name);
+        let (is_sqs, receives) = (case.given.source == Source::Sqs, &case.given.receives);
+        let got = (
+            turns::is_patient(rolls_back, is_sqs, receives),
+            turns::is_one_at_a_time(is_sqs, receives),
+        );
+        let expected = (case.is_patient, case.is_one_at_a_time);
+        assert_eq!(got, expected, "{}", case.name);
     }
 }
 
