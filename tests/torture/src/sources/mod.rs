@@ -62,13 +62,10 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
             .map(move |&(handler, setup)| Mutex::new(Stream::new(source, handler, setup, case)))
     };
     let streams: Vec<_> = case.sources.iter().copied().flat_map(of_source).collect();
-    // One after the other, or on a small machine none would start within Lambda's ten seconds.
-    let mut pollers = Vec::new();
-    for stream in &streams {
-        for index in [0, 1] {
-            pollers.push(Poller::start(&world, stream, index).await?);
-        }
-    }
+    let pollers = streams
+        .iter()
+        .flat_map(|stream| [0, 1].map(|it| Poller::start(&world, stream, it)));
+    let mut pollers = try_join_all(pollers).await?;
     world.faults.switch(true);
     let mut findings = Findings::default();
     let ran = async {

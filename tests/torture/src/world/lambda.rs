@@ -13,6 +13,7 @@ use lambda_inbox_testkit::runtime::{LocalRuntime, LocalRuntimeBuilder, Sink, Sta
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 pub(crate) struct Function {
@@ -136,8 +137,10 @@ impl Function {
     }
 }
 
-/// On a busy machine, a process may not start within Lambda's ten seconds. Lambda then starts it again.
+/// On a busy machine, a process may not start within Lambda's ten seconds. So few start at once, and we try again as Lambda does.
 pub(crate) async fn start(builder: LocalRuntimeBuilder) -> Result<LocalRuntime, StartError> {
+    static PLACES: Semaphore = Semaphore::const_new(2);
+    let _place = PLACES.acquire().await;
     let began = Instant::now();
     loop {
         match builder.clone().start().await {
