@@ -8,7 +8,7 @@ use crate::world::World;
 use crate::world::lambda::Function;
 use crate::world::language::{Language, Setup};
 use crate::world::queues::text;
-use crate::world::service::{Payment, Service};
+use crate::world::service::{Handler, Payment, Service};
 use anyhow::Result;
 use lambda_inbox_testkit::consumer::{Consumer, Invocation};
 use lambda_inbox_testkit::event::event;
@@ -90,6 +90,9 @@ impl Trial<'_> {
         // The packages do not park a record that ends the process.
         let may_block = self.source.is_none() || language == Language::Rust;
         let runs_two = match self.service.setup {
+            _ if matches!(self.service.handler, Handler::Many) && language == Language::Rust => {
+                true
+            }
             Setup::InboxPoolOfTwo => true,
             Setup::OwnPoolOfTwo => language == Language::Rust,
             Setup::InboxPoolOfOne | Setup::OwnPoolOfOne | Setup::OwnClient => false,
