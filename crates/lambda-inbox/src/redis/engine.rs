@@ -25,9 +25,6 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tracing::Span;
 
-/// How long a claim without an answer keeps its place. Its node of a cluster may be silent, while others could run.
-const SILENCE_MAX: Duration = Duration::from_millis(250);
-
 pub(super) struct RedisEngine {
     pub(super) server: Arc<Server>,
     pub(super) retention: Duration,
@@ -133,9 +130,10 @@ impl<'a> Invocation<'a> {
             return Err(Verdict::no_time());
         }
         let mut claim = pin!(self.keys.claim(position));
-        if let Ok(claimed) = by(Instant::now() + SILENCE_MAX, &mut claim).await {
+        if let Ok(claimed) = by(self.keys.silent_from(), &mut claim).await {
             return claimed;
         }
+        // Its node of a cluster may be silent, while others could run.
         *place = None;
         claim.await?;
         self.wait_for_a_place(rest, place).await;

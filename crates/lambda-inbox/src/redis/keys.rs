@@ -9,7 +9,7 @@ use crate::metrics;
 use crate::outcome::{Outcome, Verdict};
 use futures_util::future::join_all;
 use lambda_inbox_store::StoredFingerprint;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::OnceCell;
 use tokio::task::coop::unconstrained;
@@ -19,6 +19,9 @@ use uuid::Uuid;
 /// A batch waits for all its look-ups for the handlers' time divided by this. A node of a cluster may be silent.
 const LOOK_UP_SHARE: u32 = 4;
 
+/// A node counts as silent after this time, plus twice as long as the last answer took.
+const SILENCE_MIN: Duration = Duration::from_millis(250);
+
 pub(super) struct Keys<'a> {
     server: &'a Server,
     batch: &'a Batch,
@@ -27,6 +30,7 @@ pub(super) struct Keys<'a> {
     /// The first look-up of each record.
     looked_up: Vec<OnceCell<Result<(), Verdict>>>,
     has_any_failed: AtomicBool,
+    last_answer_ms: AtomicU64,
 }
 
 impl<'a> Keys<'a> {
@@ -38,6 +42,7 @@ impl<'a> Keys<'a> {
             token: Uuid::now_v7(),
             looked_up: vec![OnceCell::new(); batch.records.len()],
             has_any_failed: AtomicBool::new(false),
+            last_answer_ms: AtomicU64::new(0),
         }
     }
 
@@ -78,6 +83,12 @@ impl<'a> Keys<'a> {
     /// Whether a command of this invocation has failed for good.
     pub(super) fn has_any_failed(&self) -> bool {
         self.has_any_failed.load(Relaxed)
+    }
+
+    /// When to take a node for silent that does not answer a command sent now. A server that is merely slow is not.
+    pub(super) fn silent_from(&self) -> Instant {
+        let last_answer = Duration::from_millis(self.last_answer_ms.load(Relaxed));
+        Instant::now() + SILENCE_MIN + last_answer * 2
     }
 
     /// `Ok` if the key is not done. Another's claim may have ended when the record has its turn.
@@ -138,10 +149,13 @@ impl<'a> Keys<'a> {
         let command = step.command(self.batch.records[position].entry(), &token);
         // If a mark is given up, its message runs twice.
         let insists = matches!(step, Step::Mark(_));
-        let until = self.batch.deadline.settle_until();
+        let (began, until) = (Instant::now(), self.batch.deadline.settle_until());
         // Tokio's budget would put off some commands of a large batch, and so change their order.
         let text = unconstrained(self.server.send(&command, insists, until)).await;
         self.has_any_failed.fetch_or(text.is_err(), Relaxed);
-        Ok(Answer::read(&text?))
+        let answer = Answer::read(&text?);
+        let took = began.elapsed().as_millis().try_into().unwrap_or_default();
+        self.last_answer_ms.store(took, Relaxed);
+        Ok(answer)
     }
 }

@@ -134,3 +134,16 @@ async fn a_duplicate_needs_no_place_and_a_message_that_waits_holds_no_claim() {
     assert_eq!(invocation.await.unwrap(), failed(&["1", "2"]));
     assert_eq!(world.ask(&["DBSIZE"]).await, "1");
 }
+
+#[tokio::test]
+async fn a_slow_server_is_not_taken_for_a_silent_one() {
+    let world = world!();
+    let function = short_function(&world, 1);
+    deliver(&function, one("connects", "hello")).await.unwrap();
+    world.proxy.set_delay(Duration::from_millis(150));
+    // If each message gave its place to the next, all would be claimed before the second one runs.
+    let invocation = world.begin(&function, MINUTE, many("m", 5)).await;
+    until(async || world.runs().len() > 2).await;
+    assert_eq!(world.state("m4").await, "");
+    invocation.abort();
+}
