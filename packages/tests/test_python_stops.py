@@ -1,21 +1,25 @@
 """A stop can come at any point of a handler in Python, and the function must work afterwards."""
 
 import asyncio
+import json
 import os
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from types import SimpleNamespace
 
 import asyncpg
 import psycopg
+import psycopg2
 from psycopg_pool import ConnectionPool
-from support import HERE, ROOT
+from redis_support import Server
+from support import HERE, ROOT, record
 from test_python import BOOKED, Case
 
 sys.path.insert(0, str(ROOT / "packages/python"))
-from lambda_inbox import Stopped, create_inbox, exactly_once
+from lambda_inbox import Stopped, create_inbox, exactly_once, once_on_redis
 
 # Neither `claim` nor `query` shows the connection here, so we cannot close it.
 HIDDEN = """
@@ -35,6 +39,44 @@ for body in "fails", "60", "0", "fails", "60", "60", "fails":
     context = types.SimpleNamespace(get_remaining_time_in_millis=lambda: 1100 if body == "60" else 30_000)
     handler({"Records": [{"messageId": str(uuid.uuid4()), "body": body}]}, context)
     print("answered", body, flush=True)
+"""
+
+# A stream's record is stopped, and the next invocation only parks another.
+PARKS = HIDDEN.partition("@exactly_once")[0] + """
+from lambda_inbox import Incomplete, Permanent
+
+@exactly_once("parks", run)
+def handler(record, claim):
+    if record["body"] == "1":
+        time.sleep(60)
+    raise Permanent("it is hopeless")
+
+for number, data, ms in ("1", "MQ==", 1100), ("2", "Mg==", 30_000):
+    record = {"eventSource": "aws:kinesis", "eventID": f"shardId-0:{number}", "eventSourceARN": "arn:aws:kinesis:eu-west-1:1:stream/a"}
+    record["kinesis"] = {"partitionKey": number, "sequenceNumber": number, "data": data}
+    try:
+        print("answered", handler({"Records": [record]}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: ms)), flush=True)
+    except Incomplete:
+        pass
+"""
+
+# The cursor dies with Django's connection.
+KEEPS_A_CURSOR = """
+import os, time, types, clients
+clients.Django(os.environ["DATABASE_URL"])
+from django.db import connection, transaction
+from lambda_inbox import exactly_once
+
+cursor = connection.cursor()
+
+@exactly_once("keeps", cursor)
+def handler(record, claim):
+    with transaction.atomic():
+        claim(cursor)
+        time.sleep(float(record["body"]))
+
+records = [{"messageId": body, "body": body} for body in ("0", "60")]
+print("answered", handler({"Records": records}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: 2000)))
 """
 
 
@@ -71,6 +113,62 @@ class Stops(Case):
         answered = [line.split()[1] for line in ran.stdout.splitlines() if line.startswith("answered")]
         self.assertEqual((ran.returncode, answered), (1, ["fails", "60", "0", "fails", "60", "60"]), ran.stderr)
         self.assertIn("since one was stopped", ran.stderr)
+
+    def test_the_process_does_not_end_if_a_stream_can_go_on(self):
+        ran = self.python("-c", PARKS, AWS_LAMBDA_FUNCTION_NAME="parks")
+        self.assertIn("answered {'batchItemFailures': []}", ran.stdout, ran.stderr)
+
+    def test_django_keeps_a_connection_that_a_stop_has_left_in_order(self):
+        ran = self.python("-c", KEEPS_A_CURSOR)
+        self.assertIn("answered {'batchItemFailures': [{'itemIdentifier': '60'}]}", ran.stdout, ran.stderr)
+
+    def test_a_stopped_handler_has_time_to_clean_up_and_is_then_stopped_again(self):
+        connection, cleaned = psycopg.connect(self.database.url, autocommit=True), []
+        self.addCleanup(connection.close)
+
+        def blocking(record, claim):
+            try:
+                time.sleep(int(record["body"]))
+            finally:
+                for seconds in (0.3, 10) if int(record["body"]) else ():
+                    time.sleep(seconds)
+                    cleaned.append(seconds)
+
+        async def waiting(record, claim):
+            try:
+                await asyncio.sleep(int(record["body"]))
+            finally:
+                for seconds in (0.3, 10) if int(record["body"]) else ():
+                    await asyncio.sleep(seconds)
+                    cleaned.append(seconds)
+
+        for handler in blocking, waiting:
+            self.deliver(exactly_once("payments", connection)(handler), 60, 0, seconds=2.4)
+        server = Server()
+        self.addCleanup(server.stop)
+        event = {"Records": [record(body) for body in ("0", "60", "0")]}
+        once_on_redis("mails", server.client)(blocking)(event, SimpleNamespace(get_remaining_time_in_millis=lambda: 2400))
+        self.assertEqual(cleaned, [0.3, 0.3, 0.3])
+
+    def test_a_slow_query_does_not_close_the_connection_of_the_handlers(self):
+        outside, inside, pauses = psycopg2.connect(self.database.url), psycopg2.connect(self.database.url), []
+        self.addCleanup(outside.close)
+        self.addCleanup(inside.close)
+        outside.autocommit = True
+
+        def query(sql):
+            with outside.cursor() as cursor:
+                cursor.execute(f"SELECT pg_sleep({pauses.pop()}); {sql}" if pauses else sql)
+                return cursor.fetchone()
+
+        @exactly_once("payments", query)
+        def handler(record, claim):
+            with inside, inside.cursor() as cursor:
+                claim(cursor)
+                cursor.execute("INSERT INTO effect VALUES (%s)", [record["messageId"]])
+            pauses.append(json.loads(record["body"]))
+
+        self.assertEqual([self.deliver(handler, 1.55, seconds=2), self.deliver(handler, 0)], [[BOOKED], [BOOKED]])
 
     def test_a_turn_that_ends_while_the_pool_hands_out_a_connection_loses_none(self):
         class Pool(ConnectionPool):

@@ -1,7 +1,7 @@
 """The connections of a user of exactly_once, as far as we can reach them.
 
-The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong. Django and SQLAlchemy always connect again, so
-we close their connections after each stop. Other code may have only one connection, so we close that only if it has become useless.
+The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong. A pool of SQLAlchemy always connects again, so
+we empty it after each stop. Other code may keep a connection or a cursor, so we close a connection only if it has become useless.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
-from ._driver import PSYCOPG_ACTIVE, is_a, shut_socket
+from ._driver import PSYCOPG_ACTIVE, is_a
 
 
 class Connections:
@@ -18,7 +18,6 @@ class Connections:
         # The driver's connections that `claim` and `query` have shown last, by those names.
         self._drivers: dict[str, Any] = {}
         self._engine: Any = None
-        self._interrupted: Any = None
 
     def note(self, name: str, value: Any) -> None:
         """`value` may be a connection or a cursor, one of their methods, or anything else."""
@@ -26,35 +25,22 @@ class Connections:
             value = getattr(value, "__self__", value)
             if is_a(value, "sqlalchemy", "Connection"):
                 self._engine, value = value.engine, value.connection.driver_connection
-            if is_a(value := getattr(value, "connection", value), "psycopg2", "connection") or _has_state(value):
+            if _has_state(value := getattr(value, "connection", value)):
                 self._drivers[name] = value
-
-    @property
-    def has_psycopg2(self) -> bool:
-        return any(is_a(it, "psycopg2", "connection") for it in self._drivers.values())
-
-    def interrupt(self) -> None:
-        """Ends a `query` of psycopg2 from another thread, because no signal does."""
-        with suppress(Exception):
-            self._interrupted = next(it for it in map(self._drivers.get, ("query", "claim")) if is_a(it, "psycopg2", "connection"))
-            shut_socket(self._interrupted)
 
     async def close_after_stop(self) -> None:
         """Closes what will be replaced, and what can run no further query."""
         for it in self._drivers.values():
             if is_a(it, "psycopg", "BaseConnection") and it.pgconn.transaction_status == PSYCOPG_ACTIVE:
                 _close(it)
-        if self._interrupted:
-            self._interrupted.close()
-            self._interrupted = None
         if self._engine:
             with suppress(Exception):
                 self._engine.dispose()
         if "django.db.backends.postgresql.base" in sys.modules:
-            from ._clients.django import discard_all
+            from ._clients.django import discard_unfinished
 
             with suppress(Exception):
-                await discard_all()
+                await discard_unfinished()
 
     def close_miscounted(self) -> None:
         """Closes what still counts a transaction as open, although no handler runs. It could answer a query, but never commit."""

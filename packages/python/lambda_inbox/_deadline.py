@@ -22,8 +22,8 @@ class Stopped(KeyboardInterrupt):
 
 
 class Deadline:
-    def __init__(self, seconds: float, is_async: bool):
-        self._began, self._is_async = time.monotonic(), is_async
+    def __init__(self, seconds: float, is_async: bool, cleanup: float = GRACE):
+        self._began, self._is_async, self._cleanup = time.monotonic(), is_async, cleanup
         self.until = self._began + max(seconds, LEAST)
         self._stops: list[Stopped] = []
 
@@ -58,7 +58,7 @@ class Deadline:
         return TimeoutError(f"it was stopped after {self.until - self._began:.1f} s")
 
     async def _under_a_timer(self, work: Coroutine[Any, Any, Any]) -> Any:
-        with _stopped_after(max(self.until - time.monotonic(), 0.001), repeats_in=work) as self._stops:
+        with _stopped_after(max(self.until - time.monotonic(), 0.001), repeats_in=work, cleanup=self._cleanup) as self._stops:
             return await work
 
     async def _in_a_task(self, work: Coroutine[Any, Any, Any]) -> Any:
@@ -74,8 +74,13 @@ class Deadline:
                 # Otherwise asyncio would log its error, which may quote a body.
                 task.add_done_callback(lambda it: it.cancelled() or it.exception())
         if not task.done():
-            await asyncio.wait([task], timeout=GRACE)
+            await asyncio.wait([task], timeout=self._cleanup)
         return task.result() if task.done() else None
+
+
+def time_to_clean_up(until_timeout: float) -> float:
+    """For a handler that owns its cleanup, such as its ROLLBACK. `until_timeout` is the function's time after the stop."""
+    return max(until_timeout / 3, GRACE)
 
 
 @contextmanager
@@ -124,9 +129,10 @@ def _can_signal() -> bool:
 
 
 @contextmanager
-def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None) -> Iterator[list[Stopped]]:
+def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cleanup: float = GRACE) -> Iterator[list[Stopped]]:
     """Yields the stops that were raised. `grace` begins when Python sees the signal, which is only after a call into C has ended.
-    If `repeats_in` is a coroutine, the signal comes again and again while that runs."""
+    If `repeats_in` is a coroutine, the signal comes again `cleanup` seconds after the first stop,
+    and then again and again while that runs."""
     stops: list[Stopped] = []
     if not _can_signal():
         yield stops
@@ -138,6 +144,8 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None) -> 
         if repeats_in and not repeats_in.cr_running:
             return
         if not grace:
+            if repeats_in and not stops:
+                signal.setitimer(signal.ITIMER_REAL, cleanup, GRACE)
             stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
             raise stops[-1]
         signal.setitimer(signal.ITIMER_REAL, grace, GRACE if repeats_in else 0)

@@ -2,7 +2,6 @@
 
 import inspect
 import logging
-import os
 from typing import Any
 
 # The status of a connection of psycopg that waits for an answer.
@@ -63,14 +62,6 @@ def _started(steps: Any) -> Any:
     import asyncio
 
     return asyncio.ensure_future(steps)
-
-
-def shut_socket(connection: Any) -> None:
-    """Wakes a thread that waits for an answer on this connection."""
-    import socket
-
-    with socket.socket(fileno=os.dup(connection.fileno())) as own:
-        own.shutdown(socket.SHUT_RDWR)
 
 
 def is_a(value: Any, package: str, *names: str) -> bool:

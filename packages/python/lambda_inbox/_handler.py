@@ -9,7 +9,7 @@ from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
 from ._connections import Connections
-from ._deadline import GRACE, Deadline, called_after, clean_up_after
+from ._deadline import GRACE, Deadline, called_after, clean_up_after, time_to_clean_up
 from ._driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
 from ._invocation import RESERVE, Invocation, Next, end_process
 from ._key import idempotency_key
@@ -107,19 +107,17 @@ class Shared:
         self.is_in_doubt = self.has_failed = False
 
     async def query(self, invocation: Invocation, sql: str) -> Any:
-        """The user's `query`, with a time limit."""
+        """The user's `query`, with a time limit. No signal stops a query of psycopg2, so that has none."""
         # It could end the transaction of a handler, whose further writes would then commit without the key.
         if self.running and sql.startswith("ROLLBACK"):
             return None
         deadline = Deadline(max(invocation.left, (invocation.left + RESERVE) * 3 / 4), invocation.is_async)
-        seconds, connections = deadline.until - time.monotonic(), self.connections
         try:
-            with called_after(seconds, connections.interrupt) if connections.has_psycopg2 else nullcontext():
-                result = await deadline.run(_execute(self._query, sql))
+            result = await deadline.run(_execute(self._query, sql))
         finally:
             if deadline.has_stopped and not self.running:
-                await connections.close_after_stop()
-        connections.note("query", result)
+                await self.connections.close_after_stop()
+        self.connections.note("query", result)
         return result
 
 
@@ -156,7 +154,8 @@ class HandlerWorker:
         self._has_stopped = False
 
     async def _run(self, message: Message, limit: float) -> None:
-        invocation, deadline = self._invocation, Deadline(limit, self._invocation.is_async)
+        invocation = self._invocation
+        deadline = Deadline(limit, invocation.is_async, time_to_clean_up(invocation.left + RESERVE - limit))
         # The server ends the transaction a little later than we do. No signal stops a query of psycopg2, so a suspect gets little
         # extra time: the others would lose it. So does a record of another source, whose failure we must still note.
         extra = min(limit, RESERVE) / 4 if message.receives >= SUSPECT or message.item else RESERVE

@@ -47,7 +47,7 @@ class Invocation:
         # How long it may take, in seconds.
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA
         self.ends = time.monotonic() + self.total
-        # The messages of SQS, once their handlers may run. The response acknowledges those that are done.
+        # The response acknowledges those of them that are not open. Another source than SQS has them here only once none is open.
         self.answers_for: list[Message] = []
         # The helper for tests sets it.
         self.is_a_test = getattr(context, "is_a_test", False) is True
@@ -60,7 +60,7 @@ class Invocation:
 
     @property
     def acknowledges(self) -> bool:
-        return any(message.done for message in self.answers_for)
+        return any(not message.is_open for message in self.answers_for)
 
 
 def end_process(log: Log, why: str, fields: dict[str, Any] | None = None) -> None:

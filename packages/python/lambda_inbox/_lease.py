@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import time
 from collections.abc import Awaitable, Callable
@@ -10,7 +11,7 @@ from typing import Any
 
 from ._clients.base import Client, Link
 from ._deadline import Deadline, called_after
-from ._driver import is_a, shut_socket
+from ._driver import is_a
 from ._invocation import RESERVE
 from ._setup import Unusable, sqlstate
 
@@ -82,11 +83,14 @@ class Lease:
         def interrupt() -> None:
             nonlocal shuts
             if self.link and is_a(self._driver, "psycopg2", "connection") and time.monotonic() >= deadline.until:
+                import socket
+
                 with suppress(Exception):
                     if cancels:
                         self._driver.cancel()
                     if shuts:
-                        shut_socket(self._driver)
+                        with socket.socket(fileno=os.dup(self._driver.fileno())) as own:
+                            own.shutdown(socket.SHUT_RDWR)
                 shuts = True
 
         is_needed = not self._is_async and "psycopg2" in sys.modules

@@ -14,7 +14,7 @@ from logging import ERROR, INFO, WARNING
 from typing import TYPE_CHECKING, Any, Literal
 
 from ._batch import Function
-from ._deadline import Stopped, _stopped_after, clean_up_after
+from ._deadline import Stopped, _stopped_after, clean_up_after, time_to_clean_up
 from ._driver import _finish
 from ._fingerprint import agrees
 from ._invocation import OUTSIDE_OF_LAMBDA, RESERVE, end_process
@@ -207,7 +207,8 @@ class _Run:
         if message.is_ignored:
             return
         self._turns.has_any_started, began = True, time.monotonic()
-        _, message.error = _call(partial(handler, message.record, claim.idempotency_key), limit)
+        cleanup = time_to_clean_up(self._ends - began - limit - GRACE)
+        _, message.error = _call(partial(handler, message.record, claim.idempotency_key), limit, cleanup)
         if isinstance(message.error, Stopped):
             self._turns.was_any_stopped, claim.state = True, "abandoned"
             # The handler may use our client too.
@@ -242,7 +243,7 @@ class _Run:
         return _has_passed(message, self._claims.get(id(message)), states, self._reports)
 
 
-def _call(function: Callable[[], Any], seconds: float) -> tuple[Any, BaseException | None]:
+def _call(function: Callable[[], Any], seconds: float, cleanup: float = GRACE) -> tuple[Any, BaseException | None]:
     """Calls the handler or the client, and awaits the result if it can be awaited. The error is `Stopped` if we have stopped it."""
     until, result, error, stops = time.monotonic() + seconds, None, None, list[Stopped]()
 
@@ -253,7 +254,7 @@ def _call(function: Callable[[], Any], seconds: float) -> tuple[Any, BaseExcepti
     work = call()
     try:
         # The signal repeats, because Python drops an exception that lands in a finalizer.
-        with _stopped_after(seconds, GRACE, repeats_in=work) as stops:
+        with _stopped_after(seconds, GRACE, repeats_in=work, cleanup=cleanup) as stops:
             result = _finish(work)
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the handler returned work that has not run: is an await missing, or does it have a yield?")

@@ -38,11 +38,13 @@ class Django(Client):
         return DjangoLink(connection)
 
 
-async def discard_all() -> None:
-    """Closes this thread's connections to Postgres. Django connects again at the next query."""
-    for connection in connections.all():
-        if connection.vendor == "postgresql":
-            await DjangoLink(connection).discard()
+async def discard_unfinished() -> None:
+    """Closes this thread's connections to Postgres on which a transaction has not fully ended. Django connects again at the next query."""
+    for it in connections.all():
+        if it.vendor == "postgresql" and (driver := it.connection):
+            is_idle = it.autocommit and driver.autocommit and not driver.info.transaction_status
+            if not is_idle or it.in_atomic_block or it.needs_rollback or it.run_on_commit:
+                await DjangoLink(it).discard()
 
 
 class DjangoLink(Link):
