@@ -25,9 +25,9 @@ const WHERE_AM_I = "SELECT concat(pg_backend_pid(), ' ', extract(epoch FROM now(
 const HAS_WRITTEN = 'SELECT CAST(pg_current_xact_id_if_assigned() IS NOT NULL AS text)';
 
 /**
- * The handlers of this process that have not ended, also those of other consumers, which may have the same client. `isApart` if the
- * handler was stopped, and `query` has answered from outside of its transaction.
- * @type {Map<Message, { ended: Promise<unknown>, isApart?: boolean }>}
+ * The handlers of this process that have not ended. `isApart` if the handler was stopped, and `query` has answered from outside of its
+ * transaction.
+ * @type {Map<Message, { guard: Guard, ended: Promise<unknown>, isApart?: boolean }>}
  */
 const running = new Map();
 
@@ -51,6 +51,11 @@ class Guard {
     this.#log = log;
   }
 
+  /** Our own handlers that run, and the stopped ones of other consumers, which may have the same client. */
+  get #running() {
+    return [...running].filter(([{ wasStopped }, { guard }]) => guard === this || wasStopped);
+  }
+
   /** Whether no handler may be given up, neither by us nor by the server. */
   get isUnsafe() {
     return Boolean(this.isShared) || this.#isPostgres3;
@@ -72,7 +77,7 @@ class Guard {
 
   /** Ends what a handler has left open on the connection of `query`, unless a handler may be at work there. @param {number} ends */
   async rollBack(ends) {
-    if (this.isShared !== false && [...running].some(([{ claimed }, { isApart }]) => claimed !== 'no' && !isApart)) return;
+    if (this.isShared !== false && this.#running.some(([{ claimed }, { isApart }]) => claimed !== 'no' && !isApart)) return;
     // If it fails, the next query on this connection fails too, and that one is reported.
     await this.query('ROLLBACK', ends).catch(() => {});
   }
@@ -83,7 +88,7 @@ class Guard {
    */
   async watch(message, handle) {
     let end = () => {};
-    running.set(message, { ended: new Promise((resolve) => (end = () => resolve(undefined))) });
+    running.set(message, { guard: this, ended: new Promise((resolve) => (end = () => resolve(undefined))) });
     message.isRunning = true;
     try {
       await handle();
@@ -96,23 +101,24 @@ class Guard {
 
   /** Whether several handlers run on one connection. None of them may claim then. */
   get isCrowded() {
-    return Boolean(this.isShared) && running.size > 1;
+    return Boolean(this.isShared) && this.#running.length > 1;
   }
 
   /** Whether a handler must call `compare` before it claims. @param {boolean} mayOverlap Whether another can start before it ends. */
   mustCompare(mayOverlap) {
-    return this.isShared === undefined && (mayOverlap || running.size > 1);
+    return this.isShared === undefined && (mayOverlap || this.#running.length > 1);
   }
 
   /**
    * Finds out whether `query` runs in the transaction of `run`. One connection answers in order, so `query` has another connection if
    * `run` answers twice before it.
    * @param {Run} run
+   * @param {import('node:async_hooks').AsyncResource} outside In the handler's own context, an ORM may add `query` to the transaction.
    */
-  async compare(run) {
+  async compare(run, outside) {
     /** @type {string | undefined} */
     let ours;
-    (async () => this.#query(WHERE_AM_I))().then(first, () => '').then((answer) => (ours = String(answer)));
+    outside.runInAsyncScope(async () => this.#query(WHERE_AM_I)).then(first, () => '').then((answer) => (ours = String(answer)));
     const theirs = String(first(await run(WHERE_AM_I)));
     await run(WHERE_AM_I);
     if (ours === theirs) this.#noteShared();
@@ -127,11 +133,11 @@ class Guard {
    */
   async makeWay(ends, last) {
     const stopped = last && running.get(last);
-    if (!stopped && !(this.isShared && running.size)) return;
+    if (!stopped && !(this.isShared && this.#running.length)) return;
     const wait = async () => {
       if (stopped && !this.isUnsafe) stopped.isApart = await Promise.race([this.#isOutside(), stopped.ended.then(() => false)]);
       if (!stopped?.isApart) await stopped?.ended;
-      if (this.isShared) await Promise.all([...running.values()].map(({ ended }) => ended));
+      if (this.isShared) await Promise.all(this.#running.map(([, { ended }]) => ended));
     };
     if ((await endsWithin(ends - RESERVE_MS / 2 - Date.now(), wait())) || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
     this.#log('error', STUCK);

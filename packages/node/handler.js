@@ -2,6 +2,7 @@
 
 // Runs a handler of exactlyOnce for one message: gives it `claim`, and stops waiting if it takes too long.
 
+const { AsyncResource } = require('./builtin').asyncHooks;
 const { idempotencyKey } = require('./key');
 const { RESERVE_MS } = require('./messages');
 const { withFix } = require('./setup');
@@ -20,7 +21,8 @@ async function attempt(invocation, guard, message, handler, limit) {
   const { consumer, settings, context, comparesBodies } = invocation;
   const { record } = message;
   const turnEnds = Date.now() + limit;
-  let isRefused = false;
+  const outside = new AsyncResource('lambda-inbox');
+  let [isAwaited, isRefused] = [false, false];
   // The test helper can have the server refuse the COMMIT.
   const callerCommits = !context?.lambdaInbox?.failsBeforeCommit;
   /** @param {Run} run */
@@ -28,8 +30,11 @@ async function attempt(invocation, guard, message, handler, limit) {
     if (typeof run !== 'function') {
       throw new TypeError('claim takes a function that runs SQL in your transaction, such as (sql) => client.query(sql)');
     }
-    // Without a question, the claim is sent at once. So it comes before the work even if the handler forgets to await it.
-    if (guard.mustCompare(settings.concurrency > 1 || Boolean(message.wasStopped))) await guard.compare(run);
+    if (guard.mustCompare(settings.concurrency > 1 || Boolean(message.wasStopped))) {
+      // If the handler forgets to await its claim, a question would put the claim behind the COMMIT.
+      await new Promise((resolve) => process.nextTick(resolve));
+      if (isAwaited) await guard.compare(run, outside);
+    }
     isRefused = guard.isCrowded;
     if (isRefused) throw new Error('another handler runs on the same connection, so this one cannot claim its message');
     // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
@@ -55,7 +60,13 @@ async function attempt(invocation, guard, message, handler, limit) {
     const asked = ask(run).catch((error) => Promise.reject(withFix(error)));
     // If nobody awaits it, a failure must not end the process. The transaction cannot commit then.
     asked.catch(() => {});
-    return asked;
+    /** @type {(onResolved?: any, onRejected?: any) => Promise<any>} */
+    const then = (...callbacks) => {
+      isAwaited = true;
+      return Promise.prototype.then.apply(asked, callbacks);
+    };
+    // `await` calls `then` only if the constructor is not Promise.
+    return Object.assign(asked, { constructor: undefined, then });
   };
   claim.nothing = () => {
     message.outcome = 'ignored';

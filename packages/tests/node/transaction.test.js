@@ -3,12 +3,13 @@
 // Handlers and setups that only Node's clients allow. test_node_transactions.py runs this file.
 
 const assert = require('node:assert/strict');
+const { AsyncLocalStorage } = require('node:async_hooks');
 const { EventEmitter, once } = require('node:events');
 const { connect, createServer } = require('node:net');
 const { test } = require('node:test');
-const { createInbox } = require('lambda-inbox');
+const { createInbox, exactlyOnce } = require('lambda-inbox');
 const { batchOf, deliver, lambdaContext, sqsEvent } = require('lambda-inbox/testing');
-const { Pool } = require('pg');
+const { Client, Pool } = require('pg');
 const { book, outcomes, shop } = require('./forms');
 const clients = require('./short-clients');
 
@@ -136,9 +137,57 @@ test("a stopped handler's query keeps no lock from the next message", async (t) 
     });
     const event = orders('slow', 'next');
     const { batchItemFailures } = await handler(event, lambdaContext({ timeoutMs: 6000 }));
-    assert.deepEqual(batchItemFailures, [{ itemIdentifier: event.Records[0].messageId }], name);
+    assert.deepEqual(batchItemFailures[0], { itemIdentifier: event.Records[0].messageId }, name);
+    // The next message has only a second, and a slow machine may need that to connect. The lock would last for a minute.
+    assert.deepEqual(await handler({ Records: [event.Records[1]] }, lambdaContext({ timeoutMs: 20_000 })), { batchItemFailures: [] }, name);
   };
   await Promise.all(Object.keys(clients).filter((name) => name !== 'own').map(run));
+});
+
+async function inTransaction(client, work) {
+  await client.query('BEGIN');
+  try {
+    await work((sql) => client.query(sql));
+    await client.query('COMMIT');
+  } catch (error) {
+    await client.query('ROLLBACK');
+    throw error;
+  }
+}
+
+async function onThePool(work) {
+  const client = await shop.pool.connect();
+  await inTransaction(client, work).finally(() => client.release());
+}
+
+test('two consumers with a client each run side by side', async (t) => {
+  const consume = async (name) => {
+    const client = new Client({ connectionString: shop.database.url });
+    t.after(() => client.end());
+    await client.connect();
+    const handler = exactlyOnce(name, (sql) => client.query(sql), (_, claim) => inTransaction(client, claim));
+    return (await handler(orders(...'abcdefghij'), lambdaContext())).batchItemFailures;
+  };
+  assert.deepEqual(await Promise.all(['first', 'second'].map(consume)), [[], []]);
+});
+
+test("a pool whose queries join their caller's transaction is not taken for one client", async () => {
+  const current = new AsyncLocalStorage();
+  const query = (sql) => current.getStore()?.(sql) ?? shop.pool.query(sql);
+  const handler = exactlyOnce('released', query, (_, claim) => onThePool((run) => current.run(run, () => claim(query))), { concurrency: 2 });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
+  assert.doesNotMatch(shop.logged, /share one connection/);
+});
+
+test('a claim without await commits with its work, also if handlers run at once', async () => {
+  const work = (record, claim) =>
+    onThePool(async (run) => {
+      claim(run);
+      await run('INSERT INTO booking VALUES (pg_current_xact_id())');
+    });
+  await deliver(exactlyOnce('released', (sql) => shop.pool.query(sql), work, { concurrency: 2 }), orders('a', 'b'));
+  const keys = await shop.database.query('SELECT FROM lambda_inbox.inbox JOIN booking ON inbox.xmin = booking.xmin');
+  assert.equal(keys.length, 2);
 });
 
 test('a pg that does not tell its status refuses a write after a ROLLBACK too', async (t) => {
