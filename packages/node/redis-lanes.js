@@ -37,13 +37,6 @@ const SLOW_MS = 500;
 /** How long we try to mark a message whose handler has outlived its invocation. */
 const LATE_MARK_MS = 5000;
 
-/**
- * The claims of handlers that have outlived their invocation, by name. If such a message is redelivered to this process, it is claimed
- * with the same token, so that the first handler can still mark it.
- * @type {Map<string, { token: string, expires: number }>}
- */
-const outliving = new Map();
-
 class RedisBatch {
   /** @type {Map<Message, Claim>} */
   claimOf = new Map();
@@ -81,7 +74,6 @@ class RedisBatch {
     for (const claim of claims) if (claim.state === 'asked') this.#ask(claim, '');
     await Promise.all(claims.filter(({ state }) => state === 'ours').map((claim) => this.#ask(claim, '')));
     await Promise.all(claims.filter(({ state }) => state === 'ending').map(({ step }) => step));
-    for (const { name, token, state } of claims) if (state === 'running') outliving.set(name, { token, expires: this.ends });
     for (const message of this.messages) this.#judge(message);
   }
 
@@ -93,9 +85,7 @@ class RedisBatch {
       if (!message.key) continue;
       const name = nameOf(consumer, message.key);
       if (!byName.has(name)) {
-        const earlier = outliving.get(name);
-        const token = earlier && earlier.expires < Date.now() ? earlier.token : `claim:${randomUUID()}`;
-        byName.set(name, { name, idempotencyKey: idempotencyKey(consumer, message.key), token });
+        byName.set(name, { name, idempotencyKey: idempotencyKey(consumer, message.key), token: `claim:${randomUUID()}` });
         this.#claim(byName.get(name));
       }
       this.claimOf.set(message, byName.get(name));
@@ -170,13 +160,16 @@ class RedisBatch {
       message.error = error || new Error('it was rejected without a reason');
     }
     claim.state = 'ending';
-    outliving.delete(claim.name);
     const hasExpired = Date.now() > this.ends;
     if (message.error) {
       if (!hasExpired) await this.#ask(claim, '');
       claim.state = 'released';
     } else {
-      learn(claim, await this.#ask(claim, `done:${claim.fingerprint}`, hasExpired ? Date.now() + LATE_MARK_MS : this.ends), 'done', 'unconfirmed');
+      const [mark, ends] = [`done:${claim.fingerprint}`, hasExpired ? Date.now() + LATE_MARK_MS : this.ends];
+      const answer = await this.#ask(claim, mark, ends);
+      learn(claim, answer, 'done', 'unconfirmed');
+      // The effect has happened, so a late mark replaces the claim of a later delivery.
+      if (hasExpired && answer?.startsWith('claim:')) await this.#ask({ ...claim, token: answer }, mark, ends);
     }
   }
 

@@ -22,6 +22,7 @@ class Time(WithRedis):
         cases = [(self.a_batch_that_does_not_fit_repeats_no_effect, *it, group) for it in ONE_AT_A_TIME for group in (None, "a")]
         cases += [(self.a_handler_that_hangs_costs_no_other_its_acknowledgement, package) for package in (NODE, PYTHON)]
         cases += [(self.a_handler_gives_its_place_away_and_is_marked_in_a_later_invocation,)]
+        cases += [(self.a_late_success_is_marked_although_another_process_has_claimed_it,)]
         cases += [(self.a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start,)]
         clusters = [("ioredis cluster", 100), ("redis cluster", 1)]
         cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("node", client), {"concurrency": number}) for client, number in clusters]
@@ -59,6 +60,15 @@ class Time(WithRedis):
             mailer.go_on()
             self.assertEqual(answer.result(), [])
         self.assertEqual(mailer.sent()[1:], ids(*batch, ahead))
+
+    def a_late_success_is_marked_although_another_process_has_claimed_it(self):
+        mailer, message = self.connected(NODE), record("waits")
+        self.assertEqual(mailer.deliver([message], seconds=2), ids(message), mailer.logged())
+        wait_until(lambda: not self.redis.exists(key(message)))
+        time.sleep(0.1)
+        self.redis.set(key(message), "claim:another")
+        mailer.go_on()
+        wait_until(lambda: states(self.redis, [message]) == ["done:"])
 
     def a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start(self):
         # The server answers the first delivery, twenty claims and one mark.
