@@ -128,8 +128,12 @@ test('a query of postgres.js that is sent late stays out of the next transaction
 });
 
 test("a stopped handler's query keeps no lock from the next message", async (t) => {
+  const names = Object.keys(clients).filter((name) => name !== 'own');
+  // Loading a library blocks the thread, so all are loaded and connected before any invocation's time runs.
+  const opened = await Promise.all(names.map((name) => open(t, name)));
+  await Promise.all(opened.flatMap(({ db, run }) => [run(db, 'SELECT 1'), run(db, 'SELECT 2')]));
   const run = async (name, lock) => {
-    const client = await open(t, name);
+    const client = opened[lock];
     const handler = inboxOn(client.db).handler(async ({ body }, tx) => {
       await client.run(tx, `SET LOCAL statement_timeout = 0`);
       await client.run(tx, `SELECT CAST(pg_advisory_xact_lock(${lock}) AS text)`);
@@ -141,7 +145,7 @@ test("a stopped handler's query keeps no lock from the next message", async (t) 
     // The next message has only a second, and a slow machine may need that to connect. The lock would last for a minute.
     assert.deepEqual(await handler({ Records: [event.Records[1]] }, lambdaContext({ timeoutMs: 20_000 })), { batchItemFailures: [] }, name);
   };
-  await Promise.all(Object.keys(clients).filter((name) => name !== 'own').map(run));
+  await Promise.all(names.map(run));
 });
 
 async function inTransaction(client, work) {
