@@ -69,15 +69,20 @@ function isOneAtATime(messages) {
 const isOverdue = (receives) => receives > OVERDUE_AFTER && receives % OVERDUE_AFTER !== 0;
 
 /**
- * The lanes of a batch, in the order in which they start.
+ * The lanes of a batch, in the order in which they start. SQS may shuffle a batch. So some receives go by id and the next ones backwards,
+ * which puts each lane ahead of a blocker once.
  * @type {(messages: Message[]) => Message[][]}
  */
 function lanesOf(messages) {
-  const lanes = split(messages);
-  /** @param {number} receives */
-  const at = (receives) => lanes.filter((lane) => Math.min(mostReceives(lane), 4) === receives);
-  const drawn = at(4).map((lane) => ({ lane, lot: Math.random() }));
-  return [...at(2).reverse(), ...at(1), ...at(3).reverse(), ...drawn.sort((a, b) => a.lot - b.lot).map(({ lane }) => lane)];
+  const lanes = split(messages).map((lane) => ({ lane, receives: mostReceives(lane), id: lane[lane.length - 1].record.messageId }));
+  /** @param {number[]} counts */
+  const at = (...counts) => lanes.filter(({ receives }) => counts.includes(receives));
+  /** @type {(a: { id: string | number }, b: { id: string | number }) => number} */
+  const byId = (a, b) => (a.id < b.id ? -1 : 1);
+  const placed = [...at(2).reverse(), ...at(1), ...at(3).reverse(), ...at(6, 7).sort(byId), ...at(8, 9).sort(byId).reverse()];
+  const isPlaced = new Set(placed);
+  const drawn = lanes.filter((it) => !isPlaced.has(it)).map(({ lane }) => ({ lane, id: Math.random() }));
+  return [...placed, ...drawn.sort(byId)].map(({ lane }) => lane);
 }
 
 /**

@@ -13,9 +13,9 @@ from lambda_inbox._messages import Message
 from lambda_inbox._turns import Turns, hold, in_order, is_one_at_a_time, is_patient, lanes_of
 
 
-def message_of(receives, group=None, found=None):
+def message_of(receives, id="", group=None, found=None):
     outcome, done = {None: ("not_started", False), "duplicate": ("not_started", True), "mismatch": ("mismatch", False)}[found]
-    return Message({"attributes": {"ApproximateReceiveCount": str(receives)}}, group, outcome=outcome, done=done)
+    return Message({"messageId": id, "attributes": {"ApproximateReceiveCount": str(receives)}}, group, outcome=outcome, done=done)
 
 
 def turn_of(time, elapsed, waiting, receives, longest_success, **others):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 import random
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
@@ -78,17 +79,23 @@ def _is_overdue(receives: int) -> bool:
 
 
 def lanes_of(messages: list[Message]) -> list[list[Message]]:
-    """A lane is a group, or a message without one. The lanes are in the order in which they start."""
+    """A lane is a group, or a message without one. The lanes are in the order in which they start.
+
+    SQS may shuffle a batch. So some receives go by id and the next ones backwards, which puts each lane ahead of a blocker once.
+    """
     lanes: dict[object, list[Message]] = {}
     for message in messages:
         lanes.setdefault(_lane(message), []).append(message)
+    at: dict[int, list[list[Message]]] = defaultdict(list)
+    for lane in lanes.values():
+        at[max(it.receives for it in lane)].append(lane)
 
-    def place(numbered: tuple[int, list[Message]]) -> tuple[int, float]:
-        position, lane = numbered
-        places = {2: (0, -position), 1: (1, position), 3: (2, -position)}
-        return places.get(max(it.receives for it in lane)) or (3, random.random())
+    def by_id(*counts: int) -> list[list[Message]]:
+        return sorted((lane for count in counts for lane in at.pop(count, [])), key=lambda lane: str(lane[-1].record["messageId"]))
 
-    return [lane for _, lane in sorted(enumerate(lanes.values()), key=place)]
+    placed = at.pop(2, [])[::-1] + at.pop(1, []) + at.pop(3, [])[::-1] + by_id(6, 7) + by_id(8, 9)[::-1]
+    others = [lane for alike in at.values() for lane in alike]
+    return placed + random.sample(others, len(others))
 
 
 def in_order(messages: list[Message]) -> list[Message]:

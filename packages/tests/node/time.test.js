@@ -16,9 +16,9 @@ function only(object, ...known) {
 }
 
 function messageOf(given) {
-  const { receives, group, found } = only(given, 'receives', 'group', 'found');
+  const { id, receives, group, found } = only(given, 'id', 'receives', 'group', 'found');
   assert.ok([undefined, 'duplicate', 'mismatch'].includes(found), `unknown finding "${found}"`);
-  const record = { attributes: { ApproximateReceiveCount: String(receives) } };
+  const record = { messageId: id, attributes: { ApproximateReceiveCount: String(receives) } };
   return { record, group, done: found === 'duplicate', outcome: found === 'mismatch' ? 'mismatch' : 'not_started' };
 }
 

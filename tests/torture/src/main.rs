@@ -83,7 +83,7 @@ struct Options {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "slow,very-slow,hangs,blocks"
+        default_value = "slow,very-slow,hangs,blocks,blocks-others"
     )]
     waves: Vec<Wave>,
     /// The timeout of the functions in `time`

@@ -136,7 +136,7 @@ impl Batch {
             lane.iter()
                 .any(|&it| self.records[it].verdict.get().is_none())
         });
-        let highest = |lane: &VecDeque<usize>| {
+        let describe = |lane: &VecDeque<usize>| {
             let records = lane.iter().map(|&position| &self.records[position]);
             let receives = records.filter(|it| it.refusal.is_none()).map(|it| {
                 match it.row.start.is_suspect() {
@@ -144,10 +144,11 @@ impl Batch {
                     false => it.receives,
                 }
             });
-            receives.max().unwrap_or_default()
+            let id = lane.back().and_then(|&last| self.records[last].id());
+            (receives.max().unwrap_or_default(), id.unwrap_or_default())
         };
-        let receives: Vec<_> = lanes.iter().map(highest).collect();
-        for index in turns::order(&receives).into_iter().rev() {
+        let described: Vec<_> = lanes.iter().map(describe).collect();
+        for index in turns::order(&described).into_iter().rev() {
             self.put_lane(std::mem::take(&mut lanes[index]));
         }
         lanes.len()

@@ -1,6 +1,7 @@
 //! The rule for time: which message runs next, whether it may start, and for how long. `docs/guide/time.md` has the rule
 //! in words, and `tests/conformance/time` has its cases. Nothing here reads a clock or needs the rest of the crate.
 
+use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 /// never end.
 pub(crate) const SUSPECT_FROM: u32 = 3;
 
-/// From this receive count on, messages run in random order.
+/// From this receive count on, most deliveries run in random order.
 pub(crate) const RANDOM_FROM: u32 = 4;
 
 /// After so many receives a message of SQS is overdue, except at each multiple of it.
@@ -141,17 +142,31 @@ fn is_overdue(receives: u32) -> bool {
     receives > OVERDUE_AFTER && !receives.is_multiple_of(OVERDUE_AFTER)
 }
 
-/// The indices of the lanes in the order in which they run, from the highest receive count of each.
-pub(crate) fn order(receives: &[u32]) -> Vec<usize> {
+/// The indices of the lanes in the order in which they run, from the highest receive count of each and the id of its last message.
+///
+/// SQS may shuffle a batch. So some receives go by id and the next ones backwards, which puts each lane ahead of a blocker once.
+pub(crate) fn order(lanes: &[(u32, &str)]) -> Vec<usize> {
     let random = RandomState::new();
-    let mut order: Vec<usize> = (0..receives.len()).collect();
-    order.sort_by_cached_key(|&index| match receives[index] {
-        2 => (0, u64::MAX - index as u64),
-        0 | 1 => (1, index as u64),
-        SUSPECT_FROM => (2, u64::MAX - index as u64),
-        RANDOM_FROM.. => (3, random.hash_one(index)),
+    let mut order: Vec<usize> = (0..lanes.len()).collect();
+    order.sort_by_cached_key(|&index| match lanes[index] {
+        (2, _) => Place::Second(Reverse(index)),
+        (0 | 1, _) => Place::First(index),
+        (SUSPECT_FROM, _) => Place::Third(Reverse(index)),
+        (6 | 7, id) => Place::ById(id),
+        (8 | 9, id) => Place::ByIdBackwards(Reverse(id)),
+        (RANDOM_FROM.., _) => Place::Random(random.hash_one(index)),
     });
     order
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Place<'a> {
+    Second(Reverse<usize>),
+    First(usize),
+    Third(Reverse<usize>),
+    ById(&'a str),
+    ByIdBackwards(Reverse<&'a str>),
+    Random(u64),
 }
 
 /// What the store says about a message's key.

@@ -9,13 +9,12 @@ use super::set::Set;
 use super::worker::Worker;
 use super::{finished, parking};
 use crate::batch::Batch;
-use crate::batch::turns::SUSPECT_FROM;
+use crate::batch::turns::{self, SUSPECT_FROM};
 use crate::error::Outage;
 use crate::outcome::Verdict;
 use crate::record::Record;
 use lambda_inbox_store::Store;
 use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
 use tokio::time::Instant;
 
 /// Sets get this many times smaller with each receive.
@@ -129,7 +128,7 @@ fn sets(worker: &Worker<'_>, positions: &[usize]) -> VecDeque<Set> {
     let records = positions.iter().map(|&it| &batch.records[it]);
     let counted = records.filter(|it| it.raw.origin.is_some() && it.refusal.is_none());
     let shared = counted.map(|it| it.receives).max();
-    let (mut open, random) = (Vec::with_capacity(all), RandomState::new());
+    let mut open = Vec::with_capacity(all);
     for &position in positions {
         let record = &batch.records[position];
         if let Some(refusal) = &record.refusal {
@@ -137,18 +136,20 @@ fn sets(worker: &Worker<'_>, positions: &[usize]) -> VecDeque<Set> {
         } else if worker.is_behind_a_failure(record) {
             batch.decide(position, Verdict::behind_a_failure());
         } else {
-            let receives = shared.unwrap_or(record.receives);
-            // Otherwise the same messages would be with or behind one that never ends each time.
-            let lot = (receives >= SUSPECT_FROM).then(|| random.hash_one(position));
-            open.push((receives, lot, position));
+            open.push((shared.unwrap_or(record.receives), position));
         }
     }
-    open.sort_unstable();
+    // Suspects change their order. Otherwise the same messages would be with or behind one that never ends each time.
+    let suspects: Vec<_> = open.extract_if(.., |it| it.0 >= SUSPECT_FROM).collect();
+    let id = |position: usize| batch.records[position].id().unwrap_or_default();
+    let described: Vec<_> = suspects.iter().map(|it| (it.0, id(it.1))).collect();
+    open.extend(turns::order(&described).into_iter().map(|it| suspects[it]));
+    open.sort_by_key(|it| it.0);
     let mut sets = VecDeque::new();
     for alike in open.chunk_by(|a, b| a.0 == b.0) {
         let smaller = SMALLER.saturating_pow(alike[0].0.saturating_sub(1));
         for set in alike.chunks(all.div_ceil(smaller)) {
-            let mut positions: Vec<usize> = set.iter().map(|it| it.2).collect();
+            let mut positions: Vec<usize> = set.iter().map(|it| it.1).collect();
             positions.sort_unstable();
             sets.push_back(Set::new(batch, positions));
         }

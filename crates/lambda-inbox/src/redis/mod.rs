@@ -1,6 +1,6 @@
 //! An inbox on Redis or Valkey, for handlers without a database. **A message that is done never runs again while its key
-//! is kept, and two deliveries never run at once; but after a crash between the effect and the mark it runs again**, so give
-//! remote services the message's [`idempotency_key`](crate::Message::idempotency_key).
+//! is kept, and no other delivery starts it during a handler's time; but after a crash between the effect and the mark, or if a
+//! handler hangs, it runs again**, so give remote services the message's [`idempotency_key`](crate::Message::idempotency_key).
 //!
 //! ```no_run
 //! use lambda_inbox::{HandlerError, Message, redis::RedisInbox};

@@ -100,11 +100,13 @@ async fn works_afterwards(
     let good = (0..case.messages.len()).rev().take(GOOD_MESSAGES);
     let records =
         good.map(|number| Record::new(body(case, number)).message_id(format!("good-{number}")));
-    let text = match consumer
+    let invocation = consumer
         .invoke(event(records), FUNCTION_TIMEOUT * patience)
-        .await
-    {
-        invocation if invocation == Invocation::success() => return Ok(()),
+        .await;
+    if invocation == Invocation::success() {
+        return Ok(());
+    }
+    let text = match invocation {
         Invocation::Response(response) => String::from_utf8_lossy(&response).into_owned(),
         other @ (Invocation::FunctionError(_) | Invocation::TimedOut | Invocation::Crashed) => {
             format!("{other:?}")

@@ -20,7 +20,7 @@ pub(crate) enum Wave {
     Hangs,
     /// Nine quick messages, and one whose handler blocks the thread until the process is killed.
     Blocks,
-    /// The same for functions that run two messages at once. The one beside the blocker may never finish, so this can fail.
+    /// The same for functions that run two messages at once. It takes up to ten receives, because a message beside the blocker never finishes.
     BlocksOthers,
     /// Quick messages, which show whether the function still works.
     #[value(skip)]

@@ -125,6 +125,7 @@ fn batches_are_patient_as_the_cases_say() {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Sent {
+    id: Option<String>,
     receives: u32,
     group: Option<String>,
     found: Option<Found>,
@@ -153,7 +154,10 @@ impl Sent {
 }
 
 fn records(run: &str, messages: &[Sent]) -> Vec<Record> {
-    let record = |(position, sent): (usize, &Sent)| sent.record(&format!("{run}-{position}"), "1");
+    let record = |(position, sent): (usize, &Sent)| {
+        let id = sent.id.as_deref().unwrap_or_default();
+        sent.record(&format!("{run}-{id}-{position}"), "1")
+    };
     messages.iter().enumerate().map(record).collect()
 }
 
