@@ -6,7 +6,7 @@ const { Permanent } = require('./item');
 const { RESERVE_MS, isOpen, receivesOf } = require('./messages');
 const { settle } = require('./postgres');
 const { isUnstorable, unlisted } = require('./setup');
-const { isOneAtATime, isPatient, lanesOf, turnOf } = require('./turns');
+const { atOnce, isPatient, lanesOf, turnOf } = require('./turns');
 
 /** @import { Invocation, Worker } from './invocation.js' */
 /** @import { Message } from './messages.js' */
@@ -29,7 +29,7 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
   const isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
   const open = messages.filter(isOpen);
   const lanes = lanesOf(open).map(untilHeld).filter((lane) => lane.length);
-  const firstLanes = lanes.splice(0, guard?.isShared || isOneAtATime(open) ? 1 : concurrency);
+  const firstLanes = lanes.splice(0, guard?.isShared ? 1 : atOnce(open, concurrency));
   const rule = { time, workers: firstLanes.length, isPatient: isPatient('postgres', open) };
   let waiting = lanes.flat().filter(canRun).length;
   /** @type {Message[]} */
@@ -48,6 +48,8 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
   /** @type {(message: Message, limit: number, began: number) => Promise<void>} */
   const conclude = async (message, limit, began) => {
     message.hadLittleTime = limit < (wereDue ? (time - RESERVE_MS) / TURNS_FAIR_IF_DUE : time / TURNS_FAIR);
+    // It may be merely slow, and a later delivery gives it all the time.
+    message.hadLittleTime ||= rule.isPatient && progress.longestSuccess !== undefined;
     if (message.wasStopped) progress.wasAnyStopped = true;
     if (hasSucceeded(message)) progress.longestSuccess = longestWith(began);
     // Some handlers do it only if all goes well, and the next one gets their connection.

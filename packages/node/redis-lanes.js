@@ -8,7 +8,7 @@ const { idempotencyKey } = require('./key');
 const { RESERVE_MS, receivesOf } = require('./messages');
 const { Places } = require('./places');
 const { ask, nameOf } = require('./redis-store');
-const { hold, isOneAtATime, isPatient, lanesOf, mayHold, turnOf } = require('./turns');
+const { atOnce, hold, isPatient, lanesOf, mayHold, turnOf } = require('./turns');
 const { endsWithin } = require('./within');
 
 /** @import { RedisClient } from './index.js' */
@@ -55,7 +55,7 @@ class RedisBatch {
     this.messages = messages;
     this.time = time;
     this.ends = Date.now() + time;
-    this.places = new Places(isOneAtATime(messages) ? 1 : settings.concurrency);
+    this.places = new Places(atOnce(messages, settings.concurrency));
     this.isPatient = isPatient('redis', messages);
   }
 

@@ -13,6 +13,9 @@ const TURNS_MAX = 100;
 /** After so many receives a message of SQS is overdue, except at each multiple of it. */
 const OVERDUE_AFTER = 5;
 
+/** A batch of overdue messages has one worker for so many. */
+const OVERDUE_PER_WORKER = 10;
+
 const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
 
 /**
@@ -58,11 +61,13 @@ function isPatient(engine, messages) {
 }
 
 /**
- * Whether a batch runs one message at a time. A message never finishes beside one that blocks the thread or ends the process.
- * @type {(messages: Message[]) => boolean}
+ * How many messages of a batch may run at once. A message never finishes beside one that blocks the thread or ends the process, so there
+ * are fewer if most are overdue.
+ * @type {(messages: Message[], concurrency: number) => number}
  */
-function isOneAtATime(messages) {
-  return 2 * messages.filter((message) => !message.item && isOverdue(receivesOf(message))).length > messages.length;
+function atOnce(messages, concurrency) {
+  const overdue = messages.filter((message) => !message.item && isOverdue(receivesOf(message))).length;
+  return 2 * overdue > messages.length ? Math.min(concurrency, Math.ceil(messages.length / OVERDUE_PER_WORKER)) : concurrency;
 }
 
 /** @param {number} receives */
@@ -94,16 +99,18 @@ function mayHold(messages) {
 }
 
 /**
- * The messages of a batch from SQS that must not start, because an invocation that dies acknowledges nothing.
+ * The messages of a batch from SQS that must not start, because an invocation that dies acknowledges nothing. Even receives hold nobody,
+ * because a program that fails its invocation for any open message would otherwise never run them.
  * @type {(messages: Message[]) => Message[]}
  */
 function heldOf(messages) {
   /** @param {Message[]} lane */
-  const beginsWithFinishedSuspect = (lane) => {
+  const finishedOf = (lane) => {
     const end = lane.findIndex(({ done }) => !done);
-    return lane.slice(0, end < 0 ? undefined : end).some((it) => it.outcome !== 'mismatch' && isSuspect(receivesOf(it)));
+    return lane.slice(0, end < 0 ? undefined : end).filter(({ outcome }) => outcome !== 'mismatch');
   };
-  if (!split(messages).some(beginsWithFinishedSuspect)) return [];
+  const highest = mostReceives(split(messages).flatMap(finishedOf));
+  if (!isSuspect(highest) || highest % 2 === 0) return [];
   return messages.filter((it) => !it.done && it.outcome === 'not_started' && receivesOf(it) > 1);
 }
 
@@ -135,4 +142,4 @@ function split(messages) {
 /** @type {(messages: Message[]) => number} */
 const mostReceives = (messages) => messages.reduce((most, message) => Math.max(most, receivesOf(message)), 1);
 
-module.exports = { HELD, heldOf, hold, isOneAtATime, isPatient, lanesOf, mayHold, turnOf };
+module.exports = { HELD, atOnce, heldOf, hold, isPatient, lanesOf, mayHold, turnOf };

@@ -9,36 +9,49 @@ from events import PLAIN, WithJournal, encode, kinesis, rabbitmq
 
 class Stopped(WithJournal):
     def after_two_failures(self, body):
-        """An event whose record a1 is parked if it fails once more. It runs first, and with four seconds it is stopped after two for b1."""
-        event = kinesis(("b1", "b", ""), ("a1", "a", body), ("a2", "a", ""))
-        self.refuse("a1", "b1")
+        """An event whose first record is parked if it fails once more. With three seconds, its handler is stopped after two."""
+        event = kinesis(("a1", "a", body), ("a2", "a", ""))
+        self.refuse("a1")
         other = self.start("python", "psycopg")
         for _ in range(2):
             self.fails(other, event)
         self.refuse()
         return event
 
-    def test_a_stopped_handler_in_node_cannot_claim_after_its_group_has_gone_on(self):
-        self.succeeds(self.start("node", "pg", patience="0"), self.after_two_failures("claims late"), seconds=4)
+    def test_a_stopped_handler_in_node_cannot_claim_after_its_record_was_parked(self):
+        event, consumer = self.after_two_failures("claims late"), self.start("node", "pg", patience="0")
+        self.fails(consumer, event, seconds=3)
         time.sleep(1)
-        self.assertEqual((self.booked(), self.rows()), (["a2", "b1"], [("a1", "parked", 3)]))
+        self.succeeds(consumer, event)
+        self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
 
     def test_on_lambda_node_ends_with_a_stopped_handler_that_could_still_commit(self):
         event = self.after_two_failures("has many queries")
         consumer = self.start("node", "pg", patience="0", function="payments")
-        answer = consumer.invoke(event, seconds=4)
+        answer = consumer.invoke(event, seconds=3)
         self.succeeds(self.start("node", "pg"), event)
         time.sleep(1.5)
-        self.assertEqual((self.booked(), self.rows()), (["b1", "a2"], [("a1", "parked", 3)]))
+        self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
         self.assertIsNone(answer)
         self.assertIn("a stopped handler could still commit", consumer.logged())
 
-    def test_a_stopped_handler_in_node_that_commits_during_the_batch_is_not_parked(self):
-        event = self.after_two_failures("has many queries")
-        # This keeps the batch running for a second after the first was stopped.
-        event["Records"] += kinesis(("b2", "b", "hangs"))["Records"]
+    def test_a_stopped_handler_in_node_that_commits_during_the_batch_has_not_failed(self):
+        # The others keep the batch running for two seconds after the first was stopped.
+        event = kinesis(("a1", "a", "has many queries"), ("b1", "b", ""), ("b2", "b", "hangs"))
         self.fails(self.start("node", "pg", patience="0", function="payments"), event, seconds=5)
-        self.assertEqual((self.booked(), self.rows()), (["b1", "a1"], [("b2", "failing", 1)]))
+        self.assertCountEqual(self.booked(), ["a1", "b1"])
+        self.assertEqual(self.rows(), [("b2", "failing", 1)])
+
+    def test_a_record_is_parked_for_a_stop_only_if_no_other_has_used_its_time(self):
+        for package in ("node", "pg"), ("python", "psycopg"):
+            with self.subTest(package):
+                self.setUp()
+                event, consumer = self.after_two_failures("hangs"), self.start(*package, patience="0")
+                event["Records"] += kinesis(("b1", "b", ""))["Records"]
+                self.fails(consumer, event, seconds=2)
+                self.assertEqual((self.booked(), self.rows()), (["b1"], [("a1", "failing", 2)]))
+                self.fails(consumer, event, seconds=2)
+                self.assertEqual(self.rows(), [("a1", "parked", 3)])
 
     def test_a_slow_query_of_psycopg2_is_noted_before_the_function_times_out(self):
         consumer = self.start("python", "psycopg2")

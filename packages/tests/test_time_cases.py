@@ -10,7 +10,7 @@ sys.path.insert(0, str(ROOT / "packages/python"))
 
 from lambda_inbox._invocation import RESERVE
 from lambda_inbox._messages import Message
-from lambda_inbox._turns import Turns, hold, in_order, is_one_at_a_time, is_patient, lanes_of
+from lambda_inbox._turns import Turns, at_once, hold, in_order, is_patient, lanes_of
 
 
 def message_of(receives, id="", group=None, found=None):
@@ -24,11 +24,11 @@ def turn_of(time, elapsed, waiting, receives, longest_success, **others):
     return turn and round(1000 * turn)
 
 
-def patience_of(engine, source, receives):
+def patience_of(engine, source, concurrency, receives):
     messages = [message_of(it) for it in receives]
     for message in messages:
         message.item = {"sqs": None, "other": object()}[source]
-    return is_patient(messages, rolls_back={"postgres": True, "redis": False}[engine]), is_one_at_a_time(messages)
+    return is_patient(messages, rolls_back={"postgres": True, "redis": False}[engine]), at_once(messages, concurrency)
 
 
 class Cases(unittest.TestCase):
@@ -46,8 +46,8 @@ class Cases(unittest.TestCase):
     def check_turn(self, given, turn):
         self.assertEqual(turn_of(**given), turn)
 
-    def check_patience(self, given, is_patient, is_one_at_a_time):
-        self.assertEqual(patience_of(**given), (is_patient, is_one_at_a_time))
+    def check_patience(self, given, is_patient, at_once):
+        self.assertEqual(patience_of(**given), (is_patient, at_once))
 
     def check_order(self, messages, order):
         batch = [message_of(**it) for it in messages]

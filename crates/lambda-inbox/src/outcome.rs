@@ -105,7 +105,8 @@ pub(crate) enum Mark {
     Outage,
     /// The mismatch policy says to skip, or an earlier delivery has parked it. So the record is not reported.
     Skipped,
-    /// A set has failed, and we do not know which of its records is the cause. So none is parked for it.
+    /// A set has failed, and we do not know which of its records is the cause. Or a record was stopped after others had used
+    /// a part of the time. So none is parked for it.
     Shared,
     /// The handler was stopped before it had a fair part of the function's time.
     Hurried,

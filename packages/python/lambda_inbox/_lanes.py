@@ -10,7 +10,7 @@ from ._invocation import RESERVE, Invocation, Worker
 from ._messages import Message
 from ._parking import Parking, is_hopeless
 from ._postgres import _settle
-from ._turns import Turns, Waiting, in_order, is_one_at_a_time, is_patient, lanes_of
+from ._turns import Turns, Waiting, at_once, in_order, is_patient, lanes_of
 
 # A handler that is stopped has failed only if it had the function's time divided by this. Otherwise no record is parked for it.
 TURNS_FAIR = 10
@@ -31,7 +31,7 @@ class Lanes:
         self._settles_each = parking is not None or any(message.group is not None for message in messages)
         self._unsettled: list[Message] = []
         unfinished = [message for message in messages if message.is_open]
-        workers = 1 if is_one_at_a_time(unfinished) else invocation.settings.concurrency
+        workers = at_once(unfinished, invocation.settings.concurrency)
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
         self._waiting = Waiting(unfinished, _can_run)
         self._turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
@@ -104,6 +104,8 @@ class Lanes:
         if message.was_stopped:
             self._turns.was_any_stopped = True
             message.had_little_time = limit < ((total - RESERVE) / TURNS_FAIR_IF_DUE if self._were_due else total / TURNS_FAIR)
+            # It may be merely slow, and a later delivery gives it all the time.
+            message.had_little_time |= self._turns.is_patient and self._turns.longest_success is not None
         elif message.error is None:
             self._note_success(message, began)
 

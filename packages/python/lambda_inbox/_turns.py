@@ -21,6 +21,9 @@ SUSPECT = 3
 # After so many receives a message of SQS is overdue, except at each multiple of it.
 OVERDUE_AFTER = 5
 
+# A batch of overdue messages has one worker for so many.
+OVERDUE_PER_WORKER = 10
+
 # A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 TURNS_MAX = 100
 
@@ -69,9 +72,11 @@ def is_patient(messages: list[Message], rolls_back: bool) -> bool:
     return highest >= SUSPECT if messages and messages[0].item else not rolls_back or _is_overdue(highest)
 
 
-def is_one_at_a_time(messages: list[Message]) -> bool:
-    """A message never finishes beside one that blocks the thread or ends the process."""
-    return 2 * sum(not it.item and _is_overdue(it.receives) for it in messages) > len(messages)
+def at_once(messages: list[Message], concurrency: int) -> int:
+    """How many messages may run at once. A message never finishes beside one that blocks the thread or ends the process, so there
+    are fewer if most are overdue."""
+    overdue = sum(not it.item and _is_overdue(it.receives) for it in messages)
+    return min(concurrency, math.ceil(len(messages) / OVERDUE_PER_WORKER)) if 2 * overdue > len(messages) else concurrency
 
 
 def _is_overdue(receives: int) -> bool:
@@ -104,8 +109,12 @@ def in_order(messages: list[Message]) -> list[Message]:
 
 
 def hold(messages: list[Message], log: Log) -> None:
-    """For SQS, before any handler runs. Marks the messages that must not start, so that finished ones are acknowledged first."""
-    if not any(it.done and it.outcome != "mismatch" and it.receives >= SUSPECT for it in _beginnings(messages, lambda it: it.done)):
+    """For SQS, before any handler runs. Marks the messages that must not start, so that finished ones are acknowledged first.
+
+    Even receives hold nobody, because a program that fails its invocation for any open message would otherwise never run them.
+    """
+    highest = max((it.receives for it in _beginnings(messages, lambda it: it.done) if it.outcome != "mismatch"), default=0)
+    if highest < SUSPECT or highest % 2 == 0:
         return
     held = [it for it in messages if not it.done and it.outcome == "not_started" and it.receives > 1]
     for message in held:

@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
-const { heldOf, isOneAtATime, isPatient, lanesOf, mayHold, turnOf } = require('../../node/turns');
+const { atOnce, heldOf, isPatient, lanesOf, mayHold, turnOf } = require('../../node/turns');
 
 const FOLDER = join(__dirname, '../../../tests/conformance/time');
 
@@ -31,10 +31,10 @@ const RUNNERS = {
     assert.equal(found === undefined ? null : Math.round(found), turn);
   },
   'patience.json'(it) {
-    const { given } = only(it, 'name', 'given', 'is_patient', 'is_one_at_a_time');
-    const { engine, source, receives } = only(given, 'engine', 'source', 'receives');
+    const { given } = only(it, 'name', 'given', 'is_patient', 'at_once');
+    const { engine, source, concurrency, receives } = only(given, 'engine', 'source', 'concurrency', 'receives');
     const messages = receives.map((count) => ({ ...messageOf({ receives: count }), item: source === 'sqs' ? undefined : {} }));
-    assert.deepEqual([isPatient(engine, messages), isOneAtATime(messages)], [it.is_patient, it.is_one_at_a_time]);
+    assert.deepEqual([isPatient(engine, messages), atOnce(messages, concurrency)], [it.is_patient, it.at_once]);
   },
   'order.json'(it) {
     const messages = only(it, 'name', 'messages', 'order').messages.map(messageOf);

@@ -60,10 +60,7 @@ impl Batch {
         let is_sqs = records.iter().all(|it| it.raw.origin.is_none());
         let is_patient = turns::is_patient(rolls_back, is_sqs, &receives);
         Self {
-            workers: match turns::is_one_at_a_time(is_sqs, &receives) {
-                true => 1,
-                false => settings.connections.get(),
-            },
+            workers: turns::at_once(is_sqs, &receives, settings.connections.get()),
             turns: Timekeeper::new(deadline.clone(), is_patient),
             span: span::batch(&settings.consumer, &records),
             published: Published::new(&settings.table),

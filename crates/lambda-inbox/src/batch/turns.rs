@@ -16,6 +16,9 @@ pub(crate) const RANDOM_FROM: u32 = 4;
 /// After so many receives a message of SQS is overdue, except at each multiple of it.
 const OVERDUE_AFTER: u32 = 5;
 
+/// A batch of overdue messages has one worker for so many.
+const OVERDUE_PER_WORKER: usize = 10;
+
 /// A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 const TURNS_MAX: u32 = 100;
 
@@ -133,9 +136,14 @@ pub(crate) fn is_patient(rolls_back: bool, is_sqs: bool, receives: &[u32]) -> bo
     }
 }
 
-/// Whether a batch runs one message at a time. A message never finishes beside one that blocks the thread or ends the process.
-pub(crate) fn is_one_at_a_time(is_sqs: bool, receives: &[u32]) -> bool {
-    is_sqs && 2 * receives.iter().filter(|&&it| is_overdue(it)).count() > receives.len()
+/// How many messages of a batch may run at once. A message never finishes beside one that blocks the thread or ends the process, so
+/// there are fewer if most are overdue.
+pub(crate) fn at_once(is_sqs: bool, receives: &[u32], concurrency: usize) -> usize {
+    let overdue = receives.iter().filter(|&&it| is_overdue(it)).count();
+    match is_sqs && 2 * overdue > receives.len() {
+        true => concurrency.min(receives.len().div_ceil(OVERDUE_PER_WORKER)),
+        false => concurrency,
+    }
 }
 
 fn is_overdue(receives: u32) -> bool {
@@ -205,10 +213,14 @@ pub(crate) fn finished(messages: &[Seen<'_>]) -> Vec<usize> {
     finished
 }
 
-/// The positions of the messages that do not start, so that the finished ones are acknowledged first.
+/// The positions of the messages that do not start, so that the finished ones are acknowledged first. Even receives hold nobody,
+/// because a program that fails its invocation for any open message would otherwise never run them.
 pub(crate) fn held(messages: &[Seen<'_>]) -> Vec<usize> {
-    let is_suspect = |position: usize| messages[position].receives >= SUSPECT_FROM;
-    if !finished(messages).into_iter().any(is_suspect) {
+    let counts = finished(messages)
+        .into_iter()
+        .map(|it| messages[it].receives);
+    let highest = counts.max().unwrap_or_default();
+    if highest < SUSPECT_FROM || highest.is_multiple_of(2) {
         return Vec::new();
     }
     let is_held = |it: &Seen<'_>| it.found == Found::Nothing && it.receives > 1;

@@ -1,6 +1,6 @@
 //! The verdicts that are the same on each engine.
 
-use crate::deadline::Deadline;
+use super::Batch;
 use crate::handler::HandlerError;
 use crate::key::OUTBOX;
 use crate::outcome::{Mark, Outcome, Verdict};
@@ -11,10 +11,14 @@ use std::time::Duration;
 
 impl Verdict {
     /// The handler did not end in time.
-    pub(crate) fn stopped(deadline: &Deadline, ran: Duration) -> Self {
-        let mark = match ran < deadline.fair_turn() {
-            true => Mark::Hurried,
-            false => Mark::None,
+    pub(crate) fn stopped(batch: &Batch, ran: Duration) -> Self {
+        let deadline = &batch.deadline;
+        let mark = if batch.turns.excuses_stops() {
+            Mark::Shared
+        } else if ran < deadline.fair_turn() {
+            Mark::Hurried
+        } else {
+            Mark::None
         };
         let (ran, why) = (ran.as_secs_f64(), deadline.why_stopped());
         Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).marked(mark)

@@ -46,7 +46,7 @@ pub(super) async fn roll_back(
         }
         Fault::Stopped => {
             let ran = turn.began.elapsed();
-            let verdict = Verdict::stopped(&batch.deadline, ran);
+            let verdict = Verdict::stopped(batch, ran);
             batch.turns.stopped();
             // If its statement still runs, no answer comes, and waiting for one takes the time of the other messages.
             // So we soon close the connection, and the server rolls back.

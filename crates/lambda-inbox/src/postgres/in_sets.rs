@@ -38,12 +38,14 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
     while let Some(wave) = waves.pop_front() {
         let mut sets = sets(&worker, &wave);
         while let Some(mut set) = sets.pop_front() {
-            if !batch.turns.may_start() {
+            // A set's time says little about the next set, and a set that was stopped must be halved. So patience refuses none.
+            if !batch.deadline.may_start() {
                 let verdict = set.last_verdict.take().unwrap_or_else(Verdict::no_time);
                 set.give_up(batch, &verdict);
                 continue;
             }
-            let waiting = sets.len() + waiting_in(&waves, batch, &set);
+            let later = waves.front().filter(|it| is_waiting(it, batch, &set));
+            let waiting = sets.len() + usize::from(later.is_some());
             set.limit = Some((latest(batch, &set, waiting), waiting));
             if let Err(setback) = handler.attempt(&mut worker, &mut set).await {
                 sets.extend(retry::run(setback, handler, &mut worker, set).await?);
@@ -58,17 +60,17 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
     Ok(())
 }
 
-/// How many turns the later waves want. A single message is not stopped for those that cannot run without it.
-fn waiting_in(waves: &VecDeque<Vec<usize>>, batch: &Batch, set: &Set) -> usize {
+/// Whether a later wave wants a turn. A single message is not stopped for those that cannot run without it.
+fn is_waiting(next_wave: &[usize], batch: &Batch, set: &Set) -> bool {
     let [only] = set.positions[..] else {
-        return usize::from(!waves.is_empty());
+        return true;
     };
     let only = &batch.records[only];
     let is_behind_it = |it: &Record| {
         it.group.is_some() && it.group == only.group || it.entry().key == only.entry().key
     };
-    let later = waves.iter().flatten().map(|&it| &batch.records[it]);
-    later.filter(|it| it.is_open() && !is_behind_it(it)).count()
+    let mut next = next_wave.iter().map(|&it| &batch.records[it]);
+    next.any(|it| it.is_open() && !is_behind_it(it))
 }
 
 /// A set gets at most half of the remaining time, so that its parts and other sets can still run. A new set or a single message

@@ -67,7 +67,7 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
         // The time is up, but the statement may have committed. If so, the halves turn out to be duplicates.
         Err(error) if error.kind() == ErrorKind::Connection && limits.until <= Instant::now() => {
             batch.turns.stopped();
-            let verdict = Verdict::stopped(&batch.deadline, turn.began.elapsed());
+            let verdict = Verdict::stopped(batch, turn.began.elapsed());
             Err(Setback::Failed(verdict))
         }
         Err(error)

@@ -138,7 +138,7 @@ async fn take_turn(
         Err(Fault::Panicked(text)) => Verdict::panicked(&text),
         Err(Fault::Stopped) => {
             batch.turns.stopped();
-            Verdict::stopped(&batch.deadline, turn.began.elapsed())
+            Verdict::stopped(batch, turn.began.elapsed())
         }
     }
 }

@@ -138,3 +138,19 @@ async fn ten_slow_records_of_a_stream_all_finish_and_none_is_parked() {
         assert_eq!(statuses(&world).await, [], "run {run}");
     }
 }
+
+#[tokio::test]
+async fn a_slow_record_is_not_parked_for_the_time_that_quick_ones_have_used() {
+    let world = World::new().await;
+    let percent = |it: u64| if it == 0 { SLOW } else { 5 };
+    let item = |it: u64| Item::new(it, percent(it).to_string()).key(it.min(1).to_string());
+    let batch = Source::Kinesis.event(&Vec::from_iter((0..30).map(item)));
+    let service = KINDS[0](world.inbox().park_after(Duration::ZERO));
+    for _ in 0..6 {
+        let _ = with_a_still_clock(invoke(&service, MINUTE, batch.clone())).await;
+    }
+    assert_eq!(
+        (world.effects().await, statuses(&world).await),
+        (30, vec![])
+    );
+}

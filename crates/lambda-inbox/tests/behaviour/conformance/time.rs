@@ -89,13 +89,14 @@ fn batches_are_patient_as_the_cases_say() {
         name: String,
         given: Given,
         is_patient: bool,
-        is_one_at_a_time: bool,
+        at_once: usize,
     }
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Given {
         engine: Engine,
         source: Source,
+        concurrency: usize,
         receives: Vec<u32>,
     }
     #[derive(Deserialize, PartialEq)]
@@ -115,9 +116,9 @@ fn batches_are_patient_as_the_cases_say() {
         let (is_sqs, receives) = (case.given.source == Source::Sqs, &case.given.receives);
         let got = (
             turns::is_patient(rolls_back, is_sqs, receives),
-            turns::is_one_at_a_time(is_sqs, receives),
+            turns::at_once(is_sqs, receives, case.given.concurrency),
         );
-        let expected = (case.is_patient, case.is_one_at_a_time);
+        let expected = (case.is_patient, case.at_once);
         assert_eq!(got, expected, "{}", case.name);
     }
 }
