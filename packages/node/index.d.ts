@@ -145,7 +145,8 @@ export interface RedisOptions extends ReadingOptions, Pick<Options, 'mismatch'> 
  *
  * A message starts only if it can probably finish. Nothing can stop a handler: if one still runs a second before the function's
  * timeout, its message is retried, and it keeps its claim until the timeout. It may then go on beside a later delivery, and it is marked
- * if it succeeds. On Lambda the process ends if Redis cannot be used and no message of the batch is done.
+ * if it succeeds. On Lambda the process ends if Redis cannot be used and no message of the batch is done,
+ * or if the time is up and a handler of a FIFO group still runs.
  *
  * @param consumer The name of what processes the message. Never change it: it is part of what the inbox remembers.
  * @param client With node-redis, call `connect()` and listen for `error` yourself.

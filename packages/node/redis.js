@@ -59,8 +59,12 @@ function onceOnRedis(consumer, client, handler, options = {}) {
     const outcomes = messages.flatMap(({ outcome, key }) => [METRICS[outcome] ?? outcome, ...(key?.isWeak ? ['weak_ids'] : [])]);
     count(consumer, problem ? [...outcomes, 'outages'] : outcomes);
     // A new process has a new connection. But only a response acknowledges the messages that are done.
-    if (process.env.AWS_LAMBDA_FUNCTION_NAME && problem && !messages.some(({ done }) => done)) {
-      console.error(`lambda-inbox: ${consumer} ends, and the whole batch comes again`);
+    const isUnusable = problem && !messages.some(({ done }) => done);
+    // Lambda would freeze that handler, and thaw it after a later delivery has gone on with its group.
+    const breaksOrder = messages.some((message) => message.group !== undefined && claimOf.get(message)?.state === 'running');
+    if (process.env.AWS_LAMBDA_FUNCTION_NAME && (isUnusable || breaksOrder)) {
+      const why = breaksOrder ? ', because a handler of a FIFO group still runs; give remote calls a timeout' : '';
+      console.error(`lambda-inbox: ${consumer} ends, and the whole batch comes again${why}`);
       process.exit(1);
     }
     return responseOf(messages, ({ done }) => !done);

@@ -23,6 +23,7 @@ class Time(WithRedis):
         cases += [(self.a_handler_that_hangs_costs_no_other_its_acknowledgement, package) for package in (NODE, PYTHON)]
         cases += [(self.a_handler_gives_its_place_away_and_is_marked_in_a_later_invocation,)]
         cases += [(self.a_late_success_is_marked_although_another_process_has_claimed_it,)]
+        cases += [(self.node_ends_with_a_handler_that_could_break_its_groups_order,)]
         cases += [(self.a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start,)]
         clusters = [("ioredis cluster", 100), ("redis cluster", 1)]
         cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("node", client), {"concurrency": number}) for client, number in clusters]
@@ -69,6 +70,11 @@ class Time(WithRedis):
         self.redis.set(key(message), "claim:another")
         mailer.go_on()
         wait_until(lambda: states(self.redis, [message]) == ["done:"])
+
+    def node_ends_with_a_handler_that_could_break_its_groups_order(self):
+        mailer = self.connected(NODE)
+        self.assertIsNone(mailer.invoke({"Records": [record("waits", "a"), record("", "a")]}, 2))
+        self.assertIn("a handler of a FIFO group still runs", mailer.logged())
 
     def a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start(self):
         # The server answers the first delivery, twenty claims and one mark.
