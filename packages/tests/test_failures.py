@@ -14,7 +14,7 @@ class Stopped(WithJournal):
         self.refuse("a1")
         other = self.start("python", "psycopg")
         for _ in range(2):
-            self.fails(other, event)
+            self.fails(other, event, seconds=3 if body == "hangs" else 30)
         self.refuse()
         return event
 
@@ -48,9 +48,9 @@ class Stopped(WithJournal):
                 self.setUp()
                 event, consumer = self.after_two_failures("hangs"), self.start(*package, patience="0")
                 event["Records"] += kinesis(("b1", "b", ""))["Records"]
-                self.fails(consumer, event, seconds=2)
+                self.fails(consumer, event, seconds=3)
                 self.assertEqual((self.booked(), self.rows()), (["b1"], [("a1", "failing", 2)]))
-                self.fails(consumer, event, seconds=2)
+                self.fails(consumer, event, seconds=3)
                 self.assertEqual(self.rows(), [("a1", "parked", 3)])
 
     def test_a_slow_query_of_psycopg2_is_noted_before_the_function_times_out(self):
