@@ -4,6 +4,7 @@
 // would commit without the key. Our ROLLBACK, the next handler's ROLLBACK and the server's timeouts can all end it.
 
 const { RESERVE_MS } = require('./messages');
+const { hasState } = require('./setup');
 const { first } = require('./sql');
 const { endsWithin, within } = require('./within');
 
@@ -104,7 +105,7 @@ class Guard {
     return Boolean(this.isShared) && this.#running.length > 1;
   }
 
-  /** Whether a handler must call `compare` before it claims. @param {boolean} mayOverlap Whether another can start before it ends. */
+  /** Whether a handler must wait for `compare` after its claim. @param {boolean} mayOverlap Whether another can start before it ends. */
   mustCompare(mayOverlap) {
     return this.isShared === undefined && (mayOverlap || this.#running.length > 1);
   }
@@ -116,14 +117,25 @@ class Guard {
    * @param {import('node:async_hooks').AsyncResource} outside In the handler's own context, an ORM may add `query` to the transaction.
    */
   async compare(run, outside) {
+    /** @type {(ask: Run) => Promise<string>} */
+    const whereIs = async (ask) => {
+      try {
+        return String(first(await ask(WHERE_AM_I)));
+      } catch (error) {
+        // A second claim on one connection fails the whole transaction.
+        return hasState(error, /^25P02$/) ? 'failed' : '';
+      }
+    };
     /** @type {string | undefined} */
     let ours;
-    outside.runInAsyncScope(async () => this.#query(WHERE_AM_I)).then(first, () => '').then((answer) => (ours = String(answer)));
-    const theirs = String(first(await run(WHERE_AM_I)));
-    await run(WHERE_AM_I);
-    if (ours === theirs) this.#noteShared();
-    // The same session in another transaction proves nothing, and nor does an error.
-    else if (ours !== '' && ours?.split(' ')[0] !== theirs.split(' ')[0]) this.isShared ??= false;
+    outside.runInAsyncScope(() => whereIs(this.#query)).then((answer) => (ours = answer));
+    const theirs = await whereIs(run);
+    await whereIs(run);
+    const [ourSession, theirSession] = [ours, theirs].map((it) => it?.match(/^\d*/)?.[0]);
+    if (theirs && ours === theirs) this.#noteShared();
+    else if (theirSession && ourSession === theirSession) throw new Error('another handler has ended the transaction of this claim; give each a connection of its own');
+    // An error proves nothing.
+    else if (theirSession && ourSession !== '') this.isShared ??= false;
   }
 
   /**

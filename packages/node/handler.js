@@ -22,7 +22,11 @@ async function attempt(invocation, guard, message, handler, limit) {
   const { record } = message;
   const turnEnds = Date.now() + limit;
   const outside = new AsyncResource('lambda-inbox');
-  let [isAwaited, isRefused] = [false, false];
+  let isRefused = false;
+  const refuseIfCrowded = () => {
+    isRefused = guard.isCrowded;
+    if (isRefused) throw new Error('another handler runs on the same connection, so this one cannot claim its message');
+  };
   // The test helper can have the server refuse the COMMIT.
   const callerCommits = !context?.lambdaInbox?.failsBeforeCommit;
   /** @param {Run} run */
@@ -30,17 +34,11 @@ async function attempt(invocation, guard, message, handler, limit) {
     if (typeof run !== 'function') {
       throw new TypeError('claim takes a function that runs SQL in your transaction, such as (sql) => client.query(sql)');
     }
-    if (guard.mustCompare(settings.concurrency > 1 || Boolean(message.wasStopped))) {
-      // If the handler forgets to await its claim, a question would put the claim behind the COMMIT.
-      await new Promise((resolve) => process.nextTick(resolve));
-      if (isAwaited) await guard.compare(run, outside);
-    }
-    isRefused = guard.isCrowded;
-    if (isRefused) throw new Error('another handler runs on the same connection, so this one cannot claim its message');
+    refuseIfCrowded();
     // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
     const leftMs = (guard.isUnsafe ? invocation.ends : turnEnds) + RESERVE_MS - Date.now();
-    // A record of a stream may be parked by now, and its group may have gone on.
-    if (message.wasStopped && (message.item || leftMs <= 0)) throw new Error('this handler was stopped, so it cannot claim its record any more');
+    // Its record may be parked by now, and its group may have gone on.
+    if (message.item && message.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
     message.claimed = 'asked';
     const how = { leftMs, waitMs: settings.claimWaitMs, callerCommits };
     let answer;
@@ -49,6 +47,10 @@ async function attempt(invocation, guard, message, handler, limit) {
     } catch (error) {
       message.claimError = error;
       throw error;
+    } finally {
+      // The claim goes first. If the handler forgets to await it, a question would put the claim behind the COMMIT.
+      if (guard.mustCompare(settings.concurrency > 1 || Boolean(message.wasStopped))) await guard.compare(run, outside);
+      refuseIfCrowded();
     }
     message.claimed = 'yes';
     message.isDuplicate = answer === 'duplicate';
@@ -60,13 +62,7 @@ async function attempt(invocation, guard, message, handler, limit) {
     const asked = ask(run).catch((error) => Promise.reject(withFix(error)));
     // If nobody awaits it, a failure must not end the process. The transaction cannot commit then.
     asked.catch(() => {});
-    /** @type {(onResolved?: any, onRejected?: any) => Promise<any>} */
-    const then = (...callbacks) => {
-      isAwaited = true;
-      return Promise.prototype.then.apply(asked, callbacks);
-    };
-    // `await` calls `then` only if the constructor is not Promise.
-    return Object.assign(asked, { constructor: undefined, then });
+    return asked;
   };
   claim.nothing = () => {
     message.outcome = 'ignored';

@@ -105,8 +105,8 @@ async function runLanes(invocation, messages, parking, wereDue = false) {
 /** Poison and mismatches never reach a handler. @param {Message} message */
 const canRun = ({ outcome }) => outcome === 'not_started';
 
-/** @param {Message} message */
-const hasSucceeded = (message) => !canRun(message) && !message.error && !message.isDuplicate && !message.isIgnored;
+/** `claim.nothing()` is no success, because it stores no key and so happens again at each delivery. @param {Message} message */
+const hasSucceeded = ({ outcome, error, isDuplicate, isIgnored }) => outcome === 'processed' && !error && !isDuplicate && !isIgnored;
 
 /** @type {(lane: Message[]) => Message[]} */
 function untilHeld(lane) {

@@ -47,7 +47,8 @@ class Stopped(WithJournal):
             with self.subTest(package):
                 self.setUp()
                 event, consumer = self.after_two_failures("hangs"), self.start(*package, patience="0")
-                event["Records"] += kinesis(("b1", "b", ""))["Records"]
+                # The second stores no key, so it runs at each delivery.
+                event["Records"] += kinesis(("b1", "b", ""), ("c1", "c", "needs nothing"))["Records"]
                 self.fails(consumer, event, seconds=3)
                 self.assertEqual((self.booked(), self.rows()), (["b1"], [("a1", "failing", 2)]))
                 self.fails(consumer, event, seconds=3)

@@ -110,7 +110,8 @@ class Lanes:
             self._note_success(message, began)
 
     def _note_success(self, message: Message, began: float) -> None:
-        if not message.is_duplicate and not message.is_ignored:
+        # claim.nothing() is no success, because it stores no key and so happens again at each delivery.
+        if not message.is_duplicate and not message.is_ignored and message.outcome != "ignored":
             self._turns.note_success(time.monotonic() - began)
 
     async def _conclude(self, message: Message) -> None:

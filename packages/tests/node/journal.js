@@ -15,6 +15,7 @@ async function main() {
   const book = async (record, claim) => {
     const what = record.bytes?.toString('latin1');
     if (what === 'permanent') throw new Permanent('there is no such currency');
+    if (what === 'needs nothing') return claim.nothing();
     if (what === 'hangs') return new Promise(() => {});
     if (what === 'claims late') await sleep(2300);
     if (what === 'is its own cause') {

@@ -186,7 +186,7 @@ test("a pool whose queries join their caller's transaction is not taken for one 
 test('a claim without await commits with its work, also if handlers run at once', async () => {
   const work = (record, claim) =>
     onThePool(async (run) => {
-      claim(run);
+      claim(run).catch(() => {});
       await run('INSERT INTO booking VALUES (pg_current_xact_id())');
     });
   await deliver(exactlyOnce('released', (sql) => shop.pool.query(sql), work, { concurrency: 2 }), orders('a', 'b'));

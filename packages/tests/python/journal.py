@@ -44,6 +44,9 @@ def statement(record):
 
 
 def book(record, claim):
+    if record["bytes"] == b"needs nothing":
+        claim.nothing()
+        return
     sql = statement(record)
     with client.transaction() as tx:
         claim(tx)
