@@ -1155,7 +1155,7 @@ Resources:
   ConsumerErrorsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Invocations of the consumer fail as a whole. The database cannot be used, or it crashes.
+      AlarmDescription: Invocations of the consumer fail as a whole. The database cannot be used, or the consumer times out or crashes.
       Namespace: AWS/Lambda
       MetricName: Errors
       Dimensions:

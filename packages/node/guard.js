@@ -4,7 +4,7 @@
 // would commit without the key. Our ROLLBACK, the next handler's ROLLBACK and the server's timeouts can all end it.
 
 const { RESERVE_MS } = require('./messages');
-const { hasState } = require('./setup');
+const { hasState, printable } = require('./setup');
 const { first } = require('./sql');
 const { endsWithin, within } = require('./within');
 
@@ -152,7 +152,8 @@ class Guard {
       if (this.isShared) await Promise.all(this.#running.map(([, { ended }]) => ended));
     };
     if ((await endsWithin(ends - RESERVE_MS / 2 - Date.now(), wait())) || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
-    this.#log('error', STUCK);
+    const ids = this.#running.map(([{ record }]) => printable(record.messageId));
+    this.#log('error', `${STUCK}. Still running: ${ids.join(', ')}`);
     process.exit(1);
   }
 

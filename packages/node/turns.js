@@ -121,7 +121,7 @@ function heldOf(messages) {
 function hold(messages, log) {
   const held = heldOf(messages);
   for (const message of held) message.isHeld = true;
-  if (held.length) log('warn', `starts no redelivered message (${held.length} wait), ${HELD}`);
+  if (held.length) log('warn', `holds back ${held.length} redelivered message(s), ${HELD}`);
 }
 
 /**

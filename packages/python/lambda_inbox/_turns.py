@@ -120,7 +120,7 @@ def hold(messages: list[Message], log: Log) -> None:
     for message in held:
         message.is_held = True
     if held:
-        log("warn", f"starts no message that has come back, {WHY_HELD}", {"count": len(held)})
+        log("warn", f"holds back {len(held)} redelivered message(s), {WHY_HELD}")
 
 
 class Waiting:
