@@ -23,8 +23,9 @@ async fn one(message: &Message<u32>, connection: &mut PgConnection) -> Result<()
         advance(MINUTE * 2).await;
         return Err("Lambda has ended the process by now".into());
     }
-    for _ in 0..message.body {
-        advance(MINUTE / 100).await;
+    // A step is much shorter than the settle margin, so that a handler that is stopped does not pass the deadline.
+    for _ in 0..10 * message.body {
+        advance(MINUTE / 1000).await;
     }
     store_id(message, connection).await
 }
