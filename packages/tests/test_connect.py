@@ -204,5 +204,29 @@ for name in "shop.cluster-c0", "shop.proxy-c0":
         self.assertEqual((ROOT / "packages/python/lambda_inbox/functions/consumer-role.sql").read_text(), original)
 
 
+class PythonAsync(Connecting, unittest.TestCase):
+    PROGRAM = (sys.executable, "python/logins.py", "async")
+    run_python = Python.run_python
+
+    def test_an_inbox_books_a_batch_once_with_a_secret(self):
+        program = """
+from lambda_inbox import create_inbox
+from lambda_inbox.connect import connect, connect_async
+from lambda_inbox.functions import migrate_handler
+from lambda_inbox.testing import batch_of, deliver_twice, sqs_event
+from sqlalchemy import text
+from sqlalchemy.ext.asyncio import create_async_engine
+
+migrate_handler(sql="CREATE TABLE booking ()")({}, None)
+engine = create_async_engine("postgresql+psycopg://", async_creator=connect_async)
+for name, db, statement in ("plain", connect_async, str), ("orm", engine, text):
+    async def book(message, tx):
+        await tx.execute(statement("INSERT INTO booking DEFAULT VALUES"))
+    deliver_twice(create_inbox(name, db, concurrency=3).handler(book), batch_of(*(sqs_event({}) for _ in range(5))))
+print(connect().execute("TABLE booking").rowcount)"""
+        ran = self.run_python(program, DB_SECRET_ARN=self.secret(host="127.0.0.1", port=PORT, dbname=self.name))
+        self.assertEqual(ran.stdout.splitlines()[-1:], ["10"], ran.stdout + ran.stderr)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -34,13 +34,19 @@ FIXES = {
 
 def log_in(open_url: Callable[[str], T]) -> T:
     """Calls `open_url` with the database's URL. No error quotes the password."""
-    url = _url()
+    url = database_url()
     try:
         return open_url(url)
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
-        reason = text_of(error).replace(url, "...")
+        reason = why_not_connected(error, url)
+    raise RuntimeError(reason)
+
+
+def why_not_connected(error: Exception, url: str) -> str:
+    """The driver's reason without the password, and the fix."""
+    reason = text_of(error).replace(url, "...")
     fix = next((f"; {fix}" for signs, fix in FIXES.items() if re.search(signs, reason)), "")
-    raise RuntimeError(f"no connection to the database: {reason}{fix}")
+    return f"no connection to the database: {reason}{fix}"
 
 
 def plain_url(text: object) -> str | None:
@@ -51,7 +57,8 @@ def plain_url(text: object) -> str | None:
     return url if is_readable else None
 
 
-def _url() -> str:
+def database_url() -> str:
+    """It blocks while it reads a secret."""
     part = next(filter(_variable, PARTS), None)
     if os.environ.get("DATABASE_URL", "").strip():
         if part:

@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 
 import psycopg
 
-from ._login import CONNECT_SECONDS, VARIABLES, log_in
+from ._login import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
 from ._options import _variable, mark_as_read
 
-__all__ = ["connect"]
+__all__ = ["connect", "connect_async"]
 
-# With this function an inbox holds one connection, which is within any value of LAMBDA_INBOX_CONNECTIONS.
+# A deployment may set LAMBDA_INBOX_CONNECTIONS. These functions make no pool, so the inbox's `concurrency` limits the connections.
 mark_as_read([*VARIABLES, "CONNECTIONS"])
 
 # Loading boto3 is slow. We do it while the function starts, so that it does not use up the first message's time.
 if _variable("DB_SECRET_ARN") or _variable("DB_AUTH"):
     with suppress(ImportError):
         import boto3  # noqa: F401
+
+# boto3 blocks, and cannot make clients in two threads at once. Handlers that hang may hold all threads of the loop's own executor.
+_login_thread = ThreadPoolExecutor(1)
 
 
 def connect(**options: Any) -> psycopg.Connection[Any]:
@@ -29,13 +34,31 @@ def connect(**options: Any) -> psycopg.Connection[Any]:
 
     Each failure is a `psycopg.OperationalError` that names the fix.
     """
-
-    def open_url(url: str) -> psycopg.Connection[Any]:
-        defaults: dict[str, Any] = {} if "connect_timeout=" in url else {"connect_timeout": CONNECT_SECONDS}
-        return psycopg.connect(url, **defaults | options)
-
+    url = _url()
     try:
-        return log_in(open_url)
+        return psycopg.connect(url, **_defaults(url) | options)
+    except Exception as error:  # noqa: BLE001 - any error may quote the URL
+        reason = why_not_connected(error, url)
+    raise psycopg.OperationalError(reason)
+
+
+async def connect_async(**options: Any) -> psycopg.AsyncConnection[Any]:
+    """The same as `connect`, for a handler with `async def`: `create_inbox("payments", connect_async)`."""
+    url = await asyncio.get_running_loop().run_in_executor(_login_thread, _url)
+    try:
+        return await psycopg.AsyncConnection.connect(url, **_defaults(url) | options)
+    except Exception as error:  # noqa: BLE001 - any error may quote the URL
+        reason = why_not_connected(error, url)
+    raise psycopg.OperationalError(reason)
+
+
+def _url() -> str:
+    try:
+        return database_url()
     except (RuntimeError, ValueError) as error:
         # By this type the inbox knows that no message is to blame.
         raise psycopg.OperationalError(str(error)) from None
+
+
+def _defaults(url: str) -> dict[str, Any]:
+    return {} if "connect_timeout=" in url else {"connect_timeout": CONNECT_SECONDS}
