@@ -5,7 +5,7 @@ import itertools
 import json
 import subprocess
 
-from harness import ROOT, Case, aws
+from harness import ROOT, Case, aws, consumer_of, outputs_of
 from project import Project, scratch
 
 
@@ -43,8 +43,10 @@ class Cdk(Case):
         project.run(project.next[2])
         self.assert_synthesised_well(project, source)
         mapping = aws("lambda").get_event_source_mapping(UUID=self.find(project, "Consumer", "AWS::Lambda::EventSourceMapping"))
+        outputs = outputs_of(project.name)
+        self.assertEqual(consumer_of(mapping["EventSourceArn"]).rpartition(":")[2], outputs["ConsumerFunctionName"])
         if store == "postgres":
-            self.assert_books_once_and_prunes(project, mapping["EventSourceArn"], self.find(project, "InboxPrune", "AWS::Lambda::Function"))
+            self.assert_books_once_and_prunes(project, mapping["EventSourceArn"], outputs["PruneFunctionName"])
         else:
             self.assert_books_once_on_dynamodb(mapping["EventSourceArn"])
         return project
