@@ -1,6 +1,8 @@
 """The helper for users' tests, in both packages."""
 
+import io
 import os
+from contextlib import redirect_stderr
 
 import forms
 import psycopg
@@ -62,6 +64,11 @@ class Released(EachForm, forms.ReleasedForm):
 
 
 class Short(EachForm, forms.ShortForm):
+    def test_a_real_failure_is_printed_and_a_planned_one_is_not(self):
+        with redirect_stderr(io.StringIO()) as printed:
+            deliver_with_failure(self.form(book), batch_of(sqs_event({"id": "a"}), sqs_event({"id": "bad"}, id="m-2")))
+        self.assertRegex(printed.getvalue(), r"\Alambda-inbox: m-2: failed: .*the real error.*\n\Z")
+
     def test_the_inbox_reads_the_envelopes_and_attributes(self):
         queue = "arn:aws:sqs:us-east-1:123456789012:next.fifo"
         inbox = create_inbox("short", self.connect, unwrap=["sns", "event_bridge"], key="/id")

@@ -13,6 +13,8 @@ const { lambdaContext } = require('./events');
  */
 const OUTCOMES = { duplicates: 'duplicate', boundary_violations: 'failed' };
 
+const FAULTS = new Set(['failed', 'poison', 'mismatch', 'parked']);
+
 const PLANNED_FAILURE = 'the test has rolled the transaction back';
 
 /** @type {typeof Testing.deliver} */
@@ -54,8 +56,10 @@ function copyOf(event, earlierDeliveries) {
 async function invoke(handler, event, context, failsBeforeCommit = false) {
   /** @type {Omit<Testing.Result, 'isRetried'>[]} */
   const results = [];
-  /** @type {(id: string, outcome: Testing.Outcome, reason?: string) => void} */
-  const printOutcome = (id, outcome, reason) => {
+  /** @type {(id: string, outcome: Testing.Outcome, reason?: string, isLogged?: boolean) => void} */
+  const printOutcome = (id, outcome, reason, isLogged) => {
+    // An assertion on the outcome would not show why it has failed.
+    if (FAULTS.has(outcome) && reason && !isLogged && !failsBeforeCommit) console.warn(`lambda-inbox: ${id}: ${outcome}: ${reason}`);
     results.push({ id, outcome: OUTCOMES[outcome] ?? outcome, reason: reason || undefined });
   };
   /** @type {any} */

@@ -41,6 +41,11 @@ for (const [name, form] of Object.entries(FORMS)) {
   });
 }
 
+test('a real failure is printed, and a planned one is not', async () => {
+  await deliverWithFailure(FORMS.createInbox(book), batchOf(sqsEvent({ id: 'a' }), sqsEvent({ id: 'bad' }, { id: 'm-2' })));
+  assert.match(shop.logged, /^lambda-inbox: m-2: failed: .*the real error.*\n$/);
+});
+
 test('the inbox reads the envelopes and attributes, and what it publishes is not sent', async () => {
   const sqs = new SQSClient({ region: 'us-east-1' });
   mock.method(sqs, 'send', async () => ({}));

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
@@ -15,6 +16,8 @@ Function = Callable[[Any, Any], Any]
 
 # The inbox on Redis names these outcomes after their metrics.
 OUTCOMES = {"duplicates": "duplicate", "boundary_violations": "failed"}
+
+FAULTS = {"failed", "poison", "mismatch", "parked"}
 
 PLANNED_FAILURE = "the test has rolled the transaction back"
 
@@ -67,6 +70,9 @@ class _Recorder(LambdaContext):
         self.outcomes: list[tuple[str, str, str | None]] = []
 
     def print_outcome(self, id: str, outcome: str, reason: str | None = None, is_logged: bool = False) -> None:
+        # An assertion on the outcome would not show why it has failed.
+        if outcome in FAULTS and reason and not is_logged and not self.fails_before_commit:
+            print(f"lambda-inbox: {id}: {outcome}: {reason}", file=sys.stderr)
         self.outcomes.append((id, OUTCOMES.get(outcome, outcome), reason or None))
 
 
