@@ -986,7 +986,9 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Condition: WatchesQueue
     Properties:
-      AlarmDescription: The oldest message waits for too long. The consumer is paused or does not keep up, or a FIFO group is stuck.
+      AlarmDescription: >-
+        The oldest message waits for too long. The consumer is paused or does not keep up, or a FIFO group is stuck. See
+        docs/guide/operating.md.
       Namespace: AWS/SQS
       MetricName: ApproximateAgeOfOldestMessage
       Dimensions:
@@ -1027,8 +1029,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Messages fail again and again. The consumer's log names each with its reason. With a long FunctionTimeout this alarm stays on
-        for hours, and does not ring for the next failure meanwhile.
+        Messages fail again and again. The consumer's log names each with its reason. With a long FunctionTimeout this alarm stays on for
+        hours, and does not ring for the next failure meanwhile. See docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.failed
       Dimensions: &Consumer
@@ -1049,7 +1051,9 @@ Resources:
   PoisonAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: A message can never be processed. The consumer's log names it with its reason; it becomes a dead letter.
+      AlarmDescription: >-
+        A message can never be processed. The consumer's log names it with its reason; it becomes a dead letter. See
+        docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.poison
       Dimensions: *Consumer
@@ -1064,7 +1068,8 @@ Resources:
   UnknownOutcomesAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Replies to COMMIT are lost for a quarter of an hour. The database or the way to it is going away.
+      AlarmDescription: >-
+        Replies to COMMIT are lost for a quarter of an hour. The database or the way to it is going away. See docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.unknown
       Dimensions: *Consumer
@@ -1079,7 +1084,8 @@ Resources:
   MismatchesAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: A key came back with another body. A producer uses a number twice, or keys are too coarse.
+      AlarmDescription: >-
+        A key came back with another body. A producer uses a number twice, or keys are too coarse. See docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.mismatches
       Dimensions: *Consumer
@@ -1226,7 +1232,8 @@ Resources:
   PruneNotFinishedAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: No prune has finished for half a day to a day, or yet in a new stack. Its log says why.
+      AlarmDescription: >-
+        No prune has finished for half a day to a day, or yet in a new stack. Its log says why. See docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.prune.finished
       Dimensions:
@@ -1385,7 +1392,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Condition: IsStream
     Properties:
-      AlarmDescription: Records wait for more than a quarter of an hour. They are lost when the stream's retention ends.
+      AlarmDescription: >-
+        Records wait for more than a quarter of an hour. They are lost when the stream's retention ends. See docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: IteratorAge
       Dimensions:
@@ -1404,7 +1412,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Condition: IsKafka
     Properties:
-      AlarmDescription: The consumer has been more than 1000 records behind the topic for a quarter of an hour.
+      AlarmDescription: >-
+        The consumer has been more than 1000 records behind the topic for a quarter of an hour. See docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: OffsetLag
       Dimensions:
