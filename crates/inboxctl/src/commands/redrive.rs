@@ -8,6 +8,7 @@ use lambda_inbox_functions::{Redrive, Redriven};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
+use uuid::Uuid;
 
 pub(crate) const HELP: &str = "Letters go back under their first MessageId, so nothing is booked twice. Those that had been booked are deleted. But a letter that is older than the keys' retention is booked again; the time-ordered table refuses it until `inboxctl reopen`.
 
@@ -37,6 +38,15 @@ pub(crate) async fn run(
     skip: Vec<String>,
     yes: bool,
 ) -> Result<ExitCode, Error> {
+    for id in only.iter().chain(&skip) {
+        if Uuid::try_parse(id).is_err() {
+            let id = print::harmless(id);
+            eprintln!(
+                "warning: {id} is no MessageId of SQS, so it matches no letter; --only and --skip take the ids that --dry-run prints, \
+                 and no keys"
+            );
+        }
+    }
     // The command has these as sets, which clap cannot fill.
     command.only = (!only.is_empty()).then(|| only.into_iter().collect());
     command.skip.extend(skip);

@@ -299,7 +299,8 @@ fn unsent(database: &DatabaseFacts) -> Option<Finding> {
             .to_owned(),
         fix: "inboxctl outbox   # names what is refused, and why\n\
               inboxctl relay    # sends the rest now\n\
-              # For good: invoke lambda-inbox-operate every minute with {\"relay\": {}}. The template does if PublishTo is set."
+              # For good: list the destination in PublishTo (SAM), publishTo (CDK) or publish_to (Terraform).\n\
+              # See \"Who sends?\" in docs/guide/outbox.md."
             .to_owned(),
     })
 }

@@ -58,6 +58,32 @@ async fn hidden_letters_are_unseen_and_deleted_ones_that_sqs_still_counts_are_no
     }
 }
 
+#[tokio::test]
+async fn a_key_in_place_of_a_message_id_gets_a_warning() {
+    let (world, sqs) = (World::migrated().await, sqs("1", "0").await);
+    let queues = format!("--from {0}/1/dead --to {0}/1/orders", sqs.uri());
+    let skip = "--skip order-7 --skip 7c1de2aa-40bf-4e6d-9a3c-5f0b8d2e71c4";
+    let line = format!("redrive {queues} --consumer shop --dry-run {skip}");
+    let said = with_aws(&sqs, Some(&world), &line).log;
+    assert!(said.contains("order-7 is no MessageId"), "{said}");
+    assert!(!said.contains("7c1de2aa"), "{said}");
+}
+
+#[tokio::test]
+async fn explain_answers_about_the_key_if_the_inbox_does_not_know_the_letter_that_mentions_it() {
+    let (world, sqs) = (World::migrated().await, sqs("1", "0").await);
+    let policy = json!({ "deadLetterTargetArn": "arn:aws:sqs:eu-west-1:111122223333:dead", "maxReceiveCount": 5 });
+    let attributes = json!({ "Attributes": { "RedrivePolicy": policy.to_string() } });
+    let url = json!({ "QueueUrl": format!("{}/1/dead", sqs.uri()) });
+    for (action, answer) in [("GetQueueAttributes", attributes), ("GetQueueUrl", url)] {
+        mock(action, answer).with_priority(1).mount(&sqs).await;
+    }
+    let line = format!("explain tea --queue {}/1/orders --json", sqs.uri());
+    let answer = with_aws(&sqs, Some(&world), &line).json();
+    assert_eq!(answer["queue"]["letter"]["message_id"], "m-1");
+    assert_eq!(answer["id"], "tea");
+}
+
 pub(crate) async fn entries(sqs: &MockServer, action: &str) -> Vec<Value> {
     let mut requests = sqs.received_requests().await.unwrap();
     requests.retain(|it| it.headers["x-amz-target"] == format!("AmazonSQS.{action}"));

@@ -29,13 +29,18 @@ fn entries(request: &Request) -> Vec<Value> {
 
 /// Runs the relay once on rows of queue, body, group, position and attributes. Returns its answer, and what SQS has got.
 async fn relay(rows: &str) -> (Value, Vec<Value>) {
+    let (answer, requests) = relay_after(rows, "").await;
+    (answer, requests.iter().flat_map(entries).collect())
+}
+
+async fn relay_after(rows: &str, repair: &str) -> (Value, Vec<Request>) {
     let sqs = MockServer::start().await;
     Mock::given(any()).respond_with(answer).mount(&sqs).await;
     let mut world = World::migrated().await;
     world.sql(&format!(
         "INSERT INTO lambda_inbox.outbox (id, delay_seconds, destination, body, group_id, position, attributes) \
          SELECT gen_random_uuid(), 0, 'arn:aws:sqs:eu-west-1:111122223333:' || q, b, g, p::int8, a::jsonb \
-         FROM ({rows}) AS r (q, b, g, p, a)"
+         FROM ({rows}) AS r (q, b, g, p, a); {repair}"
     )).await;
     let variables = [
         ("AWS_ENDPOINT_URL", &*sqs.uri()),
@@ -47,8 +52,25 @@ async fn relay(rows: &str) -> (Value, Vec<Value>) {
     let answer = world
         .run_with(&["relay", "--json"], &variables)
         .json_whatever_the_code();
-    let requests = sqs.received_requests().await.unwrap();
-    (answer, requests.iter().flat_map(entries).collect())
+    (answer, sqs.received_requests().await.unwrap())
+}
+
+#[tokio::test]
+async fn the_guides_repair_sends_a_group_to_the_right_queue_in_order() {
+    let guide = include_str!("../../../../docs/guide/repairs.md");
+    let repair = guide.lines().find(|it| it.contains("SET destination"));
+    let repair = (repair.unwrap())
+        .replace("WRONG_ARN", "arn:aws:sqs:eu-west-1:111122223333:wrong.fifo")
+        .replace("RIGHT_ARN", "arn:aws:sqs:eu-west-1:111122223333:right.fifo");
+    let rows =
+        "VALUES ('right.fifo', 'second', 'g', 2, '{}'), ('wrong.fifo', 'first', 'g', 1, '{}')";
+    let (_, requests) = relay_after(rows, &repair).await;
+    for request in &requests {
+        assert!(String::from_utf8_lossy(&request.body).contains("/right.fifo"));
+    }
+    let bodies = requests.iter().flat_map(entries);
+    let bodies: Vec<_> = bodies.map(|mut it| it["MessageBody"].take()).collect();
+    assert_eq!(bodies, ["first", "second"]);
 }
 
 #[tokio::test]

@@ -57,13 +57,16 @@ pub async fn story(
         Some(queue) => Some(Box::pin(letters::look(queue, &database, shows_body, progress)).await?),
         None => None,
     };
-    // The letter was found by something in its body, and the key is its MessageId.
+    // The letter was found by something in its body, and the key may be its MessageId.
     let letter = queue.as_ref().and_then(|queue| queue.letter.as_ref());
     if let Some(letter) = letter.filter(|it| it.message_id != command.id)
         && database.keys.is_empty()
     {
         command.id.clone_from(&letter.message_id);
-        database = ask(&command).await?;
+        let of_letter = ask(&command).await?;
+        if !of_letter.keys.is_empty() || !of_letter.failures.is_empty() {
+            database = of_letter;
+        }
     }
     Ok(Story { database, queue })
 }
