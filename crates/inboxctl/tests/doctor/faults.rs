@@ -121,6 +121,13 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         )],
     ),
     (
+        &["error keys-pruned-too-early"],
+        &[(
+            "LAMBDA_INBOX_RETENTION: 28d",
+            "LAMBDA_INBOX_RETENTION: 28d, LAMBDA_INBOX_SOURCE_RETENTION: 30d",
+        )],
+    ),
+    (
         &["note equal-bodies-are-one-message"],
         &[
             FIFO,

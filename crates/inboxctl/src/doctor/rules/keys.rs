@@ -143,7 +143,13 @@ fn kept_by(
                 "how long keys of {} are kept: say which consumer reads it, with LAMBDA_INBOX_QUEUES=consumer=ARN of {}",
                 queue.name, prune.name
             ));
-        } else if let Err(short) = check(settings.retention(), &[lifetime]) {
+            continue;
+        }
+        // The prune also refuses a retention below the declared one. Without a stream, that is about the queues.
+        let mut lifetimes = settings.declared_lifetimes();
+        lifetimes.retain(|it| streams.is_empty() && it.consumer == lifetime.consumer);
+        lifetimes.push(lifetime);
+        if let Err(short) = check(settings.retention(), &lifetimes) {
             let finding = too_short(prune, &queue.name, &short, settings.is_forced());
             findings.push((queue.name.clone(), finding));
         }
