@@ -59,8 +59,8 @@ pub enum ConnectError {
     },
     /// The connection cannot be encrypted.
     #[error(
-        "no TLS with {host}; turn it on at the server, or ask for less than verify-full in LAMBDA_INBOX_DB_TLS \
-         or sslmode, if the way to it can be trusted"
+        "no TLS with {host}; turn it on at the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, \
+         if the way to it can be trusted"
     )]
     NoTls {
         /// The server.

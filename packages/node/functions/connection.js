@@ -48,7 +48,7 @@ function whyNoConnection(error) {
   const text = `no connection to the database: ${reason}`;
   if (isUnknownAuthority(error)) return `${text}; name a file with the server's authority in LAMBDA_INBOX_DB_CA`;
   if (/\b(SSL|TLS)\b/.test(reason)) {
-    return `${text}; turn TLS on at the server, or ask for less than verify-full in LAMBDA_INBOX_DB_TLS or sslmode, if the way to it can be trusted`;
+    return `${text}; turn TLS on at the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, if the way to it can be trusted`;
   }
   if (error.severity) return text;
   return `${text}; check the host's name and port, and that the function's subnets and security group reach the database`;

@@ -25,8 +25,8 @@ VARIABLES = (*PARTS, "DB_TLS", "DB_CA", "DB_POOLED")
 FIXES = {
     "certificate verify failed|root certificate file": "name a file with the server's authority in LAMBDA_INBOX_DB_CA",
     "does not match host name": "connect by the name that is in the server's certificate, not by an alias or an address",
-    "does not support SSL|rejected SSL upgrade": "turn TLS on at the server, or ask for less than verify-full in LAMBDA_INBOX_DB_TLS or "
-    "sslmode, if the way to it can be trusted",
+    "does not support SSL|rejected SSL upgrade": "turn TLS on at the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, "
+    "if the way to it can be trusted",
     "(?i)timeout|connection refused|connect call failed|host name|resolve host|not known|unreachable|no route": "check the host's name "
     "and port, and that the function's subnets and security group reach the database",
 }

@@ -16,7 +16,7 @@ For letters from an outbox, --key is message-id. --key other sends back a letter
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. All letters go back then, and the consumer skips those that it has booked.
 
-Afterwards, `inboxctl explain` must find each id that --dry-run has printed as booked. On DynamoDB it finds only keys: if yours is from the body, ask for that.
+To see that a letter was booked afterwards, give its key to `inboxctl explain`. The ids that --dry-run prints are MessageIds. If your key is from the body, they will not be found: ask for the key, such as the order's id.
 
 Example:
   inboxctl redrive --from arn:aws:sqs:eu-central-1:111122223333:orders-dead \\

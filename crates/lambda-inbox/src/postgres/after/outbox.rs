@@ -22,7 +22,7 @@ pub(super) async fn send_own(store: &Store, batch: &Batch) {
     static SAID: Once = Once::new();
     SAID.call_once(|| {
         tracing::warn!(
-            "messages stay in the outbox until the function lambda-inbox-operate sends them: LAMBDA_INBOX_SEND_OUTBOX is not on"
+            "messages stay in the outbox until the relay sends them: LAMBDA_INBOX_SEND_OUTBOX is not on"
         );
     });
 }
