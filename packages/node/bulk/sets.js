@@ -81,14 +81,16 @@ class Sets {
   /**
    * Both halves run before either is halved, because one of them is often good. Then the newest parts come first, so that some get
    * small enough to commit before the time ends. The parts of a set that hung come last.
+   * What remains of a set without its named messages is probably good, so it runs at once.
    * @param {Part[]} sets
    */
   async #search(sets) {
     const stack = [sets];
     for (let siblings; (siblings = stack.pop()); ) {
-      for (const part of siblings) {
+      for (let part; (part = siblings.shift()); ) {
         const smaller = await this.#attempt(part);
         if (this.#failedIn.get(part.members[0])?.wasStopped) stack.unshift(smaller);
+        else if (smaller.length === 1) siblings.unshift(...smaller);
         else stack.push(smaller);
       }
     }

@@ -65,6 +65,7 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
 ///
 /// Both halves run before either is halved, because one of them is often good. Then the newest parts come first, so that some get
 /// small enough to commit before the time ends. After a hang, new parts come last.
+/// What remains of a set without its named messages is probably good, so it runs at once.
 struct Search {
     siblings: VecDeque<Set>,
     stack: VecDeque<Vec<Set>>,
@@ -88,10 +89,11 @@ impl Search {
         self.siblings.pop_front()
     }
 
-    fn add(&mut self, parts: Vec<Set>, has_any_hung: bool) {
+    fn add(&mut self, mut parts: Vec<Set>, has_any_hung: bool) {
         self.waiting += parts.len();
         match has_any_hung {
             true => self.stack.push_front(parts),
+            false if parts.len() == 1 => self.siblings.push_front(parts.remove(0)),
             false => self.stack.push_back(parts),
         }
     }

@@ -144,9 +144,15 @@ async fn a_search_reaches_good_parts_early() {
             None => store_all(messages, connection).await,
         }
     }
-    for (body, places, expected) in [
-        ("0", &[0, 7][..], &[8, 4, 4, 2, 2, 1, 1, 2, 2, 1, 1][..]),
-        ("-1", &[0, 1, 2], &[8, 7, 6, 2, 3]),
+    for (body, receives, places, expected) in [
+        (
+            "0",
+            "1",
+            &[0, 7][..],
+            &[8, 4, 4, 2, 2, 1, 1, 2, 2, 1, 1][..],
+        ),
+        ("-1", "1", &[0, 1, 2], &[8, 7, 6, 2, 3]),
+        ("-1", "2", &[0], &[2, 1, 2, 2, 2]),
     ] {
         let world = World::new().await;
         let sizes = Arc::new(Mutex::new(Vec::new()));
@@ -155,6 +161,9 @@ async fn a_search_reaches_good_parts_early() {
             sizes: Arc::clone(&sizes),
         });
         let (ids, mut event) = numbered(8);
+        for record in event["Records"].as_array_mut().unwrap() {
+            record["attributes"]["ApproximateReceiveCount"] = receives.into();
+        }
         for &place in places {
             event["Records"][place]["body"] = body.into();
         }

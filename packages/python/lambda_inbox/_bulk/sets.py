@@ -81,13 +81,18 @@ class Sets:
 
     async def _search(self, sets: list[_Set]) -> None:
         """Both halves run before either is halved, because one of them is often good. Then the newest parts come first, so that some
-        get small enough to commit before the time ends. The parts of a set that hung come last."""
+        get small enough to commit before the time ends. The parts of a set that hung come last.
+        What remains of a set without its named messages is probably good, so it runs at once."""
         stack = deque([sets])
         while stack:
-            for part in stack.pop():
+            siblings = deque(stack.pop())
+            while siblings:
+                part = siblings.popleft()
                 smaller = await self._attempt(part)
                 if smaller and (failed := self._failed_in.get(id(part.members[0]))) and failed.was_stopped:
                     stack.appendleft(smaller)
+                elif len(smaller) == 1:
+                    siblings.extendleft(smaller)
                 else:
                     stack.append(smaller)
 
