@@ -167,7 +167,7 @@ impl Doctor {
             report.add(database::check(facts, common.function.is_none()));
             report.add(parked::check(common).await);
         } else if functions.any(parts::Function::is_on_postgres) {
-            let line = "the database: name the function lambda-inbox-operate in --function, or set DATABASE_URL and leave out --template";
+            let line = "the database: name the function lambda-inbox-operate in --function, or set DATABASE_URL and give no file";
             report.not_checked.push(line.to_owned());
         }
         if written + deployed == 0 {

@@ -151,7 +151,8 @@ fn conclusions(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> Ve
     if booked.is_empty() && failed.is_empty() && !is_elsewhere {
         lines.push(format!("The inbox has no key {}.", found.id));
         lines.push(
-            "That does not mean that it had no effect. If the consumer's key is the MessageId, ask for that. A key is also missing if it \
+            "The message may still wait, or have failed. But a missing key does not mean that it had no effect.\n\
+             If the consumer's key is the MessageId, ask for that. A key is also missing if it \
              was pruned or forgotten, or if the message was skipped as a copy of another."
                 .to_owned(),
         );
