@@ -19,6 +19,7 @@ class Wire:
         self.loses_answer_to = None
         # The next request with these bytes never gets an answer, and its connection stays open.
         self.ignores = None
+        self.is_stopped = False
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):
@@ -33,7 +34,7 @@ class Wire:
             request = b""
             while True:
                 side = select.select([client, server], [], [])[0][0]
-                if not (data := side.recv(65536)):
+                if not (data := side.recv(65536)) or self.is_stopped:
                     return
                 if side is client:
                     if self.ignores and self.ignores in data:
@@ -51,6 +52,8 @@ class Wire:
                 client.sendall(data)
 
     def stop(self):
+        """Nothing passes afterwards, not even on a connection that a pool is just opening."""
+        self.is_stopped = True
         with suppress(OSError):
             self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
