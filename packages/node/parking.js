@@ -25,6 +25,9 @@ const ROWS = '6c616d6264615d698e626f7800000002';
 /** A large batch is stored in parts, so that the next delivery can go on if the time ends. */
 const STORED_AT_ONCE = 500;
 
+/** Lambda's longest timeout. A clock that is behind shows more time, and the records of an invocation that dies would wait for that long. */
+const TIMEOUT_MAX_SECONDS = 1800;
+
 const FIX =
   'this source needs the table inbox_parked; run the migrations (`npx lambda-inbox migrate`), and grant the role SELECT, INSERT, ' +
   'UPDATE and DELETE on it';
@@ -93,7 +96,8 @@ class Parking {
    */
   async takeDue(ends, read) {
     this.#isRepeat ??= this.#batch.length > 0 && this.#neighbours() !== 'processed' && !this.#batch.some((it) => it.row && it.isNoted);
-    const due = `${schema()}.take_records(${literal(this.consumer)}, ${Math.ceil((ends - Date.now()) / 1000)}, ${this.#isRepeat}, ${this.patience})`;
+    const seconds = Math.min(Math.ceil((ends - Date.now()) / 1000), TIMEOUT_MAX_SECONDS);
+    const due = `${schema()}.take_records(${literal(this.consumer)}, ${seconds}, ${this.#isRepeat}, ${this.patience})`;
     const rows = "string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality)";
     const answer = await this.#change(`SELECT ${rows} FROM ${due} WITH ORDINALITY`, 'parked records are due, and could not be read');
     this.#batch = (answer ? answer.split(',') : []).map((line, position) => {

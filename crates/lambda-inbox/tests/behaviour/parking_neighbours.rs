@@ -49,6 +49,17 @@ async fn records_stay_due_if_the_invocation_that_has_taken_them_dies() {
     assert_eq!(booked(&world).await, "a2 a3 a4 a1");
 }
 
+#[tokio::test]
+async fn a_wrong_clock_reserves_no_record_for_longer_than_a_function_can_run() {
+    let world = with_due("a1").await;
+    let soon = "ALTER TABLE lambda_inbox.inbox_parked ADD CHECK (running_until < now() + interval '31 minutes')";
+    sql(&world, soon).await;
+    let (service, wake) = (BOOKING[0](world.inbox()), json!({"lambdaInbox": "parked"}));
+    let answer = crate::support::invoke(&service, 48 * 60 * MINUTE, wake).await;
+    assert_eq!(answer, Ok(vec![]));
+    assert_eq!(booked(&world).await, "a1");
+}
+
 /// It refuses any set with the number 0, and is so slow about it that the time ends before that record is found.
 async fn slow_to_refuse(
     all: &[Message<u64>],

@@ -21,6 +21,7 @@ use crate::record::Record;
 use crate::record::parked_row::Start;
 use crate::settings::Settings;
 use crate::source::item::Item;
+use lambda_inbox_connect::facts::TIMEOUT_MAX;
 use lambda_inbox_store::{ParkedRow, Parking};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -136,7 +137,8 @@ pub(crate) async fn take_due(
         .park_until()
         .saturating_duration_since(Instant::now());
     let what = Parking::Take {
-        time: time + Duration::from_secs(1),
+        // A clock that is behind shows more time, and the records of an invocation that dies would wait for that long.
+        time: time.min(TIMEOUT_MAX) + Duration::from_secs(1),
         is_repeat,
         patience: database.settings.patience,
     };
