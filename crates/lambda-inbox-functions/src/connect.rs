@@ -1,8 +1,6 @@
 //! The one connection of an invocation.
 
-use lambda_inbox_connect::table::{
-    DATABASE_URL, DB_HOST, DB_POOLED, DB_SECRET_ARN, DYNAMODB_TABLE, REDIS_URL,
-};
+use lambda_inbox_connect::table::DB_POOLED;
 use lambda_inbox_connect::{ConnectError, Connector, DatabaseEnvError, is_behind_pooler};
 use sqlx::PgConnection;
 use tokio::time::{Instant, timeout_at};
@@ -31,7 +29,11 @@ pub(crate) async fn connect(until: Instant) -> Result<PgConnection, NoConnection
 }
 
 /// Whether the environment names a table of DynamoDB, or a Redis and no database.
+#[cfg(feature = "sqs")]
 pub(crate) fn are_keys_elsewhere() -> bool {
+    use lambda_inbox_connect::table::{
+        DATABASE_URL, DB_HOST, DB_SECRET_ARN, DYNAMODB_TABLE, REDIS_URL,
+    };
     let ways = [DATABASE_URL, DB_HOST, DB_SECRET_ARN];
     DYNAMODB_TABLE.in_env().is_some()
         || REDIS_URL.in_env().is_some() && ways.iter().all(|way| way.in_env().is_none())

@@ -203,7 +203,6 @@ impl From<FunctionError> for Diagnostic {
 }
 
 /// Waits for the answer to a question about the inbox.
-#[cfg(feature = "sqs")]
 pub(crate) async fn within<T>(
     until: tokio::time::Instant,
     work: impl Future<Output = Result<T, sqlx::Error>>,
