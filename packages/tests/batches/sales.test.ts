@@ -1,6 +1,6 @@
 // The guide "Large batches" quotes this test. test_bulk.py runs it.
 
-import { createDatabase, deliverWithFailure, sqsEvent } from 'lambda-inbox/testing';
+import { batchOf, createDatabase, deliverWithFailure, sqsEvent } from 'lambda-inbox/testing';
 import { afterAll, expect, test } from 'vitest';
 
 const database = await createDatabase();
@@ -10,8 +10,8 @@ afterAll(() => pool.end().then(database.drop));
 
 test('a free sale fails alone', async () => {
   await database.query('CREATE TABLE sale (item bigint)');
-  const Records = [1, 0, 2].flatMap((quantity) => sqsEvent({ item: 7, quantity }).Records);
-  const results = await deliverWithFailure(handler, { Records });
+  const batch = batchOf(...[1, 0, 2].map((quantity) => sqsEvent({ item: 7, quantity })));
+  const results = await deliverWithFailure(handler, batch);
   expect(results.map((it) => it.outcome)).toEqual(['failed', 'poison', 'failed', 'processed', 'poison', 'processed']);
   expect(await database.query('SELECT item FROM sale')).toHaveLength(2);
 });

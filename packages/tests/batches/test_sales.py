@@ -1,13 +1,13 @@
 """The guide "Large batches" quotes this test. test_bulk.py runs it."""
 
-from lambda_inbox.testing import create_database, deliver_with_failure, sqs_event
+from lambda_inbox.testing import batch_of, create_database, deliver_with_failure, sqs_event
 from sales import handler
 
 
 def test_a_free_sale_fails_alone():
     with create_database() as database:
         database.query("CREATE TABLE sale (item bigint)")
-        records = [sqs_event({"item": 7, "quantity": quantity})["Records"][0] for quantity in (1, 0, 2)]
-        results = deliver_with_failure(handler, {"Records": records})
+        batch = batch_of(*(sqs_event({"item": 7, "quantity": quantity}) for quantity in (1, 0, 2)))
+        results = deliver_with_failure(handler, batch)
         assert [it.outcome for it in results] == ["failed", "poison", "failed", "processed", "poison", "processed"]
         assert len(database.query("SELECT item FROM sale")) == 2
