@@ -20,8 +20,8 @@ function refuse(reason) {
 const machines = readdirSync(programs);
 if (!machines.includes(machine)) refuse(`this package has no program for ${machine}, only for ${machines.join(', ')}`);
 
+// Otherwise `inboxctl ui` would go on serving after this process was stopped. The listeners come first, so that no signal slips through.
+for (const signal of /** @type {const} */ (['SIGHUP', 'SIGINT', 'SIGTERM'])) process.on(signal, () => child.kill(signal));
 const child = spawn(join(programs, machine, 'inboxctl'), process.argv.slice(2), { stdio: 'inherit' });
 child.on('error', (error) => refuse(`the program for ${machine} does not start on this system (${error.message})`));
 child.on('exit', (code, signal) => process.exit(signal ? 128 + constants.signals[signal] : code));
-// Otherwise `inboxctl ui` would go on serving after this process was stopped.
-for (const signal of /** @type {const} */ (['SIGHUP', 'SIGINT', 'SIGTERM'])) process.on(signal, () => child.kill(signal));
