@@ -25,8 +25,9 @@ const ROWS = '6c616d6264615d698e626f7800000002';
 /** A large batch is stored in parts, so that the next delivery can go on if the time ends. */
 const STORED_AT_ONCE = 500;
 
-/** Lambda's longest timeout. A clock that is behind shows more time, and the records of an invocation that dies would wait for that long. */
+/** Lambda's longest timeouts: of an ordinary function, and on Managed Instances. */
 const TIMEOUT_MAX_SECONDS = 1800;
+const MANAGED_TIMEOUT_MAX_SECONDS = 5400;
 
 const FIX =
   'this source needs the table inbox_parked; run the migrations (`npx lambda-inbox migrate`), and grant the role SELECT, INSERT, ' +
@@ -96,7 +97,9 @@ class Parking {
    */
   async takeDue(ends, read) {
     this.#isRepeat ??= this.#batch.length > 0 && this.#neighbours() !== 'processed' && !this.#batch.some((it) => it.row && it.isNoted);
-    const seconds = Math.min(Math.ceil((ends - Date.now()) / 1000), TIMEOUT_MAX_SECONDS);
+    const left = Math.ceil((ends - Date.now()) / 1000);
+    // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
+    const seconds = left > MANAGED_TIMEOUT_MAX_SECONDS ? TIMEOUT_MAX_SECONDS : left;
     const due = `${schema()}.take_records(${literal(this.consumer)}, ${seconds}, ${this.#isRepeat}, ${this.patience})`;
     const rows = "string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality)";
     const answer = await this.#change(`SELECT ${rows} FROM ${due} WITH ORDINALITY`, 'parked records are due, and could not be read');

@@ -83,16 +83,20 @@ class Rules(WithJournal):
     def test_a_wrong_clock_reserves_no_record_for_longer_than_a_function_can_run(self):
         self.sql("ALTER TABLE lambda_inbox.inbox_parked ADD CONSTRAINT soon CHECK (running_until < now() + interval '31 minutes')")
         self.addCleanup(self.sql, "ALTER TABLE lambda_inbox.inbox_parked DROP CONSTRAINT soon")
+        self.each(lambda consumer: self.books_a_due_record(consumer, 2 * 86400))
 
-        def check(consumer):
-            self.refuse("a1")
-            self.fails(consumer, kinesis(("a1", "a", "")))
-            self.refuse()
-            self.sql("UPDATE lambda_inbox.inbox_parked SET status = 'due'")
-            consumer.invoke(WAKE_UP, seconds=2 * 86400)
-            self.assertEqual(self.booked(), ["a1"])
+    def test_a_function_of_90_minutes_keeps_its_records_to_its_end(self):
+        self.sql("ALTER TABLE lambda_inbox.inbox_parked ADD CONSTRAINT late CHECK (running_until > now() + interval '89 minutes')")
+        self.addCleanup(self.sql, "ALTER TABLE lambda_inbox.inbox_parked DROP CONSTRAINT late")
+        self.each(lambda consumer: self.books_a_due_record(consumer, 5400))
 
-        self.each(check)
+    def books_a_due_record(self, consumer, seconds):
+        self.refuse("a1")
+        self.fails(consumer, kinesis(("a1", "a", "")))
+        self.refuse()
+        self.sql("UPDATE lambda_inbox.inbox_parked SET status = 'due'")
+        consumer.invoke(WAKE_UP, seconds=seconds)
+        self.assertEqual(self.booked(), ["a1"])
 
     def test_a_record_is_stored_before_a_broker_gives_the_batch_up(self):
         def check(consumer):

@@ -46,6 +46,9 @@ pub const DEDUPLICATION_WINDOW: Duration = Duration::from_secs(300);
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(3);
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(1_800);
 
+// AWS Lambda Developer Guide, "configuration-timeout": on Managed Instances.
+pub const MANAGED_TIMEOUT_MAX: Duration = Duration::from_secs(5_400);
+
 // AWS Lambda Developer Guide, "with-sqs".
 /// The rest of a larger batch stays in the queue.
 pub const EVENT_BYTES_MAX: usize = 6 * 1024 * 1024;

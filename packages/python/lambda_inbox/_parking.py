@@ -26,8 +26,9 @@ ROWS = uuid.UUID("6c616d62-6461-5d69-8e62-6f7800000002")
 # A large batch is stored in parts, so that the next delivery can go on if the time ends.
 STORED_AT_ONCE = 500
 
-# Lambda's longest timeout. A clock that is behind shows more time, and the records of an invocation that dies would wait for that long.
+# Lambda's longest timeouts: of an ordinary function, and on Managed Instances.
 TIMEOUT_MAX_SECONDS = 1800
+MANAGED_TIMEOUT_MAX_SECONDS = 5400
 
 HOPELESS = ("poison", "mismatch")
 
@@ -98,7 +99,8 @@ class Parking:
         if self._is_repeat is None:
             is_new = self._neighbours() == "processed" or any(it.row and it.is_noted for it in self._batch)
             self._is_repeat = bool(self._batch) and not is_new
-        seconds = min(math.ceil(seconds_left), TIMEOUT_MAX_SECONDS)
+        # More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
+        seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS else math.ceil(seconds_left)
         sql = (
             "SELECT string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality) "
             f"FROM {_schema()}.take_records({_literal(self._consumer)}, {seconds}, {self._is_repeat}, {self._patience}) "

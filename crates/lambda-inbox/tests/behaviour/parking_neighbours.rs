@@ -51,11 +51,21 @@ async fn records_stay_due_if_the_invocation_that_has_taken_them_dies() {
 
 #[tokio::test]
 async fn a_wrong_clock_reserves_no_record_for_longer_than_a_function_can_run() {
+    books_a_due_record(48 * 60 * MINUTE, "< now() + interval '31 minutes'").await;
+}
+
+#[tokio::test]
+async fn a_function_of_90_minutes_keeps_its_records_to_its_end() {
+    books_a_due_record(90 * MINUTE, "> now() + interval '89 minutes'").await;
+}
+
+async fn books_a_due_record(time: Duration, reserved: &str) {
     let world = with_due("a1").await;
-    let soon = "ALTER TABLE lambda_inbox.inbox_parked ADD CHECK (running_until < now() + interval '31 minutes')";
-    sql(&world, soon).await;
+    let check =
+        format!("ALTER TABLE lambda_inbox.inbox_parked ADD CHECK (running_until {reserved})");
+    sql(&world, &check).await;
     let (service, wake) = (BOOKING[0](world.inbox()), json!({"lambdaInbox": "parked"}));
-    let answer = crate::support::invoke(&service, 48 * 60 * MINUTE, wake).await;
+    let answer = crate::support::invoke(&service, time, wake).await;
     assert_eq!(answer, Ok(vec![]));
     assert_eq!(booked(&world).await, "a1");
 }

@@ -21,7 +21,7 @@ use crate::record::Record;
 use crate::record::parked_row::Start;
 use crate::settings::Settings;
 use crate::source::item::Item;
-use lambda_inbox_connect::facts::TIMEOUT_MAX;
+use lambda_inbox_connect::facts::{MANAGED_TIMEOUT_MAX, TIMEOUT_MAX};
 use lambda_inbox_store::{ParkedRow, Parking};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -136,9 +136,13 @@ pub(crate) async fn take_due(
     let time = deadline
         .park_until()
         .saturating_duration_since(Instant::now());
+    // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
+    let time = match time > MANAGED_TIMEOUT_MAX {
+        true => TIMEOUT_MAX,
+        false => time,
+    };
     let what = Parking::Take {
-        // A clock that is behind shows more time, and the records of an invocation that dies would wait for that long.
-        time: time.min(TIMEOUT_MAX) + Duration::from_secs(1),
+        time: time + Duration::from_secs(1),
         is_repeat,
         patience: database.settings.patience,
     };
