@@ -29,6 +29,9 @@ const STORED_AT_ONCE = 500;
 const TIMEOUT_MAX_SECONDS = 1800;
 const MANAGED_TIMEOUT_MAX_SECONDS = 5400;
 
+/** If the clock is behind by no more than this, a function with the longest timeout still keeps its records. */
+const CLOCK_TOLERANCE_SECONDS = 60;
+
 const FIX =
   'this source needs the table inbox_parked; run the migrations (`npx lambda-inbox migrate`), and grant the role SELECT, INSERT, ' +
   'UPDATE and DELETE on it';
@@ -99,7 +102,7 @@ class Parking {
     this.#isRepeat ??= this.#batch.length > 0 && this.#neighbours() !== 'processed' && !this.#batch.some((it) => it.row && it.isNoted);
     const left = Math.ceil((ends - Date.now()) / 1000);
     // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
-    const seconds = left > MANAGED_TIMEOUT_MAX_SECONDS ? TIMEOUT_MAX_SECONDS : left;
+    const seconds = left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS ? TIMEOUT_MAX_SECONDS : left;
     const due = `${schema()}.take_records(${literal(this.consumer)}, ${seconds}, ${this.#isRepeat}, ${this.patience})`;
     const rows = "string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality)";
     const answer = await this.#change(`SELECT ${rows} FROM ${due} WITH ORDINALITY`, 'parked records are due, and could not be read');

@@ -88,7 +88,8 @@ class Rules(WithJournal):
     def test_a_function_of_90_minutes_keeps_its_records_to_its_end(self):
         self.sql("ALTER TABLE lambda_inbox.inbox_parked ADD CONSTRAINT late CHECK (running_until > now() + interval '89 minutes')")
         self.addCleanup(self.sql, "ALTER TABLE lambda_inbox.inbox_parked DROP CONSTRAINT late")
-        self.each(lambda consumer: self.books_a_due_record(consumer, 5400))
+        clock_behind = 30
+        self.each(lambda consumer: self.books_a_due_record(consumer, 5400 + clock_behind))
 
     def books_a_due_record(self, consumer, seconds):
         self.refuse("a1")

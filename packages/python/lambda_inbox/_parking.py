@@ -30,6 +30,9 @@ STORED_AT_ONCE = 500
 TIMEOUT_MAX_SECONDS = 1800
 MANAGED_TIMEOUT_MAX_SECONDS = 5400
 
+# If the clock is behind by no more than this, a function with the longest timeout still keeps its records.
+CLOCK_TOLERANCE_SECONDS = 60
+
 HOPELESS = ("poison", "mismatch")
 
 FIX = (
@@ -100,7 +103,7 @@ class Parking:
             is_new = self._neighbours() == "processed" or any(it.row and it.is_noted for it in self._batch)
             self._is_repeat = bool(self._batch) and not is_new
         # More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
-        seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS else math.ceil(seconds_left)
+        seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS else math.ceil(seconds_left)
         sql = (
             "SELECT string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality) "
             f"FROM {_schema()}.take_records({_literal(self._consumer)}, {seconds}, {self._is_repeat}, {self._patience}) "

@@ -56,7 +56,12 @@ async fn a_wrong_clock_reserves_no_record_for_longer_than_a_function_can_run() {
 
 #[tokio::test]
 async fn a_function_of_90_minutes_keeps_its_records_to_its_end() {
-    books_a_due_record(90 * MINUTE, "> now() + interval '89 minutes'").await;
+    let clock_behind = MINUTE / 2;
+    books_a_due_record(
+        90 * MINUTE + clock_behind,
+        "> now() + interval '89 minutes'",
+    )
+    .await;
 }
 
 async fn books_a_due_record(time: Duration, reserved: &str) {

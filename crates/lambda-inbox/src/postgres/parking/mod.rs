@@ -28,6 +28,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+/// If the clock is behind by no more than this, a function with the longest timeout still keeps its records.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
+
 /// The namespace of the rows' ids. The packages have the same.
 const ROWS: Uuid = Uuid::from_u128(0x6c61_6d62_6461_5d69_8e62_6f78_0000_0002);
 
@@ -137,7 +140,7 @@ pub(crate) async fn take_due(
         .park_until()
         .saturating_duration_since(Instant::now());
     // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
-    let time = match time > MANAGED_TIMEOUT_MAX {
+    let time = match time > MANAGED_TIMEOUT_MAX + CLOCK_TOLERANCE {
         true => TIMEOUT_MAX,
         false => time,
     };
