@@ -79,17 +79,19 @@ function unlisted(error) {
 }
 
 /**
- * The first cause, because some libraries put the values of a query around it; and where it was thrown.
+ * The first cause, because some libraries put the values of a query around it; and where it was thrown. An ORM's frames come
+ * before the handler's, so a few are not enough.
  * @type {(error: any, depth?: number) => string}
  */
-function reason(thrown, depth = 5) {
+function reason(thrown, depth = 20) {
   try {
     const error = unlisted(thrown);
     const errors = chain(error);
     const cause = errors.filter((it) => it instanceof Error).at(-1) ?? error;
     // JSON.parse quotes the body.
     const text = cause instanceof SyntaxError ? 'a text is not valid JSON' : (errors.at(-1).originalMessage ?? cause.message ?? cause);
-    const frames = String(error.stack).match(/^ +at .*$/gm) ?? [];
+    // The stack begins with the message, in which a line of a query's value can look like a frame.
+    const frames = String(error.stack).replace(String(error.message), '').match(/^ +at .*$/gm) ?? [];
     return [`${cause.name ?? 'Error'}: ${text}`, ...frames.slice(0, depth)].join('\n');
   } catch {
     // A handler can throw anything, and its record must still be parked.

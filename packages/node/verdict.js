@@ -96,7 +96,7 @@ function rolledBack({ claimed, error, hasReturned, isDuplicate, isInDoubt, wasSt
   if (isDuplicate || (hasReturned && (isInDoubt || (error && isDisconnect(error))))) {
     return { outcome: 'unknown', reason: `${error ? reason(error, 0) : 'the database could not say what has committed'}; the next delivery finds out` };
   }
-  return error ? { outcome: 'failed', reason: reason(error, hasReturned || wasStopped ? 0 : 5) } : violation(UNCOMMITTED);
+  return error ? { outcome: 'failed', reason: hasReturned || wasStopped ? reason(error, 0) : reason(error) } : violation(UNCOMMITTED);
 }
 
 /**

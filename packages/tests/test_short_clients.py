@@ -71,6 +71,12 @@ class EachClient(SideBySide):
         self.assertEqual(function.report(stuck)["outcome"], "failed", function.logged())
 
     @for_each
+    def test_the_log_shows_where_in_the_handler_a_query_has_failed(self, function):
+        bad = message("fails in a query")
+        self.assert_back(function, [bad], [bad])
+        self.assertRegex(function.report(bad)["reason"], r'short\.js:\d+|short\.py", line \d+')
+
+    @for_each
     def test_a_message_has_its_effect_once_however_often_it_is_delivered(self, function):
         first, second = message(), message()
         self.assert_back(function, [first], [])

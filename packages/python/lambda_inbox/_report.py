@@ -7,6 +7,7 @@ import os
 import re
 import time
 import traceback
+from itertools import groupby
 
 from ._driver import _execute, _roll_back
 from ._invocation import Invocation
@@ -26,6 +27,9 @@ FAILURE_LOG_FIX = "run the migrations (`python -m lambda_inbox migrate`), grant 
 
 # If a large batch does not fit, a line for each message that has not started would use up the reserve. The metric counts all.
 NOT_STARTED_LINES_MAX = 100
+
+FRAMES_PER_PACKAGE = 3
+FRAMES_MAX = 20
 
 
 async def report(invocation: Invocation, messages: list[Message]) -> None:
@@ -150,7 +154,11 @@ def _text(error: BaseException) -> str:
 
 
 def _frames(error: BaseException) -> str:
-    return "".join(traceback.format_tb(real_error(error).__traceback__)[-5:])
+    """The last frames in each package that the call has passed. An ORM has so many that they would hide the handler's."""
+    frames = traceback.walk_tb(real_error(error).__traceback__)
+    by_package = groupby(frames, lambda it: str(it[0].f_globals.get("__name__")).partition(".")[0])
+    shown = [frame for _, within in by_package for frame in list(within)[-FRAMES_PER_PACKAGE:]]
+    return "".join(traceback.StackSummary.extract(shown[-FRAMES_MAX:]).format())
 
 
 def _count(consumer: str, outcomes: list[str]) -> None:

@@ -52,7 +52,7 @@ module.exports = {
   },
 
   knex: (url, max) => ({
-    db: require('knex')({ client: 'pg', connection: url, pool: { min: 0, max } }),
+    db: require('knex')({ client: 'pg', connection: url, pool: { min: 0, max }, asyncStackTraces: true }),
     run: (on, sql) => on.raw(sql),
     nest: (tx, work) => tx.transaction(work),
     commit: (tx) => tx.commit(),

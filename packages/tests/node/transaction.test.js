@@ -91,6 +91,14 @@ test('a query that never runs because its await is missing is named in a warning
   assert.match(shop.logged, /written nothing through tx.*awaits its queries/);
 });
 
+test('a parameter that looks like a stack frame is not logged', async (t) => {
+  const { db } = await open(t, 'drizzle on pg');
+  const query = require('drizzle-orm').sql`INSERT INTO missing VALUES (${'Leave it\n at the back door'}, ${'s3cret'})`;
+  await inboxOn(db).handler((_, tx) => tx.execute(query))(orders('a'), lambdaContext());
+  assert.match(shop.logged, /missing.*does not exist/);
+  assert.doesNotMatch(shop.logged, /back door|s3cret/);
+});
+
 test('a handler for a whole event fails with the fix', async () => {
   const run = (handler) => deliver(inboxOn(shop.pool).handler(handler), orders('a'));
   const [reads] = await run((event) => event.Records.forEach(book));

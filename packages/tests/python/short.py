@@ -80,6 +80,9 @@ class Handler:
     async def fails(self):
         raise ValueError("the card was declined")
 
+    async def fails_in_a_query(self):
+        await self.sql("SELECT * FROM missing")
+
     async def is_poison(self):
         raise Permanent("there is no such currency")
 
