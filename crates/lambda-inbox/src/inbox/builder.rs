@@ -73,8 +73,8 @@ impl InboxBuilder {
         schema(schema: Schema) => table.schema;
         /// The order of the inbox table. [`Layout::TimeOrdered`] is for inboxes of many million keys.
         /// `migrate` creates its table on demand. It takes keys by [`MessageId`](crate::key::MessageId) only, and refuses
-        /// records of FIFO queues, Kafka and Amazon MQ, and records without a send time. If you change the layout while messages are in flight,
-        /// each of them may run once more.
+        /// records of FIFO queues, Kafka and Amazon MQ, and records without a send time. Drain the queue and its dead letters before you
+        /// change the layout, or a message that has committed may run again.
         layout(layout: Layout) => table.layout;
         /// How many connections an execution environment holds, and so how many messages run at once. With more than one,
         /// a message that hangs does not block the others. Environments times connections must fit the server's
@@ -139,8 +139,8 @@ impl InboxBuilder {
         send_outbox(send_outbox: bool) => sends_outbox;
     }
 
-    /// How a message's key is found; by the SQS MessageId by default. If you change it while messages are in flight,
-    /// each of them may run once more: see "Choosing a key" in the guide. If you want all of them to run again, rename the
+    /// How a message's key is found; by the SQS MessageId by default. Drain the queue and its dead letters before you change it, or a
+    /// message that has committed may run again: see "Choosing a key" in the guide. If you want all messages to run again, rename the
     /// consumer too. Rows with the old keys do no harm.
     pub fn key(mut self, key: impl Into<KeyStrategy>) -> Self {
         self.key = key.into();
