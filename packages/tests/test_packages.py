@@ -2,6 +2,8 @@
 
 Each test delivers events to a consumer in a process of its own, as Lambda does, and looks into the database."""
 
+import signal
+import threading
 import unittest
 
 import psycopg
@@ -98,10 +100,14 @@ class EveryClient:
 
     def test_connections_that_died_while_the_function_was_frozen_cost_nothing(self):
         self.deliver(record())
-        self.database.connection.execute(
-            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> "
-            "pg_backend_pid()"
-        )
+        self.consumer.process.send_signal(signal.SIGSTOP)
+        try:
+            # Without a timeout, Postgres does not wait until the sessions have ended.
+            others = "datname = current_database() AND pid <> pg_backend_pid()"
+            self.database.connection.execute(f"SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE {others}")
+        finally:
+            # As on Lambda, the event is there when the process wakes.
+            threading.Timer(0.1, self.consumer.process.send_signal, [signal.SIGCONT]).start()
         self.assertEqual(self.deliver(record(), record()), [], self.consumer.logged())
         self.assert_booked(3)
 
