@@ -56,6 +56,7 @@ mod retention;
 mod round_trips;
 mod sets;
 mod sources;
+mod sqlx_fault;
 mod standby;
 mod statement;
 mod stuck;

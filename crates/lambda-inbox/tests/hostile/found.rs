@@ -2,14 +2,22 @@
 
 use crate::act::ACTS;
 use crate::case::{Case, Kind, Sent};
-use crate::program::{Errors, Program, Step};
+use crate::program::{End, Errors, Program, Step};
 use crate::{PATIENCE, deliver, silence_the_log};
 use lambda_inbox_testkit::source::Source;
 
 /// A batch of three messages. The second does `act` before it stores its effect.
 fn case(source: Source, kind: Kind, act: &str) -> Case {
     let act = ACTS.iter().find(|it| it.name == act).unwrap();
-    let hostile = vec![Step::Sql(act, Errors::Returned), Step::Effect];
+    case_of(
+        source,
+        kind,
+        vec![Step::Sql(act, Errors::Returned), Step::Effect],
+    )
+}
+
+/// A batch of three messages. The second has these steps.
+fn case_of(source: Source, kind: Kind, hostile: Vec<Step>) -> Case {
     let sent = |(group, steps)| Sent {
         group,
         program: Program {
@@ -55,4 +63,24 @@ async fn a_record_whose_statement_never_gets_a_lock_does_not_block_its_batch() {
 #[tokio::test]
 async fn a_record_whose_trigger_changes_the_role_does_not_block_its_batch() {
     holds(case(Source::RabbitMq, Kind::Statement, "role")).await;
+}
+
+/// With `Ok`, the handler would lose its effect here. It must return an error, although it ignores all others.
+#[tokio::test]
+async fn a_handler_that_fails_after_a_cancelled_nested_commit_loses_nothing() {
+    let nested = |end| Step::Nested {
+        steps: vec![],
+        end,
+        swallowed: true,
+    };
+    let mut steps = vec![nested(End::Rollback), Step::Effect];
+    // A fast server may answer one commit before it is cancelled.
+    steps.extend(vec![nested(End::CancelCommit); 10]);
+    steps.push(nested(End::Commit));
+    holds(case_of(
+        Source::RabbitMq,
+        Kind::Bulk { names: false },
+        steps,
+    ))
+    .await;
 }

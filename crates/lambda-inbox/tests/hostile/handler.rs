@@ -6,7 +6,7 @@ use crate::perform::{Conflicts, Done, Run};
 use crate::program::Program;
 use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{BulkError, BulkHandler, Handler, HandlerError, Message};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 /// The handler of a whole case.
 pub(crate) struct Performer {
@@ -36,6 +36,7 @@ impl Performer {
             receives: message.receive_count().get(),
             conflicts: &self.conflicts,
             names,
+            is_committing: AtomicBool::new(false),
         };
         // People mend their handler before they redrive.
         let is_redriven = message

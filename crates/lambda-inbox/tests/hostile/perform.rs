@@ -7,11 +7,11 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::postgres::PgAdvisoryLock;
-use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
+use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection, PgTransaction};
 use lambda_inbox::{BoxError, Message};
 use std::collections::HashSet;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -33,6 +33,8 @@ pub(crate) struct Run<'a> {
     pub(crate) conflicts: &'a Conflicts,
     /// The next number for a name that must be new.
     pub(crate) names: &'a AtomicUsize,
+    /// Whether a nested commit has begun and not ended. It stays set if the commit is cancelled.
+    pub(crate) is_committing: AtomicBool,
 }
 
 impl Run<'_> {
@@ -116,6 +118,10 @@ impl Run<'_> {
                 end,
                 swallowed,
             } => match self.nested(steps, *end, conn).await {
+                // sqlx may have undone earlier writes, so the guide demands an error: see behaviour/sqlx_fault.rs.
+                _ if self.is_committing.load(Ordering::Relaxed) => {
+                    Err("a nested commit was cancelled".into())
+                }
                 Err(_) if *swallowed => Ok(()),
                 done => done,
             },
@@ -133,14 +139,15 @@ impl Run<'_> {
             let mut nested = conn.begin().await?;
             self.steps(steps, &mut nested).await?;
             match end {
-                End::Commit => nested.commit().await?,
+                End::Commit => self.commit(nested).await?,
+                End::CancelCommit => self.commit(nested).now_or_never().unwrap_or(Ok(()))?,
                 End::Rollback => nested.rollback().await?,
                 End::Drop => drop(nested),
                 End::Forget => std::mem::forget(nested),
                 End::Cancel { .. } => {
                     let sql = "SELECT pg_sleep(0.02)";
                     sqlx::query(sql).execute(&mut *nested).await?;
-                    nested.commit().await?;
+                    self.commit(nested).await?;
                 }
             }
             Ok(())
@@ -149,8 +156,15 @@ impl Run<'_> {
             End::Cancel { milliseconds } => timeout(Duration::from_millis(milliseconds), work)
                 .await
                 .unwrap_or(Ok(())),
-            End::Commit | End::Rollback | End::Drop | End::Forget => work.await,
+            End::Commit | End::Rollback | End::Drop | End::Forget | End::CancelCommit => work.await,
         }
+    }
+
+    async fn commit(&self, nested: PgTransaction<'_>) -> sqlx::Result<()> {
+        self.is_committing.store(true, Ordering::Relaxed);
+        let done = nested.commit().await;
+        self.is_committing.store(false, Ordering::Relaxed);
+        done
     }
 }
 

@@ -25,6 +25,8 @@ pub(crate) enum End {
     Cancel {
         milliseconds: u64,
     },
+    /// The future of its commit is dropped while it waits for the server. A timeout rarely hits that moment.
+    CancelCommit,
 }
 
 #[derive(Clone, Debug)]
@@ -55,7 +57,7 @@ pub(crate) enum Step {
     Nested {
         steps: Vec<Step>,
         end: End,
-        /// The handler ignores an error of the whole nested transaction.
+        /// The handler ignores an error of the whole nested transaction, unless a commit was cancelled.
         swallowed: bool,
     },
     Panic,

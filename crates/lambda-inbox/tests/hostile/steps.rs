@@ -89,6 +89,7 @@ fn ends(menu: &Menu) -> BoxedStrategy<End> {
         (3, Just(End::Rollback).boxed()),
     ];
     let cancel = (0..8_u64).prop_map(|milliseconds| End::Cancel { milliseconds });
+    let cancel = prop_oneof![3 => cancel, 1 => Just(End::CancelCommit)];
     ends.extend(menu.has("dropped").then(|| (1, Just(End::Drop).boxed())));
     ends.extend(
         menu.has("forgotten")

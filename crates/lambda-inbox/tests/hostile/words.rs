@@ -124,6 +124,7 @@ impl Display for End {
             Self::Drop => write!(f, "dropped"),
             Self::Forget => write!(f, "forgotten"),
             Self::Cancel { milliseconds } => write!(f, "cancelled after {milliseconds} ms"),
+            Self::CancelCommit => write!(f, "cancelled in its commit"),
         }
     }
 }
