@@ -10,6 +10,8 @@ FORMATS = ROOT / "crates/lambda-inbox/tests/formats"
 # The release has booked all but the last.
 BOOKED = json.loads((FORMATS / "event.json").read_text(encoding="utf-8"))["Records"][:-1]
 SOURCES = json.loads((FORMATS / "sources.json").read_text(encoding="utf-8"))
+# Of each event, the release has processed the first record and stored the other two.
+STORED = json.loads((FORMATS / "stored.json").read_text(encoding="utf-8"))
 # A record whose invocation has died runs alone.
 WAKE = [{"lambdaInbox": "parked"}] * 2
 
@@ -32,17 +34,24 @@ class Formats(unittest.TestCase):
                         self.assertEqual(database.one("SELECT balance FROM account"), 1)
 
     def test_each_record_that_version_10_has_kept_runs_once(self) -> None:
+        self.each_record_runs_once("10.sql", [])
+
+    def test_each_record_that_version_18_has_kept_runs_once(self) -> None:
+        self.each_record_runs_once("18.sql", STORED)
+
+    def each_record_runs_once(self, dump: str, stored_events: list[dict]) -> None:
+        stored = 2 * len(stored_events)
         for language, client in PACKAGES:
             with self.subTest(language):
-                database = Database(FORMATS / "10.sql")
+                database = Database(FORMATS / dump)
                 self.addCleanup(database.drop)
                 consumer = Consumer(language, client, database.url)
                 self.addCleanup(consumer.stop)
-                self.assertEqual(self.booked_after(WAKE, consumer, database), 2, "the due and the running record")
-                self.assertEqual(self.booked_after(SOURCES, consumer, database), 3, "also the failing one")
+                self.assertEqual(self.booked_after(WAKE, consumer, database), stored + 2, "the stored, due and running records")
+                self.assertEqual(self.booked_after(SOURCES, consumer, database), stored + 3, "also the failing one")
                 database.connection.execute("UPDATE lambda_inbox.inbox_parked SET status = 'due'")
-                self.assertEqual(self.booked_after(WAKE, consumer, database), 10, "also the parked ones")
-                self.assertEqual(self.booked_after(SOURCES, consumer, database), 10)
+                self.assertEqual(self.booked_after(WAKE, consumer, database), stored + 10, "also the parked ones")
+                self.assertEqual(self.booked_after(SOURCES + stored_events, consumer, database), stored + 10)
                 self.assertEqual(database.one("SELECT count(*) FROM lambda_inbox.inbox_parked"), 0)
 
     def test_a_reader_that_version_10_has_noted_is_named_to_the_next(self) -> None:

@@ -6,7 +6,7 @@ use lambda_inbox::outbox::{Outgoing, publish};
 use lambda_inbox::sqlx::postgres::PgConnectOptions;
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
-use lambda_inbox::{BoxError, HandlerError, Inbox, InboxEvent, InboxService, Message};
+use lambda_inbox::{BoxError, HandlerError, Inbox, InboxEvent, InboxService, Message, OutboxIds};
 use serde_json::value::RawValue;
 use std::time::UNIX_EPOCH;
 use tower::ServiceExt;
@@ -31,6 +31,14 @@ async fn judge(record: &Message<String>, _: &mut PgConnection) -> Result<(), Han
     }
 }
 
+async fn judge_and_publish(
+    record: &Message<String>,
+    tx: &mut PgConnection,
+) -> Result<(), HandlerError> {
+    judge(record, tx).await?;
+    handle(record, tx).await
+}
+
 /// Returns whether the invocation has succeeded.
 async fn deliver(service: InboxService, event: &str) -> Result<bool, BoxError> {
     let mut context = Context::default();
@@ -43,9 +51,24 @@ async fn deliver(service: InboxService, event: &str) -> Result<bool, BoxError> {
 async fn main() -> Result<(), BoxError> {
     let options: PgConnectOptions = std::env::var("DATABASE_URL")?.parse()?;
     let mut connection = PgConnection::connect_with(&options).await?;
+    let inbox = || Inbox::builder("payments", options.clone());
+    // With a file, it only delivers that event.
+    if let Some(file) = std::env::args().nth(1) {
+        let inbox = inbox()
+            .overtake(false)
+            .outbox_ids(OutboxIds::Lasting)
+            .build()?;
+        assert!(
+            deliver(
+                inbox.text_handler(judge_and_publish),
+                &std::fs::read_to_string(file)?
+            )
+            .await?
+        );
+        return Ok(());
+    }
     migrate(&mut connection, &Schema::default()).await?;
     create_time_ordered(&mut connection, &Schema::default()).await?;
-    let inbox = || Inbox::builder("payments", options.clone());
     for inbox in [
         inbox(),
         inbox().key(KeyStrategy::attribute("payment-id")),
@@ -60,7 +83,9 @@ async fn main() -> Result<(), BoxError> {
     // The others are for the packages.
     for event in &events[..5] {
         let service = inbox().one_flush(true).build()?.text_handler(judge);
-        let is_done = deliver(service, event.get()).await?;
+        // A batch that fails comes again. The first delivery may not have tried each record.
+        let is_done =
+            deliver(service.clone(), event.get()).await? || deliver(service, event.get()).await?;
         assert_eq!(is_done, !event.get().contains("aws:kafka"));
     }
     let claim = "BEGIN; SELECT lambda_inbox.claim('payments', 'from-sql')";

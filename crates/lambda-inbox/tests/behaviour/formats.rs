@@ -1,10 +1,12 @@
 //! A database of each release opens whole. The dumps are in `tests/formats`.
 
-use crate::support::{MINUTE, World, store_id};
+use crate::support::{MINUTE, World, ask, store_id};
 use lambda_inbox::Outcome::{Duplicate, Processed};
 use lambda_inbox::key::KeyStrategy;
+use lambda_inbox::outbox::{Outgoing, publish};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
+use lambda_inbox::{HandlerError, Message, OutboxIds};
 use lambda_inbox_store::inspect::{Which, examine, retry_parked};
 use lambda_inbox_store::{LATEST_VERSION, Pruner, Retention};
 use lambda_inbox_testkit::postgres::TestDatabase;
@@ -13,13 +15,16 @@ use tokio::time::Instant;
 
 const WITHOUT_PARTITIONS: &str = include_str!("../formats/2-without-partitions.sql");
 const VERSION_10: &str = include_str!("../formats/10.sql");
-const TABLES: [&str; 6] = [
+const VERSION_18: &str = include_str!("../formats/18.sql");
+const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
+const TABLES: [&str; 7] = [
     "inbox",
     "inbox_by_time",
     "inbox_failure",
     "outbox",
     "inbox_reader",
     "inbox_parked",
+    "outbox_salt",
 ];
 
 #[tokio::test]
@@ -39,12 +44,79 @@ async fn a_database_of_version_5_opens_whole() {
 
 #[tokio::test]
 async fn a_database_of_version_10_opens_whole() {
-    opens_whole(VERSION_10, &TABLES).await;
+    opens_whole(VERSION_10, &TABLES[..6]).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_18_opens_whole() {
+    opens_whole(VERSION_18, &TABLES).await;
 }
 
 #[tokio::test]
 async fn each_record_that_version_10_has_kept_runs_once() {
-    let world = World::on(restore(VERSION_10).await).await;
+    each_record_runs_once(&World::on(restore(VERSION_10).await).await, &[]).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_18_has_kept_runs_once_and_in_order() {
+    let world = World::on(restore(VERSION_18).await).await;
+    run(
+        &mut world.admin().await,
+        "ALTER TABLE effect ADD place serial",
+    )
+    .await;
+    each_record_runs_once(&world, &stored_events()).await;
+    let in_order = "SELECT count(*) FROM effect AS bad JOIN effect AS behind \
+                    ON behind.message_id = replace(bad.message_id, ':52:', ':53:') \
+                    WHERE bad.message_id LIKE '%:52:%' AND behind.place > bad.place";
+    assert_eq!(world.count(in_order).await, 3);
+}
+
+#[tokio::test]
+async fn what_version_18_has_published_is_sent_in_order_and_keeps_its_ids() {
+    async fn invoice(record: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        publish(tx, Outgoing::text(INVOICES, &record.body).group("shop")).await?;
+        Ok(())
+    }
+    let world = World::on(restore(VERSION_18).await).await;
+    let mut admin = world.admin().await;
+    let group =
+        "SELECT id::text FROM lambda_inbox.outbox WHERE group_id = 'shop' ORDER BY published_at";
+    let old: Vec<String> = sqlx::query_scalar(group)
+        .fetch_all(&mut admin)
+        .await
+        .unwrap();
+    // The records run again, as after a restore.
+    run(
+        &mut admin,
+        "TRUNCATE lambda_inbox.inbox, lambda_inbox.inbox_parked",
+    )
+    .await;
+    let inbox = world.inbox().outbox_ids(OutboxIds::Lasting);
+    let service = inbox.build().unwrap().text_handler(invoice);
+    for event in stored_events() {
+        assert_eq!(world.deliver(&service, MINUTE, event).await, Ok(vec![]));
+    }
+    let ids = "SELECT count(DISTINCT coalesce(attributes ->> 'inbox-id', id::text)) FROM lambda_inbox.outbox WHERE body = 'thé'";
+    assert_eq!(world.count(ids).await, 3, "one of each language");
+
+    let lock = format!(
+        "SELECT lambda_inbox.lock_unsent('{{{}}}', '{{}}', '1 min')",
+        old[0]
+    );
+    let locked: Value = serde_json::from_str(&ask(&mut admin, &lock).await.unwrap()).unwrap();
+    for (place, id) in old.iter().enumerate() {
+        assert_eq!(locked["groups"][0][place]["id"], *id);
+    }
+}
+
+/// Of each event, the release has processed the first record and stored the other two.
+fn stored_events() -> Vec<Value> {
+    serde_json::from_str(include_str!("../formats/stored.json")).unwrap()
+}
+
+async fn each_record_runs_once(world: &World, stored_events: &[Value]) {
+    let stored = 2 * i64::try_from(stored_events.len()).unwrap();
     let service = world
         .inbox()
         .build()
@@ -62,13 +134,18 @@ async fn each_record_that_version_10_has_kept_runs_once() {
     // A record whose invocation has died runs alone.
     let wake = vec![json!({"lambdaInbox": "parked"}); 2];
 
-    assert_eq!(deliver(&wake).await, 2, "the due and the running record");
-    assert_eq!(deliver(&sources).await, 3, "also the failing one");
+    assert_eq!(
+        deliver(&wake).await,
+        stored + 2,
+        "the stored, due and running records"
+    );
+    assert_eq!(deliver(&sources).await, stored + 3, "also the failing one");
     let (mut admin, schema) = (world.admin().await, Schema::default());
     let retried = retry_parked(&mut admin, &schema, Which::default(), MINUTE).await;
     assert_eq!(retried.unwrap(), 7);
-    assert_eq!(deliver(&wake).await, 10, "also the parked ones");
-    assert_eq!(deliver(&sources).await, 10);
+    assert_eq!(deliver(&wake).await, stored + 10, "also the parked ones");
+    assert_eq!(deliver(&sources).await, stored + 10);
+    assert_eq!(deliver(stored_events).await, stored + 10);
     let left = "SELECT count(*) FROM lambda_inbox.inbox_parked";
     assert_eq!(world.count(left).await, 0);
 }
