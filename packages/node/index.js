@@ -2,17 +2,17 @@
 
 // A function uses one of the three forms, so each is loaded when it is called. index.d.ts describes them.
 
-const { BulkError } = require('./bulk/error');
-const { Permanent } = require('./item');
-const { RetryAfter } = require('./pause');
+const { BulkError } = require('./core/postgres/bulk/error');
+const { Permanent } = require('./core/source/item');
+const { RetryAfter } = require('./core/pause/retry');
 
 /** @type {typeof import('./index.js').createInbox} */
-const createInbox = (consumer, db, options) => require('./inbox').createInbox(consumer, db, options);
+const createInbox = (consumer, db, options) => require('./core/inbox/create').createInbox(consumer, db, options);
 
 /** @type {typeof import('./index.js').exactlyOnce} */
-const exactlyOnce = (consumer, query, handler, options) => require('./exactly-once').exactlyOnce(consumer, query, handler, options);
+const exactlyOnce = (consumer, query, handler, options) => require('./core/inbox/exactly-once').exactlyOnce(consumer, query, handler, options);
 
 /** @type {typeof import('./index.js').onceOnRedis} */
-const onceOnRedis = (consumer, client, handler, options) => require('./redis').onceOnRedis(consumer, client, handler, options);
+const onceOnRedis = (consumer, client, handler, options) => require('./core/redis/create').onceOnRedis(consumer, client, handler, options);
 
 module.exports = { createInbox, exactlyOnce, onceOnRedis, BulkError, Permanent, RetryAfter };

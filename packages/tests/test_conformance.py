@@ -9,11 +9,11 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
-from lambda_inbox._key import idempotency_key
-from lambda_inbox._messages import read_event
-from lambda_inbox._parking import row_id
-from lambda_inbox._reading import reading_of
-from lambda_inbox._strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
+from lambda_inbox._core.key.key import idempotency_key
+from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
+from lambda_inbox._core.postgres.parking.table import row_id
+from lambda_inbox._core.record.messages import read_event
+from lambda_inbox._core.record.reading import reading_of
 
 FOLDER = ROOT / "tests/conformance"
 CASES = [case for path in sorted(FOLDER.glob("*.json")) for case in json.loads(path.read_bytes())]

@@ -23,12 +23,12 @@ from support import HERE, MODULES, ROOT, Database
 sys.path.insert(0, str(ROOT / "packages/python"))
 
 from lambda_inbox import Permanent, create_inbox
-from lambda_inbox._body import check_schema, decode
-from lambda_inbox._former import FormerKey, former_keys
-from lambda_inbox._may_differ import RANGES
-from lambda_inbox._messages import read_event
-from lambda_inbox._reading import reading_of
-from lambda_inbox._strategy import Custom, DeduplicationId, JsonPointer
+from lambda_inbox._core.key.may_differ import RANGES
+from lambda_inbox._core.key.strategy import Custom, DeduplicationId, JsonPointer
+from lambda_inbox._core.record.messages import read_event
+from lambda_inbox._core.record.reading import reading_of
+from lambda_inbox._core.record.released_keys import FormerKey, former_keys
+from lambda_inbox._core.source.body import check_schema, decode
 
 SECRET = "s3cret"
 
@@ -74,7 +74,7 @@ class Reading(unittest.TestCase):
 
     def test_the_packages_escape_the_characters_that_rust_escapes(self):
         rust = (ROOT / "crates/lambda-inbox-store/src/key/path_list.rs").read_text().partition("static ESCAPED")[2]
-        node = (ROOT / "packages/node/may-differ.js").read_text().partition("RANGES = `")[2].partition("`")[0].split()
+        node = (ROOT / "packages/node/core/key/may-differ.js").read_text().partition("RANGES = `")[2].partition("`")[0].split()
         self.assertEqual(list(itertools.accumulate(map(int, RANGES))), [int(it, 16) for it in re.findall(r"0x\w+", rust)])
         self.assertEqual(node, RANGES)
 

@@ -290,8 +290,8 @@ class OnRedis(WithRedis):
             self.assertIn("only events of SQS", self.start(package).invoke({"eventSource": "aws:kafka", "records": {}})["error"])
 
     def test_the_packages_have_the_script_of_the_crate(self):
-        node = ["node", "-e", "process.stdout.write(require('./node/redis-store').STEP)"]
-        python = [sys.executable, "-Bc", "from python.lambda_inbox._redis_store import STEP; print(STEP, end='')"]
+        node = ["node", "-e", "process.stdout.write(require('./node/core/redis/store').STEP)"]
+        python = [sys.executable, "-Bc", "from python.lambda_inbox._core.redis.store import STEP; print(STEP, end='')"]
         for command in node, python:
             script = subprocess.check_output(command, cwd=ROOT / "packages", text=True)
             self.assertEqual(script, (ROOT / "crates/lambda-inbox/src/redis/step.lua").read_text())

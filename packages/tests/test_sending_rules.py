@@ -11,19 +11,19 @@ from unittest import mock
 from support import HERE, ROOT
 
 sys.path.insert(0, str(ROOT / "packages/python"))
-from lambda_inbox._address import address_of
-from lambda_inbox._pause_length import Rules, failed_of, pauses
+from lambda_inbox._core.ground.address import address_of
+from lambda_inbox._core.pause.length import Rules, failed_of, pauses
 
 ADDRESSES = json.loads((HERE / "addresses.json").read_bytes())
 PAUSES = json.loads((HERE / "pauses.json").read_bytes())
 
 NODE_ARNS = """({ text, region }) => {
   Object.assign(process.env, { AWS_REGION: region ?? '', AWS_DEFAULT_REGION: '' });
-  return require('./address').addressOf(text)?.arn ?? null;
+  return require('./core/ground/address').addressOf(text)?.arn ?? null;
 }"""
 
 NODE_PAUSES = """([failed, queue, max]) =>
-  require('./pause-length').pauses(failed.map((it) => ({ ...it, wish: it.wish ?? undefined })), queue, max)"""
+  require('./core/pause/length').pauses(failed.map((it) => ({ ...it, wish: it.wish ?? undefined })), queue, max)"""
 
 
 def in_node(function, inputs):

@@ -8,9 +8,9 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
-from lambda_inbox._invocation import RESERVE
-from lambda_inbox._messages import Message
-from lambda_inbox._turns import Turns, at_once, hold, in_order, is_patient, lanes_of
+from lambda_inbox._core.batch.invocation import RESERVE
+from lambda_inbox._core.batch.turns import Turns, at_once, hold, in_order, is_patient, lanes_of
+from lambda_inbox._core.record.messages import Message
 
 
 def message_of(receives, id="", group=None, found=None):

@@ -4,7 +4,7 @@
 
 const { AssetHashType, DockerImage } = require('aws-cdk-lib');
 const { Code } = require('aws-cdk-lib/aws-lambda');
-const { builtin } = require('../builtin');
+const { builtin } = require('../core/ground/builtin');
 
 /** @type {typeof import('node:fs')} */
 const fs = builtin('node:fs');

@@ -4,7 +4,7 @@
 
 const { CfnResource, Lazy, RemovalPolicy, Stack } = require('aws-cdk-lib');
 const { Construct } = require('constructs');
-const { checkConsumer } = require('../key');
+const { checkConsumer } = require('../core/key/key');
 const { addAlarms } = require('./alarms');
 const { defaults } = require('./alarms-and-rights.json');
 const { codeAsset } = require('./asset');

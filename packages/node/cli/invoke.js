@@ -5,7 +5,7 @@
 const { existsSync, readFileSync } = require('node:fs');
 const { extname } = require('node:path');
 const { pathToFileURL } = require('node:url');
-const { itemsOf } = require('../source');
+const { itemsOf } = require('../core/source/events');
 const { lambdaContext } = require('../testing/events');
 
 const EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}';

@@ -2,12 +2,12 @@
 
 // `lambda-inbox/connect`: the options of a pool, from the variables that all our functions read.
 
-const { requireFromHere } = require('../builtin');
-const { markAsRead, variable, whole } = require('../options');
-const { loginOf } = require('./login');
-const { VARIABLES, databaseSettings } = require('./settings');
+const { requireFromHere } = require('../core/ground/builtin');
+const { markAsRead, variable, whole } = require('../core/settings');
+const { loginOf } = require('../core/connection/secret');
+const { VARIABLES, databaseSettings } = require('../core/connection/variables');
 
-/** @import { Login } from './login.js' */
+/** @import { Login } from '../core/connection/secret.js' */
 
 /**
  * See index.d.ts.

@@ -3,8 +3,8 @@
 // What an error of DynamoDB or of its client means. Their texts can quote values, so a reason has only codes and fixed phrases.
 // tests/dynamodb/answers.json has the cases.
 
-const { printable } = require('../setup');
-const { Late } = require('../within');
+const { printable } = require('../core/ground/errors');
+const { Late } = require('../core/ground/deadline');
 
 /**
  * `known`: the key is stored. `stale`: a condition of the handler's has failed. `busy`: nothing was written, and a repeat may pass.

@@ -2,23 +2,23 @@
 
 // One invocation on DynamoDB: read the keys, run the handler of each new message, and send its writes with its key.
 
-const { crypto } = require('../builtin');
-const { agrees } = require('../fingerprint');
-const { begin } = require('../invocation');
-const { runLanes } = require('../lanes');
-const { nameOf } = require('../mark');
-const { RESERVE_MS, isOpen, read } = require('../messages');
-const { pauseFailed } = require('../pause');
-const { count, report, warnOfNil } = require('../report');
-const { responseOf } = require('../response');
-const { reason } = require('../setup');
-const { hold } = require('../turns');
-const { mismatched } = require('../verdict');
-const { endsWithin } = require('../within');
+const { crypto } = require('../core/ground/builtin');
+const { agrees } = require('../core/key/fingerprint');
+const { begin } = require('../core/batch/invocation');
+const { runLanes } = require('../core/batch/lanes');
+const { nameOf } = require('../core/key/expiring');
+const { RESERVE_MS, isOpen, read } = require('../core/record/messages');
+const { pauseFailed } = require('../core/pause/retry');
+const { count, report, warnOfNil } = require('../core/batch/report');
+const { responseOf } = require('../core/batch/response');
+const { reason } = require('../core/ground/errors');
+const { hold } = require('../core/batch/turns');
+const { mismatched } = require('../core/batch/verdict');
+const { endsWithin } = require('../core/ground/deadline');
 const { pause, textIn } = require('./table');
 const { checked } = require('./writes');
 
-/** @import { Message } from '../messages.js' */
+/** @import { Message } from '../core/record/messages.js' */
 /** @import { Turn } from './table.js' */
 
 /** DynamoDB's limits: a partition key, and the keys of one read. */
@@ -43,7 +43,7 @@ class Batch {
   denial = '';
 
   /**
-   * @param {import('../options.js').Settings} settings
+   * @param {import('../core/settings.js').Settings} settings
    * @param {unknown} context
    * @param {InstanceType<typeof import('./table.js').Table>} table
    * @param {(message: Message) => Promise<unknown>} handle
@@ -51,7 +51,7 @@ class Batch {
   constructor(settings, context, table, handle) {
     const nothing = async () => {};
     const worker = () => ({ attempt: this.attempt.bind(this), close: nothing });
-    /** @type {import('../invocation.js').Invocation} */
+    /** @type {import('../core/batch/invocation.js').Invocation} */
     this.invocation = { ...begin(settings, context), runsTransactions: true, comparesBodies: true, query: nothing, rollBack: nothing, worker };
     this.table = table;
     this.handle = handle;
@@ -166,7 +166,7 @@ class Batch {
 
   /** @param {Message} message */
   idOf({ key }) {
-    return nameOf(this.invocation.consumer, /** @type {import('../key.js').Key} */ (key));
+    return nameOf(this.invocation.consumer, /** @type {import('../core/key/key.js').Key} */ (key));
   }
 
   /** Counts an outage, and returns its error. @param {string} why */

@@ -2,11 +2,11 @@
 
 // `lambda-inbox/dynamodb`: checks the options, and makes the function. index.d.ts describes it.
 
-const { checkSchema, decode } = require('../body');
-const { messageOf } = require('../inbox-message');
-const { keptMs } = require('../mark');
-const { READING_OPTIONS } = require('../messages');
-const { sharedSettings, variable, warnOfVariables, whole } = require('../options');
+const { checkSchema, decode } = require('../core/source/body');
+const { messageOf } = require('../core/record/inbox-message');
+const { keptMs } = require('../core/key/expiring');
+const { READING_OPTIONS } = require('../core/record/messages');
+const { sharedSettings, variable, warnOfVariables, whole } = require('../core/settings');
 const { Batch } = require('./batch');
 const { Table } = require('./table');
 
@@ -34,7 +34,7 @@ function createDynamoDBInbox(consumer, client, options = {}) {
     handler(handle) {
       if (typeof handle !== 'function') throw new TypeError('inbox.handler takes a function that returns its writes: async (message) => [...]');
       return async (event, context) => {
-        /** @param {import('../messages.js').Message} message */
+        /** @param {import('../core/record/messages.js').Message} message */
         const run = async (message) => handle(messageOf(consumer, message, await decode(message, options), context, '(message)'));
         return new Batch(settings, context, table, run).run(event);
       };

@@ -3,7 +3,7 @@
 // Turns the SDK's retries off for our own requests, and leaves them on for the handler's reads on the same client. They know nothing of a
 // message's turn, so a throttled message would use up the time of its neighbours. They would also hide a lost answer from us.
 
-const { AsyncLocalStorage } = require('../builtin').asyncHooks;
+const { AsyncLocalStorage } = require('../core/ground/builtin').asyncHooks;
 
 const isOurs = new AsyncLocalStorage();
 

@@ -2,8 +2,8 @@
 
 // The table of keys: its items, our two requests, and when they are repeated.
 
-const { printable } = require('../setup');
-const { Late, within } = require('../within');
+const { printable } = require('../core/ground/errors');
+const { Late, within } = require('../core/ground/deadline');
 const { answerOf } = require('./answer');
 const { prepare, sendOnce } = require('./once');
 

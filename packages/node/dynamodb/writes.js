@@ -2,7 +2,7 @@
 
 // Checks what a handler has returned. The SDK leaves out what it does not know, so the key would commit without a misspelt write or condition.
 
-const { printable } = require('../setup');
+const { printable } = require('../core/ground/errors');
 
 /** A transaction has 100 writes, and one is our key. */
 const WRITES_MAX = 99;

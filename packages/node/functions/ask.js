@@ -2,7 +2,7 @@
 
 // Calls the SQL functions of a schedule. Each returns JSON.
 
-const { first, literal, schema } = require('../sql');
+const { first, literal, schema } = require('../core/ground/sql');
 
 /** @import { Run } from './connection.js' */
 

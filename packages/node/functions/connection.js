@@ -2,13 +2,13 @@
 
 // The connection of one invocation, which ends before the function's time does.
 
-const { loginOf } = require('../connect/login');
-const { databaseSettings } = require('../connect/settings');
-const { openConnection } = require('../migrate/connect');
-const { isUnknownAuthority } = require('../setup');
-const { Late, endsWithin, within } = require('../within');
+const { loginOf } = require('../core/connection/secret');
+const { databaseSettings } = require('../core/connection/variables');
+const { openConnection } = require('../core/connection/open');
+const { isUnknownAuthority } = require('../core/ground/errors');
+const { Late, endsWithin, within } = require('../core/ground/deadline');
 
-/** @typedef {import('../migrate/connect.js').Connection['run']} Run */
+/** @typedef {import('../core/connection/open.js').Connection['run']} Run */
 
 const OUT_OF_TIME =
   "the function's time ran out; check that its subnets and security group reach the database, and that no transaction holds a lock " +

@@ -3,7 +3,7 @@
 // Answers CloudFormation, which otherwise waits for an hour before it gives a stack up.
 // Source: AWS CloudFormation User Guide, "Custom resource request and response reference".
 
-const { builtin } = require('../builtin');
+const { builtin } = require('../core/ground/builtin');
 
 /** The whole answer may have 4,096 bytes. */
 const REASON_CHARACTERS_MAX = 900;

@@ -2,10 +2,10 @@
 
 // The handler that creates and upgrades the tables, as a CloudFormation custom resource or for a plain invocation.
 
-const { jsonLog } = require('../log');
+const { jsonLog } = require('../core/ground/log');
 const { runMigrations } = require('../migrate/run');
-const { variable } = require('../options');
-const { schemaName } = require('../sql');
+const { variable } = require('../core/settings');
+const { schemaName } = require('../core/ground/sql');
 const { connected, workUntil } = require('./connection');
 const { answer, isCustomResource } = require('./custom-resource');
 const { grantConsumer, rolesOf } = require('./roles');

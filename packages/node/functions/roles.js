@@ -2,7 +2,7 @@
 
 // Creates the database role of a consumer, and grants it what it needs.
 
-const { schema, schemaName } = require('../sql');
+const { schema, schemaName } = require('../core/ground/sql');
 
 /** @import { Run } from './connection.js' */
 

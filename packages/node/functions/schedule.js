@@ -2,8 +2,8 @@
 
 // The handler for a schedule: it prunes, then sends what is left in the outbox, and writes the metrics of both.
 
-const { jsonLog } = require('../log');
-const { writeMetrics } = require('../report');
+const { jsonLog } = require('../core/ground/log');
+const { writeMetrics } = require('../core/batch/report');
 const { connected, workUntil } = require('./connection');
 const { prune } = require('./prune');
 const { pruneSettings, warnOfOthers } = require('./settings');

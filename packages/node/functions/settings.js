@@ -2,15 +2,15 @@
 
 // Checks the options of the handlers, and reads their variables. An option wins over its variable.
 
-const { addressOf } = require('../address');
-const { VARIABLES } = require('../connect/settings');
-const { secondsOf } = require('../duration');
-const { checkConsumer } = require('../key');
-const { jsonLog } = require('../log');
-const { variable, warnOfVariables } = require('../options');
-const { schemaName } = require('../sql');
+const { addressOf } = require('../core/ground/address');
+const { VARIABLES } = require('../core/connection/variables');
+const { secondsOf } = require('../core/ground/duration');
+const { checkConsumer } = require('../core/key/key');
+const { jsonLog } = require('../core/ground/log');
+const { variable, warnOfVariables } = require('../core/settings');
+const { schemaName } = require('../core/ground/sql');
 
-/** @import { Address } from '../address.js' */
+/** @import { Address } from '../core/ground/address.js' */
 /** @import { PruneOptions } from './index.js' */
 
 /** @typedef {ReturnType<typeof pruneSettings>} PruneSettings Its times are in seconds. */

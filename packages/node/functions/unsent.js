@@ -2,14 +2,14 @@
 
 // Sends what the consumers have left in the outbox, for the destinations that this function may send to.
 
-const { ENTRIES_MAX, loadSns, loadSqs } = require('../aws');
-const { jsonLog } = require('../log');
-const { sendRows } = require('../relay');
-const { first } = require('../sql');
+const { ENTRIES_MAX, loadSns, loadSqs } = require('../core/ground/aws');
+const { jsonLog } = require('../core/ground/log');
+const { sendRows } = require('../core/outbox/relay');
+const { first } = require('../core/ground/sql');
 const { ask } = require('./ask');
 
-/** @import { Address } from '../address.js' */
-/** @import { Answer } from '../send.js' */
+/** @import { Address } from '../core/ground/address.js' */
+/** @import { Answer } from '../core/outbox/send.js' */
 /** @import { Run } from './connection.js' */
 /** @import { OutboxAnswer } from './index.js' */
 

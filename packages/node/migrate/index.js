@@ -2,7 +2,7 @@
 
 // `lambda-inbox/migrate`: creates or upgrades the tables.
 
-const { withConnection } = require('./connect');
+const { withConnection } = require('../core/connection/open');
 const { runMigrations } = require('./run');
 const { migrationScript, migrationStatement, schemaName } = require('./script');
 

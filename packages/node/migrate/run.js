@@ -4,7 +4,7 @@
 
 const { migrationScript, schemaName } = require('./script');
 
-/** @import { Connection } from './connect.js' */
+/** @import { Connection } from '../core/connection/open.js' */
 
 /** The pauses before each retry, if another transaction was in the way. Consumers go on meanwhile. */
 const PAUSES_MS = [200, 400, 800, 1600];

@@ -2,7 +2,7 @@
 
 // The migrations as SQL: a script for psql, and one statement for migration tools.
 
-const { schemaName } = require('../sql');
+const { schemaName } = require('../core/ground/sql');
 
 /** @type {string} */
 const SCRIPT = require('./migrations.json');

@@ -2,9 +2,9 @@
 
 // A database of its own for a test, so that no key of an earlier run makes a message a duplicate.
 
-const { crypto } = require('../builtin');
+const { crypto } = require('../core/ground/builtin');
 const { migrate } = require('../migrate');
-const { withConnection } = require('../migrate/connect');
+const { withConnection } = require('../core/connection/open');
 const { schemaName } = require('../migrate/script');
 
 const PREFIX = 'lambda_inbox_test_';

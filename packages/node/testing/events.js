@@ -2,7 +2,7 @@
 
 // Makes events and contexts as Lambda gives them. index.d.ts describes each function.
 
-const { crypto } = require('../builtin');
+const { crypto } = require('../core/ground/builtin');
 
 /** @import * as Testing from './index.js' */
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import psycopg
 
-from ._login import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
-from ._options import _variable, mark_as_read
+from ._core.connection.variables import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
+from ._core.settings import _variable, mark_as_read
 
 __all__ = ["connect", "connect_async"]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from typing import NamedTuple
 
-from ._connect import Run, connect, first_line
-from ._log import log
-from ._script import migration_script, migration_statement, schema_name
-from ._setup import sqlstate
+from ._core.connection.open import Run, connect, first_line
+from ._core.ground.errors import sqlstate
+from ._core.ground.log import log
+from ._core.ground.migration_script import migration_script, migration_statement, schema_name
 
 __all__ = ["Versions", "migrate", "migration_script", "migration_statement"]
 

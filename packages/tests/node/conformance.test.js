@@ -7,9 +7,9 @@ const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
 const { isDeepStrictEqual } = require('node:util');
-const { idempotencyKey } = require('../../node/key');
-const { read, readingOf } = require('../../node/messages');
-const { rowId } = require('../../node/parking');
+const { idempotencyKey } = require('../../node/core/key/key');
+const { read, readingOf } = require('../../node/core/record/messages');
+const { rowId } = require('../../node/core/postgres/parking/table');
 
 const FOLDER = join(__dirname, '../../../tests/conformance');
 const load = (name) => JSON.parse(readFileSync(join(FOLDER, name), 'utf8'));

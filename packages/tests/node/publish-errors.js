@@ -3,8 +3,8 @@
 // Publishes with each client where that must fail, and prints all that a logger could find in each error.
 
 const { inspect } = require('node:util');
-const { Outbox } = require('../../node/outbox');
-const { first } = require('../../node/sql');
+const { Outbox } = require('../../node/core/outbox/outbox');
+const { first } = require('../../node/core/ground/sql');
 const clients = require('./clients');
 
 async function errorOf(client, before, destination) {

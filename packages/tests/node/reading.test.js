@@ -10,10 +10,10 @@ const { Pool } = require('pg');
 const { z } = require('zod');
 const { z: z3 } = require('zod/v3');
 const { createInbox } = require('../../node');
-const { checkSchema, decode } = require('../../node/body');
-const { formerKeys } = require('../../node/former');
-const { Permanent } = require('../../node/item');
-const { read, readingOf } = require('../../node/messages');
+const { checkSchema, decode } = require('../../node/core/source/body');
+const { formerKeys } = require('../../node/core/record/released-keys');
+const { Permanent } = require('../../node/core/source/item');
+const { read, readingOf } = require('../../node/core/record/messages');
 
 const hash = (name, text) => createHash(name).update(text).digest('hex');
 const base64 = (data) => Buffer.from(data).toString('base64');

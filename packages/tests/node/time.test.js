@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
-const { atOnce, heldOf, isPatient, lanesOf, mayHold, turnOf } = require('../../node/turns');
+const { atOnce, heldOf, isPatient, lanesOf, mayHold, turnOf } = require('../../node/core/batch/turns');
 
 const FOLDER = join(__dirname, '../../../tests/conformance/time');
 

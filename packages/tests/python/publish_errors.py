@@ -8,9 +8,9 @@ import traceback
 from contextlib import AsyncExitStack
 
 from clients import CLIENTS
-from lambda_inbox._driver import _execute, _finish, _first
-from lambda_inbox._outbox import Outbox
-from lambda_inbox._publish import OutboxError
+from lambda_inbox._core.ground.driver import _execute, _finish, _first
+from lambda_inbox._core.outbox.outbox import Outbox
+from lambda_inbox._core.outbox.publish import OutboxError
 
 BODY = "secret"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from .. import Incomplete
-from .._script import citus_script, schema_name
+from .._core.ground.migration_script import citus_script, schema_name
 from ..migrate import migrate, migration_script, migration_statement
 from .init import add_init_options, init
 from .invoke import invoke

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from .._source import items_of
+from .._core.source.events import items_of
 from ..testing import LambdaContext
 
 EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'

@@ -8,21 +8,21 @@ from decimal import Decimal
 from json import JSONDecoder
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from .._body import DECODER, check_schema, decode
-from .._function import function_of, is_async_def
-from .._inbox_message import InboxMessage, message_for
-from .._invocation import Invocation
-from .._json import refuse_constant
-from .._mark import kept_ms
-from .._options import READING_OPTIONS, Settings, _variable, _whole, warn_of_variables
+from .._core.batch.invocation import Invocation
+from .._core.ground.function import function_of, is_async_def
+from .._core.ground.json import refuse_constant
+from .._core.key.expiring import kept_ms
+from .._core.record.inbox_message import InboxMessage, message_for
+from .._core.settings import READING_OPTIONS, Settings, _variable, _whole, warn_of_variables
+from .._core.source.body import DECODER, check_schema, decode
 from ._batch import Batch
 from ._table import Table
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from .._create_inbox import Body, Schema
-    from .._types import DynamoDBOptions, InboxFunction
+    from .._core.inbox.overloads import Body, Schema
+    from .._core.inbox.types import DynamoDBOptions, InboxFunction
 
 __all__ = ["DynamoDBInbox", "Writes", "create_dynamodb_inbox"]
 
@@ -31,7 +31,7 @@ OPTIONS = [
     *("table", "retention", "schema", "json", "mismatch", "concurrency", "retry_pause_max_seconds", "sqs", "logger"),
 ]
 
-# Each request needs one of the 64 threads of _aws.py, and one that we have given up keeps its thread for a while.
+# Each request needs one of the 64 threads of ground/aws.py, and one that we have given up keeps its thread for a while.
 AT_ONCE_MAX = 32
 
 # A resource of boto3 takes no float.
@@ -51,7 +51,7 @@ def create_dynamodb_inbox(
     `consumer` names the function in the table of keys. Keep it for ever, because keys are stored under it. With
     `boto3.resource("dynamodb")` as the client, your writes have plain values. With `boto3.client("dynamodb")` they have typed ones.
 
-    `schema` is as in create_inbox, and _types.py explains the other options.
+    `schema` is as in create_inbox, and inbox/types.py explains the other options.
     """
     return DynamoDBInbox(consumer, client, schema=schema, **options)
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from typing import Any, Literal, NamedTuple
 
-from .._aws import response_of
-from .._driver import is_a
-from .._setup import printable
+from .._core.ground.aws import response_of
+from .._core.ground.driver import is_a
+from .._core.ground.errors import printable
 
 BUSY = ("TransactionConflict", "Throttling", "ProvisionedThroughputExceeded", "RequestLimitExceeded")
 DENIED = "AccessDenied|Credential|UnrecognizedClient|ExpiredToken|Signature|MissingAuthenticationToken"

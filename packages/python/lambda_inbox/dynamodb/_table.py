@@ -9,9 +9,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .._aws import call_all
-from .._driver import is_a
-from .._setup import printable
+from .._core.ground.aws import call_all
+from .._core.ground.driver import is_a
+from .._core.ground.errors import printable
 from ._answer import Answer, answer_of
 from ._once import once, prepare
 

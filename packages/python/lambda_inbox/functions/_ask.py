@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from .._connect import Run, first_line
-from .._setup import sqlstate
-from .._sql import _literal, _schema
+from .._core.connection.open import Run, first_line
+from .._core.ground.errors import sqlstate
+from .._core.ground.sql import _literal, _schema
 
 FIXES = {
     # No such schema, table or function.

@@ -9,8 +9,8 @@ from concurrent.futures import Future
 from contextlib import ExitStack
 from typing import Any, TypeVar
 
-from .._connect import Run, opener
-from .._login import log_in
+from .._core.connection.open import Run, opener
+from .._core.connection.variables import log_in
 
 T = TypeVar("T")
 

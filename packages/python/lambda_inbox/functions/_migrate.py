@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .._connect import Run, first_line
-from .._log import json_log
-from .._options import _variable
-from .._script import schema_name
+from .._core.connection.open import Run, first_line
+from .._core.ground.log import json_log
+from .._core.ground.migration_script import schema_name
+from .._core.settings import _variable
 from ..migrate import _run_migrations
 from ._connection import connected, work_until
 from ._custom_resource import answer, is_custom_resource

@@ -6,8 +6,8 @@ import time
 from collections import deque
 from typing import Any
 
-from .._connect import Run
-from .._setup import sqlstate
+from .._core.connection.open import Run
+from .._core.ground.errors import sqlstate
 from ._ask import ask
 from ._settings import PruneSettings
 

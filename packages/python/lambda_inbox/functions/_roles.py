@@ -5,9 +5,9 @@ from __future__ import annotations
 import pkgutil
 import re
 
-from .._connect import Run, first_line
-from .._script import schema_name
-from .._setup import sqlstate
+from .._core.connection.open import Run, first_line
+from .._core.ground.errors import sqlstate
+from .._core.ground.migration_script import schema_name
 
 # Roles belong to the whole server, so a run in another database can create or change the same role at the same moment.
 RACES = ("23505", "42710", "XX000")

@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from .._connect import first_line
-from .._log import json_log
-from .._report import write_metrics
+from .._core.batch.report import write_metrics
+from .._core.connection.open import first_line
+from .._core.ground.log import json_log
 from ._connection import connected, work_until
 from ._prune import prune
 from ._settings import PruneSettings, prune_settings, warn_of_others

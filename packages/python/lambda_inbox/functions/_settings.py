@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeVar
 
-from .._address import Address, address_of
-from .._duration import seconds_of
-from .._key import check_consumer
-from .._log import json_log
-from .._login import VARIABLES
-from .._options import _variable, warn_of_variables
-from .._script import schema_name
+from .._core.connection.variables import VARIABLES
+from .._core.ground.address import Address, address_of
+from .._core.ground.duration import seconds_of
+from .._core.ground.log import json_log
+from .._core.ground.migration_script import schema_name
+from .._core.key.key import check_consumer
+from .._core.settings import _variable, warn_of_variables
 
 T = TypeVar("T")
 

@@ -6,12 +6,12 @@ import time
 from collections import deque
 from typing import Any, NamedTuple
 
-from .._address import Address
-from .._aws import ENTRIES_MAX, client_of
-from .._connect import Run
-from .._driver import _finish
-from .._log import json_log
-from .._relay import Relay
+from .._core.connection.open import Run
+from .._core.ground.address import Address
+from .._core.ground.aws import ENTRIES_MAX, client_of
+from .._core.ground.driver import _finish
+from .._core.ground.log import json_log
+from .._core.outbox.relay import Relay
 from ._ask import ask, first
 
 # The seconds that we keep for noting what was sent and for the figures, at most.

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from .._connect import connect
-from .._script import schema_name
+from .._core.connection.open import connect
+from .._core.ground.migration_script import schema_name
 from ..migrate import migrate
 
 PREFIX = "lambda_inbox_test_"

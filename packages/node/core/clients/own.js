@@ -1,0 +1,67 @@
+'use strict';
+
+// The queries and transactions that belong to no handler. A connection that does not answer in time is closed, or the pool would lack it for ever.
+
+const { first } = require('../ground/sql');
+const { Late, within } = require('../ground/deadline');
+
+/** @import { Adapter } from '../../index.js' */
+/** @import { Connection, Driver } from './driver.js' */
+
+/**
+ * @param {Adapter<any> | Driver} client
+ * @returns {client is Driver}
+ */
+const isDriver = (client) => !('transaction' in client);
+
+/**
+ * An ORM does not show us the connection of a query outside of a transaction.
+ * @type {(client: Adapter<any> | Driver, sql: string, ms: number) => Promise<unknown>}
+ */
+const query = (client, sql, ms) => (isDriver(client) ? onAConnection(client, ms, ({ run }) => run(sql)) : within(ms, client.query(sql)));
+
+/** @type {(client: Adapter<any> | Driver, work: (run: (sql: string) => Promise<unknown>) => Promise<unknown>, ms: number) => Promise<unknown>} */
+async function inATransaction(client, work, ms) {
+  if (isDriver(client)) {
+    return onAConnection(client, ms, async ({ run }) => {
+      await run('BEGIN');
+      await work(async (sql) => first(await run(sql)));
+      await run('COMMIT');
+    });
+  }
+  const ends = Date.now() + ms;
+  /** @param {unknown} tx */
+  const timely = async (tx) => {
+    try {
+      if (Date.now() >= ends) throw new Error('the pool gave no connection in time');
+      await within(ends - Date.now(), work(async (sql) => first(await client.query(sql, tx))));
+    } catch (error) {
+      if (error instanceof Late) (async () => client.discard?.(tx))().catch(() => {});
+      throw error;
+    }
+  };
+  return within(ms, client.transaction(timely, { timeoutMs: Math.ceil(2 * Math.max(ms, 1)) }));
+}
+
+/** @type {(driver: Driver, ms: number, work: (connection: Connection) => Promise<unknown>) => Promise<unknown>} */
+function onAConnection(driver, ms, work) {
+  const ends = Date.now() + ms;
+  /** @param {Connection} connection */
+  const use = async (connection) => {
+    if (Date.now() >= ends) {
+      connection.release();
+      throw new Error('the pool gave no connection in time');
+    }
+    try {
+      const result = await within(ends - Date.now(), work(connection));
+      connection.release();
+      return result;
+    } catch (error) {
+      connection.discard();
+      throw error;
+    }
+  };
+  return within(ms, driver.connect().then(use));
+}
+
+module.exports = { inATransaction, isDriver, query };

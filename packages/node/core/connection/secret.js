@@ -1,0 +1,114 @@
+'use strict';
+
+// Gets the password for one new connection: from Secrets Manager, or as an IAM token. We keep none, so a rotation needs no care.
+
+const { textOf } = require('../ground/aws');
+const { Late, within } = require('../ground/deadline');
+
+/** @import { DatabaseSettings } from './variables.js' */
+
+/**
+ * Options that pg and postgres.js both understand.
+ * @typedef {{ connectionString?: string, host?: string, port?: number, database?: string, user?: string, password?: string, ssl?: false | object }} Login
+ */
+
+/** How long we wait for Secrets Manager. */
+const SECRET_MS = 5000;
+
+/** @type {(settings: DatabaseSettings) => Promise<Login>} */
+async function loginOf(settings) {
+  const { connectionString, secretArn, region, host, port, database, user, tlsFor } = settings;
+  if (connectionString) return { connectionString, ssl: tlsFor(host) };
+  if (secretArn) return withSecret(settings, parseSecret(await readSecret(secretArn, region), secretArn));
+  const { Signer } = await loadSigner();
+  const password = await new Signer({ hostname: host, port, username: user, region }).getAuthToken();
+  return { host, port, database, user, password, ssl: tlsFor(host) };
+}
+
+/**
+ * A variable wins over the secret. The secrets that RDS manages itself have only a user and a password.
+ * @type {(settings: DatabaseSettings, secret: Record<string, any>) => Login}
+ */
+function withSecret(settings, secret) {
+  const { secretArn, tlsFor } = settings;
+  const host = settings.host ?? secret.host;
+  const database = settings.database ?? (secret.dbname || secret.dbName || secret.database);
+  const user = settings.user ?? secret.username;
+  for (const [name, value] of Object.entries({ HOST: host, NAME: database, USER: user })) {
+    if (!value) throw new Error(`neither LAMBDA_INBOX_DB_${name} nor the secret ${secretArn} contains it; set the variable`);
+  }
+  if (secret.username && secret.username !== user) {
+    throw new Error(`LAMBDA_INBOX_DB_USER is "${user}", but the secret ${secretArn} is for "${secret.username}"; unset the variable, or name the other secret`);
+  }
+  return { host, port: settings.port ?? Number(secret.port || 5432), database, user, password: secret.password, ssl: tlsFor(host) };
+}
+
+/** @type {(text: string, arn: string) => Record<string, any>} */
+function parseSecret(text, arn) {
+  try {
+    const secret = JSON.parse(text);
+    if (typeof secret.password === 'string' && /^ *\d{1,5} *$/.test(secret.port || 5432)) return secret;
+  } catch {
+    // The parser's error quotes the secret.
+  }
+  throw new Error(`the secret ${arn} is no JSON object with a password, as in {"username":"app","password":"..."}`);
+}
+
+/** @type {(arn: string, region?: string) => Promise<string>} */
+async function readSecret(arn, region) {
+  const { GetSecretValueCommand, SecretsManagerClient } = await loadSecretsManager();
+  const client = new SecretsManagerClient({ region });
+  const asked = client.send(new GetSecretValueCommand({ SecretId: arn }));
+  // The stub that MiniStack has in place of the SDK cannot be destroyed.
+  const answer = within(SECRET_MS, asked).finally(() => client.destroy?.());
+  // The SDK's error may hold the whole response, so it is not kept as the cause.
+  return answer.then(({ SecretString }) => SecretString, (error) => Promise.reject(new Error(whyNoSecret(error, arn))));
+}
+
+/** @type {(error: any, arn: string) => string} */
+function whyNoSecret(error, arn) {
+  const reason = error instanceof Late ? 'the time was up' : textOf(error);
+  if (error.name === 'CredentialsProviderError') return `no AWS credentials; check the function's role, or AWS_ACCESS_KEY_ID and its like: ${reason}`;
+  if (error.$fault === 'server' || /Throttl/.test(error.name)) return `Secrets Manager could not give out the secret ${arn} this time: ${reason}`;
+  if (error.$fault) {
+    return (
+      `Secrets Manager does not give out the secret ${arn}; grant the function's role secretsmanager:GetSecretValue on it and ` +
+      `kms:Decrypt on its key, and check that it exists: ${reason}`
+    );
+  }
+  return (
+    'Secrets Manager did not answer; a function in a private subnet needs a VPC endpoint for secretsmanager (or a NAT gateway), and ' +
+    `security groups that let both talk on port 443: ${reason}`
+  );
+}
+
+// Lambda's runtime has both packages. ../aws.js says why they are loaded this way.
+
+/** @type {() => Promise<any>} */
+async function loadSecretsManager() {
+  try {
+    // @ts-ignore: the SDK is optional.
+    return require('@aws-sdk/client-secrets-manager');
+  } catch {
+    // @ts-ignore: the SDK is optional.
+    return import('@aws-sdk/client-secrets-manager').catch(() => notInstalled('DB_SECRET_ARN', 'client-secrets-manager'));
+  }
+}
+
+/** @type {() => Promise<any>} */
+async function loadSigner() {
+  try {
+    // @ts-ignore: the SDK is optional.
+    return require('@aws-sdk/rds-signer');
+  } catch {
+    // @ts-ignore: the SDK is optional.
+    return import('@aws-sdk/rds-signer').catch(() => notInstalled('DB_AUTH', 'rds-signer'));
+  }
+}
+
+/** @type {(variable: string, name: string) => never} */
+function notInstalled(variable, name) {
+  throw new Error(`LAMBDA_INBOX_${variable} needs AWS's SDK: run \`npm install @aws-sdk/${name}\``);
+}
+
+module.exports = { loginOf };

@@ -1,0 +1,51 @@
+'use strict';
+
+// The three forms of the log: JSON lines as Rust writes them, the user's logger, and lines of text.
+
+const { printable } = require('./errors');
+
+/** @import { Logger } from '../../index.js' */
+
+/** @typedef {'debug' | 'info' | 'warn' | 'error'} Level */
+/** @typedef {(level: Level, message: string, fields?: Record<string, unknown>) => void} Log */
+
+const LEVELS = ['trace', 'debug', 'info', 'warn', 'error'];
+
+/** @type {(consumer?: string) => Log} */
+function jsonLog(consumer) {
+  const chosen = process.env.AWS_LAMBDA_LOG_LEVEL?.trim().toLowerCase().replace('fatal', 'error') ?? '';
+  const least = LEVELS.indexOf(LEVELS.includes(chosen) ? chosen : 'info');
+  return (level, message, fields) => {
+    if (LEVELS.indexOf(level) < least) return;
+    const line = { timestamp: new Date().toISOString(), level: level.toUpperCase(), fields: { message, consumer, ...fields }, target: 'lambda_inbox' };
+    // Lambda would put a prefix before a line of console.log.
+    process.stdout.write(`${JSON.stringify(line)}\n`);
+  };
+}
+
+/** @type {(consumer: string, logger: Logger) => Log} */
+function usersLog(consumer, logger) {
+  if (!LEVELS.slice(1).every((level) => typeof logger?.[level] === 'function')) {
+    throw new TypeError('logger needs the methods debug, info, warn and error, as console, Powertools, pino and winston have them');
+  }
+  // pino takes the fields first.
+  const isPino = 'bindings' in logger;
+  return (level, message, fields) => {
+    try {
+      if (isPino) logger[level]({ consumer, ...fields }, message);
+      else logger[level](message, { consumer, ...fields });
+    } catch {
+      // The response must not depend on the log.
+    }
+  };
+}
+
+/** @type {(consumer: string) => Log} */
+function textLog(consumer) {
+  return (level, message, { message_id, reason } = {}) => {
+    const subject = message_id === undefined ? `${consumer}:` : `${consumer}, message ${printable(String(message_id))}`;
+    if (level !== 'debug') console[level](`lambda-inbox: ${subject} ${message}${reason ? `: ${reason}` : ''}`);
+  };
+}
+
+module.exports = { jsonLog, textLog, usersLog };

@@ -1,0 +1,88 @@
+'use strict';
+
+// Messages for other services. They are stored in the user's transaction, and sent after it has committed. Many functions publish
+// nothing, so the modules that do the work are loaded at their first use.
+
+/** @import { Address } from '../ground/address.js' */
+/** @import { PublishOptions, SnsClient, SqsClient } from '../../types/outbox.js' */
+
+/** @typedef {(level: 'debug' | 'info' | 'warn' | 'error', message: string, fields?: any) => void} Log */
+/** @typedef {(sql: string) => PromiseLike<unknown>} First Runs SQL and returns its first value. */
+/** @typedef {(work: (run: First) => Promise<any>, ms: number) => Promise<unknown>} Transaction Commits unless `work` rejects or is late. */
+/** @typedef {{ rowId: string, transactionId: string, address: Address }} Published */
+
+/** A program may publish and never call `send`. What we do not remember waits for the relay. */
+const REMEMBERED_MAX = 20_000;
+
+class Outbox {
+  /** @type {Published[]} */
+  #published = [];
+  #hasWarned = false;
+  #clients;
+  #log;
+
+  /** @param {{ sqs?: SqsClient, sns?: SnsClient, log: Log }} options */
+  constructor({ sqs, sns, log }) {
+    checkClient(sqs, 'sqs');
+    checkClient(sns, 'sns');
+    this.#clients = { sqs, sns };
+    this.#log = log;
+  }
+
+  /**
+   * Stores a message in the transaction of `run`, and returns the id that its receiver sees.
+   * @param {First} run
+   * @param {string} destination
+   * @param {unknown} body
+   * @param {PublishOptions} [options]
+   * @param {string} [trace] X-Ray's trace header.
+   * @returns {Promise<string>}
+   */
+  async publish(run, destination, body, options = {}, trace = process.env._X_AMZN_TRACE_ID) {
+    const { id, ...published } = await require('./publish').publish(run, destination, body, options, trace);
+    if (this.#published.length < REMEMBERED_MAX) this.#published.push(published);
+    return id;
+  }
+
+  /**
+   * Sends what was published since the last call and has committed. It never rejects, because the relay sends what is left.
+   * @param {Transaction} transaction
+   * @param {number} [ends] When the function's time is up.
+   */
+  async send(transaction, ends) {
+    try {
+      const published = await this.#takeSendable();
+      if (!published.length) return;
+      const uncommitted = await require('./relay').relay({ clients: this.#clients, log: this.#log, transaction }, published, ends);
+      this.#published = [...uncommitted, ...this.#published];
+    } catch (error) {
+      this.#log('warn', 'messages stay in the outbox until its next scheduled run', { reason: /** @type {any} */ (error)?.message });
+    }
+  }
+
+  /** A client of another region would send to the queue with the same name there. */
+  async #takeSendable() {
+    const sendable = [];
+    for (const published of this.#published.splice(0)) {
+      const { arn, service, region } = published.address;
+      if ((await /** @type {any} */ (this.#clients[service])?.config.region()) === region) {
+        sendable.push(published);
+      } else if (!this.#hasWarned) {
+        this.#hasWarned = true;
+        const fix = `to send them at once, give the option ${service} a client for ${region}`;
+        this.#log('warn', `messages stay in the outbox until the relay sends them: ${fix}`, { destination: arn });
+      }
+    }
+    return sendable;
+  }
+}
+
+/** @type {(client: any, option: string) => void} */
+function checkClient(client, option) {
+  const service = option.toUpperCase();
+  if (client !== undefined && (typeof client?.send !== 'function' || client.config?.serviceId !== service)) {
+    throw new TypeError(`the option ${option} takes \`new ${service}Client()\` or \`new ${service}()\` of @aws-sdk/client-${option}`);
+  }
+}
+
+module.exports = { Outbox };

@@ -1,0 +1,97 @@
+'use strict';
+
+// Stores a message by the SQL function publish, which has the rules for its id and refuses what could never be sent.
+
+const { addressOf } = require('../ground/address');
+const { attributesText, bodyText } = require('./outgoing');
+const { chain } = require('../ground/errors');
+const { literal, schema } = require('../ground/sql');
+
+/** @import { First, Published } from './outbox.js' */
+/** @import { PublishOptions } from '../../types/outbox.js' */
+
+const FIX =
+  "run the migrations (`npx lambda-inbox migrate`), check the schema's name, and grant the role SELECT, INSERT and UPDATE on the " +
+  'table outbox and USAGE on the sequence outbox_position';
+
+/** No such schema, table, function or column; no right. */
+const NEEDS_FIX = ['3F000', '42P01', '42883', '42703', '42501'];
+
+/** Not Prisma's P2010, nor Node's EPIPE. */
+const SQLSTATE = /^([0-9][0-9A-Z]|F0|HV|P0|XX)[0-9A-Z]{3}$/;
+
+const INTEGER_MAX = 2 ** 31 - 1;
+
+/**
+ * @type {(run: First, destination: string, body: unknown, options: PublishOptions, trace?: string) => Promise<Published & { id: string }>}
+ */
+async function publish(run, destination, body, options, trace) {
+  const { group, delaySeconds, attributes, maximumMessageSize, freshId, causedBy, ...unknown } = options ?? {};
+  for (const name in unknown) {
+    throw new TypeError(`publish has no option "${name}"; it has group, delaySeconds, attributes, maximumMessageSize, freshId and causedBy`);
+  }
+  const address = addressOf(destination);
+  if (!destination) throw new TypeError('the destination is empty or undefined: is its variable set?');
+  // The error does not quote it, because it is the body if the arguments were swapped.
+  if (!address) {
+    throw new TypeError(
+      'the destination must be the URL or the ARN of an SQS queue, or the ARN of an SNS topic (a URL without a region needs AWS_REGION)',
+    );
+  }
+  if (group != null && !['string', 'number', 'bigint'].includes(typeof group)) throw new TypeError('group must be a text or a number');
+  const origin = causedBy == null ? undefined : require('../record/inbox-message').originOf(causedBy);
+  const call = origin && !freshId ? `publish_for(${origin.count(address.arn)}, ` : 'publish(';
+  trace = origin?.trace || trace;
+  const values = [
+    literal(address.arn),
+    compact(bodyText(body)),
+    `CAST(${compact(attributesText(attributes ?? {}))} AS jsonb)`,
+    group == null ? 'NULL' : compact(bodyText(String(group))),
+    integer(delaySeconds, 'delaySeconds'),
+    trace ? compact(bodyText(trace)) : 'NULL',
+    Boolean(freshId),
+    integer(maximumMessageSize, 'maximumMessageSize'),
+  ];
+  let answer;
+  try {
+    answer = await run(`SELECT concat_ws(' ', id, row_id, pg_current_xact_id()) FROM ${schema()}.${call}${values.join(', ')})`);
+  } catch (error) {
+    throw withoutStatement('the message was not stored in the outbox', error);
+  }
+  if (typeof answer !== 'string') throw new TypeError("what you give to publish must return the query's result");
+  const [id, rowId, transactionId] = answer.split(' ');
+  return { id, rowId, transactionId, address };
+}
+
+/**
+ * A text for SQL. Base64 has no character that a client takes for a placeholder, and is far shorter than `literal` for JSON.
+ * @type {(text: string) => string}
+ */
+function compact(text) {
+  return `convert_from(decode('${Buffer.from(text).toString('base64')}', 'base64'), 'UTF8')`;
+}
+
+/** @type {(value: number | undefined, name: string) => string} */
+function integer(value, name) {
+  if (value == null) return 'NULL';
+  if (!Number.isInteger(value) || value < 0) throw new TypeError(`${name} must be a whole number, 0 or more`);
+  return String(Math.min(value, INTEGER_MAX));
+}
+
+/**
+ * A new error with the SQLSTATE as its `code`, and without a cause. Clients put the statement into their errors, and so the body.
+ * @type {(what: string, error: any) => Error}
+ */
+function withoutStatement(what, error) {
+  const errors = chain(error).reverse();
+  const found = errors.find((it) => SQLSTATE.test(it.originalCode ?? it.code));
+  const code = found && (found.originalCode ?? found.code);
+  const cause = found ?? errors.find((it) => it.message);
+  // Knex writes the statement and " - " in front of the driver's text.
+  const [line] = String(cause?.originalMessage ?? cause?.message ?? error).replace(/^SELECT .*?\) - /, '').trim().split('\n');
+  const reason = /base64|[A-Za-z0-9+/]{100}/.test(line) ? 'the query failed' : line;
+  const message = `${what}: ${reason}${NEEDS_FIX.includes(code) ? `; ${FIX}` : ''}`;
+  return Object.assign(new Error(message), { name: 'LambdaInbox.OutboxError', code });
+}
+
+module.exports = { publish, withoutStatement };

@@ -1,0 +1,69 @@
+'use strict';
+
+// When SQS delivers a failed message again: later and later, or when the handler said. We hide the message for longer before the
+// response is sent. If that fails, the queue's own timeout holds, and nothing is lost.
+
+/** @import { Message } from '../record/messages.js' */
+/** @import { Log } from '../outbox/outbox.js' */
+/** @import { Failed, Wish } from './length.js' */
+/** @import { SqsClient } from '../../types/outbox.js' */
+
+/** See types/outbox.d.ts. */
+class RetryAfter extends Error {
+  name = 'RetryAfter';
+
+  /**
+   * @param {number} seconds
+   * @param {string} [message]
+   * @param {{ cause?: unknown }} [options]
+   */
+  constructor(seconds, message = `the handler asks for a pause of ${seconds} s`, options = undefined) {
+    if (typeof seconds !== 'number' || !(seconds >= 0)) throw new TypeError('RetryAfter takes a number of seconds first, 0 or more');
+    super(message, options);
+    this.seconds = seconds;
+  }
+}
+
+let hasSaidThatItIsOff = false;
+
+/**
+ * Hides the failed messages of a batch from SQS for as long as each should wait. It never rejects.
+ * @type {(options: { sqs?: SqsClient, maxSeconds?: number, log: Log }, messages: Message[], ends?: number) => Promise<void>}
+ */
+async function pauseFailed({ sqs, maxSeconds, log }, messages, ends) {
+  try {
+    /** @type {Failed[]} */
+    const all = messages.filter(({ done }) => !done).map((it) => ({ record: it.record, group: it.group, wish: wishOf(it) }));
+    const failed = all.filter(({ record }) => record.receiptHandle);
+    if (!failed.some(needsPause)) return;
+    if (sqs && maxSeconds) return await require('./hide').hide(sqs, failed, maxSeconds, ends);
+    if (hasSaidThatItIsOff) return;
+    hasSaidThatItIsOff = true;
+    const fix = 'pauses need the options sqs and retryPauseMaxSeconds';
+    log('info', `failed messages come back after the queue's visibility timeout, whatever a handler asks for: ${fix}`, {});
+  } catch (error) {
+    const reason = require('../ground/aws').textOf(error);
+    log('warn', "some failed messages come back after the queue's visibility timeout, not when they should", { reason });
+  }
+}
+
+/**
+ * Most often it does not: the first pause is the queue's own timeout.
+ * @type {(message: Failed) => boolean}
+ */
+function needsPause({ record, wish }) {
+  return wish === 'later' ? Number(record.attributes?.ApproximateReceiveCount) > 1 : wish !== undefined;
+}
+
+/** @type {(message: Message) => Wish} */
+function wishOf({ error, outcome }) {
+  for (let it = error, seen = new Set(); it && !seen.has(it); it = it.cause) {
+    if (it instanceof RetryAfter) return it.seconds;
+    seen.add(it);
+  }
+  // A message that has an error and did not start has met an outage. Poison and mismatches need not stay longer in the queue, nor
+  // hold up their group. The others did not fail themselves.
+  return outcome === 'failed' || (outcome === 'not_started' && error) ? 'later' : undefined;
+}
+
+module.exports = { RetryAfter, pauseFailed };

@@ -1,0 +1,43 @@
+'use strict';
+
+// Asks the inbox which messages of a set have committed.
+
+const { isPlain } = require('../../key/key');
+const { isOpen } = require('../../record/messages');
+const { findDuplicates, insist } = require('../look-up');
+const { mismatched } = require('../../batch/verdict');
+const { lookUpSql } = require('./sql');
+
+/** @import { Invocation } from '../../batch/invocation.js' */
+/** @import { Message } from '../../record/messages.js' */
+
+/**
+ * Finds the messages that have committed before this batch. In a streak, their claim does that.
+ * @type {(invocation: Invocation, messages: Message[], isInStreak: boolean) => Promise<void>}
+ */
+async function skipKnown(invocation, messages, isInStreak) {
+  const open = messages.filter(isOpen);
+  const keyed = open.filter(({ key }) => key);
+  const areNew = isInStreak && keyed.length > 1;
+  const mayHaveFormerKeys = open.some(({ found, key }) => found?.id !== key?.id || key?.isWeak);
+  if (mayHaveFormerKeys || !(areNew || keyed.every(hasAPlainKey))) await findDuplicates(invocation, messages);
+  else if (keyed.length && !areNew) await lookUp(invocation, keyed);
+}
+
+/**
+ * Marks each mismatch, and each message that has committed.
+ * @type {(invocation: Invocation, members: Message[]) => Promise<void>}
+ */
+async function lookUp(invocation, members) {
+  const answers = String((await insist(invocation, lookUpSql(invocation.consumer, members))) ?? '');
+  if (answers.length !== members.length || /[^ndm]/.test(answers)) throw new TypeError("the function `query` must return the query's result");
+  members.forEach((message, place) => {
+    message.done = answers[place] === 'd';
+    if (answers[place] === 'm') mismatched(invocation, message);
+  });
+}
+
+/** If the database's encoding lacks a character of one message, it refuses the whole question. @param {Message} message */
+const hasAPlainKey = ({ key, record }) => Boolean(key && isPlain(key.source + key.id + record.messageId));
+
+module.exports = { hasAPlainKey, lookUp, skipKnown };

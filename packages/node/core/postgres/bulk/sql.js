@@ -1,0 +1,38 @@
+'use strict';
+
+// The queries about a set of messages. migrations/0018_sets.sql has the functions.
+
+const { isStorable } = require('../../key/key');
+const { literal, schema } = require('../../ground/sql');
+
+/** @import { Key } from '../../key/key.js' */
+/** @import { Message } from '../../record/messages.js' */
+
+/**
+ * The `claimSql` of a message that stands for this set.
+ * @type {(consumer: string, members: Message[], waitMaxMs: number) => Message['claimSql']}
+ */
+function claimOf(consumer, members, waitMaxMs) {
+  return (leftMs, waitMs) => `${schema()}.claim_set(${setValues(consumer, members)}, '${Math.round(leftMs)} ms', '${Math.min(waitMs, waitMaxMs)} ms')`;
+}
+
+/** @type {(consumer: string, members: Message[]) => string} */
+const lookUpSql = (consumer, members) => `SELECT ${schema()}.look_up_set(${setValues(consumer, members)})`;
+
+/**
+ * The first two arguments of each function. Base64 has no character that a client takes for a placeholder.
+ * @type {(consumer: string, members: Message[]) => string}
+ */
+function setValues(consumer, members) {
+  // With escapes, a database takes the same characters as in the claim of one message.
+  const listed = JSON.stringify(members.map(rowOf)).replace(/[\x80-\uffff]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return `${literal(consumer)}, CAST(convert_from(decode('${Buffer.from(listed).toString('base64')}', 'base64'), 'UTF8') AS jsonb)`;
+}
+
+/** @param {Message} message */
+function rowOf({ key, fingerprint, record: { messageId } }) {
+  const { id, source, sentAt = '' } = /** @type {Key} */ (key);
+  return [id, source, fingerprint, /^\d{1,14}$/.test(sentAt) ? sentAt : null, messageId !== id && isStorable(messageId) ? messageId : null];
+}
+
+module.exports = { claimOf, lookUpSql, setValues };

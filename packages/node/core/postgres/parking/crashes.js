@@ -1,0 +1,96 @@
+'use strict';
+
+// Finds a record that ends the process or blocks the thread. Nothing can be noted after that, so we note starts.
+//
+// A new process follows each one that has ended. So only a process's first batch of each shard gets a note, which is deleted when the
+// batch ends. If we find such a note, the batch is watched: its records run one at a time, each with a note that is deleted when it ends.
+// A note may also stay because of an outage, so a record's count grows only in such a first batch.
+
+const { isGivenUpSoon } = require('./note');
+const { isOpen } = require('../../record/messages');
+
+/** @import { Message } from '../../record/messages.js' */
+
+/**
+ * What this needs of the table of parked records.
+ * @typedef {object} Table
+ * @property {(message: Message, row: string, why: string, before: number) => Promise<boolean>} noteStart Returns whether it is now in the table.
+ * @property {(rows: string[]) => Promise<boolean>} deleteUnlessParked Returns whether that has worked.
+ */
+
+const BATCH_BEGAN = 'its batch has begun in a new process, and has not ended';
+const NEVER_ENDED = 'it has started alone and has not ended: it may hang, block the thread, or kill the process as by running out of memory';
+
+/** After so many starts that have not ended, a record has failed. A broker that gives up soon leaves time for one less. */
+const STARTS_MAX = 3;
+
+/** If the source names no shard, so many of a process's first batches get a note. */
+const FIRST_BATCHES = 10;
+
+/** The consumers and shards of which this process has had a batch. @type {Set<string>} */
+const seen = new Set();
+
+/** Starts have a row of their own, so that they do not add up with the record's failures. @param {string} row */
+const startRow = (row) => row.slice(0, -1) + (parseInt(row.slice(-1), 16) ^ 1).toString(16);
+
+/** The starts of one batch. */
+class Starts {
+  /** Whether the records must run one at a time, each between `begin` and `end`. */
+  isWatched = false;
+  #counts = false;
+  /** The records whose notes we have yet to delete. @type {Set<Message>} */
+  #noted = new Set();
+  #table;
+
+  /** @param {Table} table */
+  constructor(table) {
+    this.#table = table;
+  }
+
+  /** Call it before the first record starts. @type {(consumer: string, messages: Message[]) => Promise<void>} */
+  async open(consumer, messages) {
+    const first = messages.find((it) => it.row && it.outcome === 'not_started' && isOpen(it) && !it.isBehind);
+    if (!first?.item || !first.row) return;
+    const batch = seen.size < FIRST_BATCHES ? first.row : '';
+    const shard = `${consumer} ${first.item.queue} ${/^(kinesis|kafka):/.test(first.item.source) ? first.item.id?.split(':')[0] : batch}`;
+    this.#counts = !seen.has(shard);
+    seen.add(shard);
+    this.isWatched = messages.some(({ starts, isInTable }) => starts && !isInTable);
+    const deaths = messages.reduce((sum, { done, starts = 0 }) => sum + (done ? 0 : starts), 0);
+    if (this.isWatched && isGivenUpSoon(first) && deaths >= STARTS_MAX) {
+      // No deliveries are left to find each record that kills, so the search goes on in the table.
+      for (const message of messages) message.isBehind = Boolean(message.row) && isOpen(message);
+    }
+    if (this.isWatched || !this.#counts) return;
+    this.#noted.add(first);
+    await this.#table.noteStart(first, startRow(first.row), BATCH_BEGAN, 0);
+  }
+
+  /** In a watched batch: returns whether the record may run. If not, it is parked or stored. @param {Message} message */
+  async begin(message) {
+    if (!message.row) return true;
+    this.#noted.add(message);
+    if (message.starts && !this.#counts) return true;
+    if (!(await this.#table.noteStart(message, startRow(message.row), NEVER_ENDED, message.starts ?? 0))) return true;
+    Object.assign(message, { outcome: 'failed', error: new Error(NEVER_ENDED) });
+    return false;
+  }
+
+  /** Deletes the record's note, so that it is not blamed if the next one ends the process. @param {Message} message */
+  async end(message) {
+    if (!this.isWatched || !message.row || !this.#noted.has(message) || message.isInTable) return;
+    if (await this.#table.deleteUnlessParked([startRow(message.row)])) this.#noted.delete(message);
+  }
+
+  /** Deletes the notes that are left. A record that is done or parked needs neither of its rows. @param {Message[]} messages */
+  async close(messages) {
+    const rows = messages.flatMap((message) => {
+      if (!message.row) return [];
+      if (message.starts && !isOpen(message)) return [message.row, startRow(message.row)];
+      return this.#noted.has(message) ? [startRow(message.row)] : [];
+    });
+    if (rows.length) await this.#table.deleteUnlessParked(rows);
+  }
+}
+
+module.exports = { STARTS_MAX, Starts, startRow };

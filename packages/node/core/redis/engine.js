@@ -1,0 +1,224 @@
+'use strict';
+
+// Runs the messages of a batch on Redis. Each claims, runs and marks by itself, so a silent node of a cluster holds up only its own keys.
+
+const { randomUUID } = require('../ground/builtin').crypto;
+const { agrees } = require('../key/fingerprint');
+const { idempotencyKey } = require('../key/key');
+const { RESERVE_MS, receivesOf } = require('../record/messages');
+const { Places } = require('./limiter');
+const { nameOf } = require('../key/expiring');
+const { ask } = require('./store');
+const { atOnce, hold, isPatient, lanesOf, mayHold, turnOf } = require('../batch/turns');
+const { endsWithin } = require('../ground/deadline');
+
+/** @import { RedisClient } from '../../index.js' */
+/** @import { Log } from '../ground/log.js' */
+/** @import { Message } from '../record/messages.js' */
+
+/**
+ * One key of the batch. Messages with the same key share it, and only one of them runs.
+ * @typedef {object} Claim
+ * @property {string} name
+ * @property {string} idempotencyKey
+ * @property {string} token
+ * @property {'asked'|'ours'|'running'|'abandoned'|'ending'|'unconfirmed'|'released'|'done'|'busy'|'foreign'} state
+ * @property {Promise<unknown>} [step] What is under way for this key: a claim, or a handler and its mark.
+ * @property {Message} [runner] The message whose handler was started.
+ * @property {string} [fingerprint] That of the body for which the key is done, or will be. Earlier releases have stored none.
+ */
+
+/**
+ * @typedef {{ consumer: string, client: RedisClient, handler: Function, concurrency: number, kept: number, reports: boolean, log: Log }} Settings
+ */
+
+/** After this time without an answer about one key, the messages with other keys go on. */
+const SLOW_MS = 500;
+
+/** How long we try to mark a message whose handler has outlived its invocation. */
+const LATE_MARK_MS = 5000;
+
+class RedisBatch {
+  /** @type {Map<Message, Claim>} */
+  claimOf = new Map();
+  /** Why Redis has left a step without an answer, if it has. */
+  problem = '';
+  /** @type {import('../batch/turns.js').Progress} */
+  #progress = {};
+
+  /**
+   * @param {Settings} settings
+   * @param {Message[]} messages
+   * @param {number} time
+   */
+  constructor(settings, messages, time) {
+    this.settings = settings;
+    this.messages = messages;
+    this.time = time;
+    this.ends = Date.now() + time;
+    this.places = new Places(atOnce(messages, settings.concurrency));
+    this.isPatient = isPatient('redis', messages);
+  }
+
+  /** Afterwards each message knows whether it is done. */
+  async run() {
+    const lanes = lanesOf(this.messages);
+    const claims = this.#claimAll(lanes.flat());
+    if (mayHold(this.messages)) {
+      await endsWithin(Math.min(SLOW_MS, this.#left() / 4), Promise.all(claims.map(({ step }) => step)));
+      for (const message of this.messages) this.#judge(message);
+      hold(this.messages, this.settings.log);
+    }
+    await Promise.all(lanes.map((lane) => this.#runLane(lane).finally(() => this.places.leave(lane))));
+
+    // A claim without an answer may have arrived. We do not wait for that node again, because the claim expires by itself.
+    for (const claim of claims) if (claim.state === 'asked') this.#ask(claim, '');
+    await Promise.all(claims.filter(({ state }) => state === 'ours').map((claim) => this.#ask(claim, '')));
+    await Promise.all(claims.filter(({ state }) => state === 'ending').map(({ step }) => step));
+    for (const message of this.messages) this.#judge(message);
+  }
+
+  /** @type {(messages: Message[]) => Claim[]} */
+  #claimAll(messages) {
+    const { consumer } = this.settings;
+    const byName = new Map();
+    for (const message of messages) {
+      if (!message.key) continue;
+      const name = nameOf(consumer, message.key);
+      if (!byName.has(name)) {
+        byName.set(name, { name, idempotencyKey: idempotencyKey(consumer, message.key), token: `claim:${randomUUID()}` });
+        this.#claim(byName.get(name));
+      }
+      this.claimOf.set(message, byName.get(name));
+    }
+    return [...byName.values()];
+  }
+
+  /** @param {Message[]} lane */
+  async #runLane(lane) {
+    let hasWaited = false;
+    for (const [position, message] of lane.entries()) {
+      const claim = this.claimOf.get(message);
+      if (!claim) return;
+      await this.#awaitStep(lane, claim);
+      // A message that has waited claims again, because a failover may have lost its claim.
+      for (let isFresh = !hasWaited; claim.state === 'ours'; isFresh = true) {
+        if (message.isHeld || !this.#turn(message)) return;
+        hasWaited = true;
+        if (isFresh && this.places.take(lane)) await this.#takeTurn(lane, message, claim);
+        else await this.places.wait(lane, lane.length - position);
+        if (claim.state === 'ours' && this.#turn(message)) this.#claim(claim);
+        await this.#awaitStep(lane, claim);
+      }
+      if (!this.#judge(message)) return;
+    }
+  }
+
+  /**
+   * Waits until nothing is under way for a key, or until the time is up for its handler.
+   * @type {(lane: Message[], claim: Claim) => Promise<void>}
+   */
+  async #awaitStep(lane, claim) {
+    for (let step; step !== claim.step; ) {
+      step = claim.step;
+      if (this.places.has(lane) && !(await endsWithin(SLOW_MS, step))) {
+        // The node may be silent. All lanes that wait now claim at once, so that we do not wait for it once for each.
+        this.places.dismiss();
+        this.places.leave(lane);
+      }
+      await (claim.runner ? endsWithin(this.#left(), step) : step);
+    }
+  }
+
+  /**
+   * Returns when the handler has ended. If the turn is over first, the lane gives its place away, and the handler goes on.
+   * @type {(lane: Message[], message: Message, claim: Claim) => Promise<void>}
+   */
+  async #takeTurn(lane, message, claim) {
+    const turn = this.#turn(message) ?? 0;
+    this.#progress.hasAnyStarted = true;
+    Object.assign(claim, { state: 'running', runner: message, fingerprint: message.fingerprint ?? '' });
+    const handled = this.#handle(message, claim);
+    claim.step = handled.then(() => this.#mark(message, claim));
+    if (await endsWithin(turn, handled)) return;
+    this.#progress.wasAnyStopped = true;
+    this.places.leave(lane);
+  }
+
+  /** @type {(message: Message, claim: Claim) => Promise<void>} */
+  async #handle(message, claim) {
+    const began = Date.now();
+    try {
+      const result = message.isIgnored ? Promise.resolve() : this.settings.handler(message.record, claim.idempotencyKey);
+      if (typeof result?.then !== 'function') {
+        message.error = new TypeError('the handler returned no promise, so we cannot tell when its work has ended: make it async');
+        claim.state = 'abandoned';
+        return;
+      }
+      await result;
+      if (!message.isIgnored) this.#progress.longestSuccess = Math.max(this.#progress.longestSuccess ?? 0, Date.now() - began);
+    } catch (error) {
+      message.error = error || new Error('it was rejected without a reason');
+    }
+    claim.state = 'ending';
+  }
+
+  /** Marks a message whose handler has succeeded, and otherwise frees its key. @type {(message: Message, claim: Claim) => Promise<void>} */
+  async #mark(message, claim) {
+    if (claim.state === 'abandoned') return;
+    const hasExpired = Date.now() > this.ends;
+    if (message.error) {
+      if (!hasExpired) await this.#ask(claim, '');
+      claim.state = 'released';
+    } else {
+      const [mark, ends] = [`done:${claim.fingerprint}`, hasExpired ? Date.now() + LATE_MARK_MS : this.ends];
+      const answer = await this.#ask(claim, mark, ends);
+      learn(claim, answer, 'done', 'unconfirmed');
+      // The effect has happened, so a late mark replaces the claim of a later delivery.
+      if (hasExpired && answer?.startsWith('claim:')) await this.#ask({ ...claim, token: answer }, mark, ends);
+    }
+  }
+
+  /** @param {Claim} claim */
+  #claim(claim) {
+    claim.state = 'asked';
+    claim.step = this.#ask(claim, claim.token).then((answer) => learn(claim, answer, 'ours', 'asked'));
+  }
+
+  /** @type {(claim: Claim, value: string, ends?: number) => Promise<string | undefined>} */
+  async #ask({ name, token }, value, ends = this.ends) {
+    const { answer, problem = '' } = await ask(this.settings.client, [name, token, value], this.settings.kept, ends);
+    this.problem ||= problem;
+    return answer;
+  }
+
+  /** Notes whether a message is a mismatch, and whether it is done. Returns the latter. @param {Message} message */
+  #judge(message) {
+    const claim = this.claimOf.get(message);
+    if (claim?.state !== 'done') return false;
+    const isMismatch = claim.runner !== message && !agrees(message.fingerprint ?? '', claim.fingerprint ?? '');
+    if (isMismatch) message.outcome = 'mismatch';
+    message.done = !(isMismatch && this.settings.reports);
+    return message.done;
+  }
+
+  /** @param {Message} message */
+  #turn(message) {
+    const { time, isPatient, places } = this;
+    const elapsed = time - (this.ends - Date.now());
+    return turnOf({ ...this.#progress, time, elapsed, isPatient, waiting: places.waiting, workers: places.size, receives: receivesOf(message) });
+  }
+
+  #left() {
+    return this.ends - RESERVE_MS - Date.now();
+  }
+}
+
+/** @type {(claim: Claim, answer: string | undefined, ifOk: Claim['state'], ifNone: Claim['state']) => void} */
+function learn(claim, answer, ifOk, ifNone) {
+  if (answer === undefined || answer === 'ok') claim.state = answer ? ifOk : ifNone;
+  else if (/^done:[\da-fA-F]*$/.test(answer)) [claim.state, claim.fingerprint] = ['done', answer.slice('done:'.length)];
+  else claim.state = answer.startsWith('claim:') ? 'busy' : 'foreign';
+}
+
+module.exports = { RedisBatch };

@@ -1,0 +1,145 @@
+'use strict';
+
+// Checks the options of exactlyOnce and createInbox at the start, and reads the LAMBDA_INBOX_ variables. An option wins over its variable.
+
+const { checkConsumer } = require('./key/key');
+const { jsonLog, textLog, usersLog } = require('./ground/log');
+const { READING_OPTIONS, readingOf } = require('./record/messages');
+const { Outbox } = require('./outbox/outbox');
+const { schemaName } = require('./ground/sql');
+
+/** @import { Log } from './ground/log.js' */
+
+/** @typedef {Omit<ReturnType<typeof settingsOf>, 'outbox'>} Settings */
+
+const PREFIX = 'LAMBDA_INBOX_';
+const OPTIONS = ['mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds', 'sqs', 'logger'];
+
+/** SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit. */
+const PAUSE_MAX_SECONDS = 11 * 3600;
+
+/** The variables that need no more warning. The project's own test scripts read the first. */
+const named = new Set(['NODE_MODULES']);
+
+/**
+ * @param {'exactlyOnce' | 'createInbox'} form
+ * @param {string} consumer
+ * @param {any} options
+ */
+function settingsOf(form, consumer, options) {
+  const isShort = form === 'createInbox';
+  const shared = sharedSettings(form, consumer, options, [...READING_OPTIONS, ...(isShort ? ['schema', 'json', 'sns'] : []), ...OPTIONS]);
+  if (isShort) {
+    schemaName();
+    patience();
+  }
+  const { sqs, sns, concurrency = 1 } = options;
+  const { log } = shared;
+  const sendsOutbox = switchOf('SEND_OUTBOX');
+  const settings = {
+    ...shared,
+    concurrency: isShort ? whole(concurrency, 'concurrency', 1) : Math.floor(concurrency) || 1,
+    failureLog: Boolean(options.failureLog ?? switchOf('FAILURE_LOG')),
+    claimWaitMs: whole(variable('CLAIM_WAIT_MS') ?? 250, `${PREFIX}CLAIM_WAIT_MS`, 0, 900_000),
+    outbox: new Outbox(sendsOutbox === false ? { log() {} } : { sqs, sns, log }),
+  };
+  const working = ['SCHEMA', 'PARK_AFTER_S', 'OVERTAKE', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
+  if (sqs) working.push('RETRY_PAUSE_MAX_S');
+  if (!sendsOutbox || (isShort && (sqs || sns))) working.push('SEND_OUTBOX');
+  if (variable('LAYOUT')?.toLowerCase() === 'keyed') working.push('LAYOUT');
+  if (variable('OUTBOX_IDS')?.toLowerCase() === 'lasting') working.push('OUTBOX_IDS');
+  warnOfVariables(working, log);
+  return settings;
+}
+
+/**
+ * The settings that Postgres and DynamoDB share. `known` names the options of this form.
+ * @param {string} form
+ * @param {string} consumer
+ * @param {any} options
+ * @param {string[]} known
+ */
+function sharedSettings(form, consumer, options, known) {
+  checkConsumer(consumer);
+  for (const name in options) {
+    if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; it has ${known.join(', ')}`);
+  }
+  const { sqs, logger } = options;
+  if (options.retryPauseMaxSeconds !== undefined && !sqs) throw new TypeError('retryPauseMaxSeconds needs the option sqs: give it an SQSClient');
+  const [isShort, mismatch] = [form !== 'exactlyOnce', mismatchOf(options.mismatch)];
+  return {
+    consumer,
+    log: logger ? usersLog(consumer, logger) : (isShort ? jsonLog : textLog)(consumer),
+    logsText: !isShort && !logger,
+    reading: readingOf({ ...options, mismatch }, { needsText: isShort }),
+    mismatch,
+    /** @type {number | undefined} */
+    retryPauseMaxSeconds: sqs && pauseOf(options.retryPauseMaxSeconds),
+    sqs,
+  };
+}
+
+/**
+ * Undefined if the user has not chosen.
+ * @type {(option: unknown) => 'report' | 'skip' | undefined}
+ */
+function mismatchOf(option) {
+  const policy = option ?? variable('MISMATCH_POLICY')?.toLowerCase();
+  if (policy === undefined || policy === 'report' || policy === 'skip') return policy;
+  throw new TypeError(`mismatch (or ${PREFIX}MISMATCH_POLICY) must be report or skip`);
+}
+
+/** @type {(option: unknown) => number | undefined} */
+function pauseOf(option) {
+  const seconds = option ?? variable('RETRY_PAUSE_MAX_S');
+  return seconds === undefined ? undefined : whole(seconds, `retryPauseMaxSeconds (or ${PREFIX}RETRY_PAUSE_MAX_S)`, 1, PAUSE_MAX_SECONDS);
+}
+
+/** The settings for records that fail. The seconds stay a text, because they may have more digits than a number holds. */
+function patience() {
+  const seconds = variable('PARK_AFTER_S') ?? '300';
+  if (!/^\d{1,18}$/.test(seconds)) throw new TypeError(`${PREFIX}PARK_AFTER_S must be a whole number of seconds`);
+  return { seconds, mayOvertake: switchOf('OVERTAKE') ?? true };
+}
+
+/** @type {(name: string) => string | undefined} */
+const variable = (name) => process.env[PREFIX + name]?.trim() || undefined;
+
+/** @type {(name: string) => boolean | undefined} */
+function switchOf(name) {
+  const value = variable(name);
+  if (value === undefined) return undefined;
+  if (/^(on|true|yes|1|off|false|no|0)$/i.test(value)) return /^(on|true|yes|1)$/i.test(value);
+  throw new TypeError(`${PREFIX}${name} must be on or off`);
+}
+
+/** @type {(value: unknown, name: string, least: number, most?: number) => number} */
+function whole(value, name, least, most = Infinity) {
+  const number = /^\d+$/.test(String(value)) ? Number(value) : NaN;
+  if (number >= least && number <= most) return number;
+  throw new TypeError(`${name} must be a whole number, at least ${least}${most < Infinity ? ` and at most ${most}` : ''}`);
+}
+
+/**
+ * Names each variable that has no effect, once in a process. `working` has names without LAMBDA_INBOX_.
+ * @type {(working: string[], log: Log) => void}
+ */
+function warnOfVariables(working, log) {
+  const rest = Object.keys(process.env).filter((name) => name.startsWith(PREFIX)).map((name) => name.slice(PREFIX.length));
+  const idle = rest.filter((name) => variable(name) && !working.includes(name) && !named.has(name)).sort();
+  for (const name of idle) named.add(name);
+  if (!idle.length) return;
+  const hint = idle.some((name) => /^(RETRY_PAUSE_MAX_S|SEND_OUTBOX)$/.test(name)) ? ' Pauses and sending need the option sqs.' : '';
+  const names = idle.map((name) => PREFIX + name).join(', ');
+  log('warn', `these variables have no effect unless your own code reads them: ${names}.${hint} The guide "Configuration" says which ones work in Node`);
+}
+
+/**
+ * Keeps the warning from naming variables that another part of this package reads.
+ * @type {(names: string[]) => void}
+ */
+function markAsRead(names) {
+  for (const name of names) named.add(name);
+}
+
+module.exports = { markAsRead, mismatchOf, patience, settingsOf, sharedSettings, variable, warnOfVariables, whole };

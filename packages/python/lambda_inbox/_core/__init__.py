@@ -1,0 +1,1 @@
+"""The inside of the package, which users do not import. docs/ARCHITECTURE.md has its map."""

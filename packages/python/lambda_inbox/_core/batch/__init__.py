@@ -1,0 +1,1 @@
+"""Who may run when, each message's outcome, and the response."""

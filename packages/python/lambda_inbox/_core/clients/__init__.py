@@ -1,0 +1,120 @@
+"""Recognises the user's database client. We import no driver that the user has not imported."""
+
+from __future__ import annotations
+
+import inspect
+from typing import Any
+
+from ..ground.driver import _value, is_a
+from ..ground.errors import Unusable
+from .base import Client, Link, is_asynchronous
+
+CLIENTS = (
+    "create_inbox takes a pool of psycopg or asyncpg, a function that connects with one of them, an engine or a sessionmaker of "
+    "SQLAlchemy, Django's `connection`, or an adapter with the methods `transaction` and `query`"
+)
+
+
+def client_of(db: Any) -> Client:
+    if is_a(db, "sqlalchemy", "Engine", "AsyncEngine", "sessionmaker", "async_sessionmaker"):
+        from .sqlalchemy import SqlAlchemy
+
+        return SqlAlchemy(db)
+    if is_a(db, "django", "ConnectionProxy", "BaseDatabaseWrapper"):
+        from .django import Django
+
+        return Django(db)
+    if is_a(db, "psycopg_pool", "BasePool"):
+        from .psycopg import PsycopgPool
+
+        return PsycopgPool(db)
+    if is_a(db, "asyncpg", "Pool"):
+        from .asyncpg import AsyncpgPool
+
+        return AsyncpgPool(db)
+    _refuse_unsafe(db)
+    if hasattr(db, "transaction") and hasattr(db, "query"):
+        from .adapter import Adapted
+
+        return Adapted(db)
+    if callable(db):
+        return Connecting(db)
+    raise Unusable(f"{CLIENTS}; it got a {type(db).__name__}")
+
+
+def _refuse_unsafe(db: Any) -> None:
+    if is_a(db, "sqlalchemy", "Session", "AsyncSession", "scoped_session", "async_scoped_session", "Connection", "AsyncConnection"):
+        raise Unusable("each message needs a session of its own: give create_inbox the engine, or a sessionmaker")
+    if is_a(db, "psycopg2", "connection", "AbstractConnectionPool"):
+        raise Unusable("create_inbox takes psycopg2 only below SQLAlchemy or Django: use one of them, psycopg 3, or an adapter")
+    if is_a(db, "psycopg", "BaseConnection") or is_a(db, "asyncpg", "Connection"):
+        # A copy from its parameters would lack what the user has set on it, such as a role or a search path.
+        raise Unusable(
+            "a single connection cannot be replaced after it has died, or after its handler was stopped: give create_inbox a pool, "
+            "or a function that connects, such as `lambda: psycopg.connect(url)` or `lambda: asyncpg.connect(url)`"
+        )
+
+
+class Connecting(Client):
+    """A function that connects, or that makes a pool. Only its first result tells whether its driver is asynchronous."""
+
+    def __init__(self, connect: Any):
+        self._connect, self._peeked = connect, None
+        self._pool: Client | None = None
+        self._idle: list[Any] = []
+        # Those that are idle or in use.
+        self._connections: set[Any] = set()
+        self._loop: Any = None
+        self.is_async = inspect.iscoroutinefunction(connect) or None
+
+    def find_mode(self) -> bool:
+        if self.is_async is None:
+            self._peeked = self._connect()
+            self.is_async = is_asynchronous(self._peeked)
+        return self.is_async
+
+    async def open(self) -> Link:
+        if self.is_async:
+            import asyncio
+
+            # Connections belong to a loop, and each test may have its own.
+            if self._loop is not asyncio.get_running_loop():
+                self._loop, self._pool, self._idle, self._connections = asyncio.get_running_loop(), None, [], set()
+        if self._pool:
+            return await self._pool.open()
+        made = self._idle.pop() if self._idle else await self._make()
+        if is_a(made, "psycopg", "BaseConnection"):
+            from .psycopg import PsycopgLink
+
+            return await PsycopgLink(made, self._keep).prepared()
+        if is_a(made, "asyncpg", "Connection"):
+            from .asyncpg import AsyncpgLink
+
+            return AsyncpgLink(made, self._keep)
+        self._pool = client_of(made)
+        self.size = self._pool.size
+        return await self._pool.open()
+
+    async def _make(self) -> Any:
+        made, self._peeked = self._connect() if self._peeked is None else self._peeked, None
+        if is_asynchronous(made) != self.is_async:
+            if inspect.iscoroutine(made):
+                made.close()
+            raise Unusable.by_mode(not self.is_async)
+        made = await _value(made)
+        if getattr(made, "closed", False) is True and not is_a(made, "psycopg_pool", "BasePool"):
+            raise Unusable("the function that create_inbox got has returned a closed connection: let it connect anew at each call")
+        if any(made is it for it in self._connections):
+            raise Unusable(
+                "the function that create_inbox got has returned the same connection twice, and each message needs its own: let it "
+                "connect anew at each call, or give create_inbox a pool"
+            )
+        if is_a(made, "psycopg", "BaseConnection") or is_a(made, "asyncpg", "Connection"):
+            self._connections.add(made)
+        return made
+
+    def _keep(self, connection: Any, is_usable: bool) -> None:
+        if is_usable:
+            self._idle.append(connection)
+        else:
+            self._connections.discard(connection)

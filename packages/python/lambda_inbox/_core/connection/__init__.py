@@ -1,0 +1,1 @@
+"""Opens the package's own connections."""

@@ -1,0 +1,58 @@
+"""Where our lines go: to the user's logger, as JSON to standard output, or as text to the logger "lambda_inbox"."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import time
+from typing import Any, Protocol
+
+from .errors import printable
+
+LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warn": logging.WARNING, "error": logging.ERROR}
+
+log = logging.getLogger("lambda_inbox")
+
+
+class Log(Protocol):
+    def __call__(self, level: str, message: str, fields: dict[str, Any] | None = None, /) -> None: ...
+
+
+def log_of(consumer: str, logger: Any = None, is_json: bool = False) -> Log:
+    if logger is not None and not all(callable(getattr(logger, name, None)) for name in ("debug", "info", "warning", "error")):
+        raise TypeError("`logger` needs the methods debug, info, warning and error, as a logging.Logger has them")
+
+    def write(level: str, message: str, fields: dict[str, Any] | None = None, /) -> None:
+        given = {name: value for name, value in (fields or {}).items() if value is not None}
+        if logger is not None:
+            try:
+                getattr(logger, "warning" if level == "warn" else level)(message, extra={"consumer": consumer, **given})
+            except Exception:  # noqa: BLE001 - a faulty logger must not send booked messages back
+                _write_json(level, {"message": message, "consumer": consumer, **given})
+        elif is_json:
+            _write_json(level, {"message": message, "consumer": consumer, **given})
+        elif level != "debug":
+            subject = f"{consumer}, message {printable(given['message_id'])}" if "message_id" in given else f"{consumer}:"
+            log.log(LEVELS[level], "%s %s%s", subject, message, f": {given['reason']}" if "reason" in given else "")
+
+    return write
+
+
+def json_log(level: str, message: str, fields: dict[str, Any] | None = None, /) -> None:
+    """The log of what belongs to no consumer."""
+    _write_json(level, {"message": message, **{name: value for name, value in (fields or {}).items() if value is not None}})
+
+
+def is_written(level: str) -> bool:
+    """Whether our own log of JSON has this level."""
+    least = {**LEVELS, "trace": 0, "fatal": logging.ERROR}.get(os.environ.get("AWS_LAMBDA_LOG_LEVEL", "").lower(), logging.INFO)
+    return LEVELS[level] >= least
+
+
+def _write_json(level: str, fields: dict[str, Any]) -> None:
+    if is_written(level):
+        now = time.time()
+        timestamp = f"{time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime(now))}.{int(now % 1 * 1000):03}Z"
+        line = {"timestamp": timestamp, "level": level.upper(), "fields": fields, "target": "lambda_inbox"}
+        print(json.dumps(line, default=str), flush=True)

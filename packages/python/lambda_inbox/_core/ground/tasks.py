@@ -1,0 +1,146 @@
+"""Notes the work that an asynchronous handler begins. If the message committed before that work, its writes would be lost."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import time
+import warnings
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from types import FrameType, FunctionType, ModuleType
+from typing import Any
+
+from .deadline import GRACE
+from .errors import BoundaryViolation
+
+# How long we wait for the tasks of a handler that has returned, in seconds. A library's background task costs this once.
+WAIT = 0.5
+
+# Through how many references we look for the transaction, from a task's variables. `self.orders.tx` takes up to four.
+DEPTH = 4
+
+_current: ContextVar[Begun | None] = ContextVar("begun", default=None)
+_is_collecting = False
+
+
+class Begun:
+    """The tasks and coroutines of one handler. `handles` are the objects through which they could use its transaction."""
+
+    def __init__(self, handles: list[Any]):
+        self._handles, self._is_noting = handles, True
+        self._tasks: list[Any] = []
+        self._publications: list[Any] = []
+        self._dropped: list[str] = []
+
+    @contextmanager
+    def noting(self) -> Iterator[None]:
+        """Notes each task that is made within, also by other such tasks."""
+        loop = asyncio.get_running_loop()
+        if not isinstance(before := loop.get_task_factory(), _Factory):
+            loop.set_task_factory(_Factory(before))
+        token = _current.set(self)
+        try:
+            yield
+        finally:
+            self._is_noting = False
+            _current.reset(token)
+
+    def running(self) -> list[Any]:
+        return [task for task in self._tasks if not task.done()]
+
+    async def finish(self) -> None:
+        """Waits for the tasks, and raises if the handler's work is incomplete. A task without the transaction may run on."""
+        ended, until = {task for task in self._tasks if task.done()}, time.monotonic() + WAIT
+        while (running := self.running()) and (left := until - time.monotonic()) > 0:
+            await asyncio.wait(running, timeout=left)
+        for task in self._tasks:
+            # If somebody has taken the error of a task that ended in time, then the handler has dealt with it.
+            is_open = task.done() and not task.cancelled() and (task not in ended or task._log_traceback)
+            # An error that nobody has taken may have cost a write, because a task can reach the transaction in ways that we do not see.
+            # `gather` takes the errors of late siblings, so for those we look at the traceback, which is a failed task's stack.
+            if is_open and (task._log_traceback or _holds(task.get_stack(), self._handles)):
+                task.result()
+        if self._holders():
+            raise BoundaryViolation("the handler returned while a task that has its tx was still running: await that task")
+        if any(it.cr_frame for it in self._publications):
+            raise BoundaryViolation("the handler returned before its publication was stored: write `await inbox.publish(...)`")
+        if self._dropped:
+            raise BoundaryViolation(f"a call of {self._dropped[0]} has never run: write `await` before it")
+
+    async def stop(self, waits_for_all: bool) -> None:
+        """Cancels the tasks that have the transaction, such as the siblings in a `gather` that has failed. Their drivers then cancel
+        their queries. The other tasks may be a library's, which the next handler needs."""
+        if holders := self._holders():
+            for task in holders:
+                task.cancel()
+            await asyncio.wait(holders, timeout=GRACE)
+        if waits_for_all and (running := self.running()):
+            await asyncio.wait(running)
+
+    def _holders(self) -> list[Any]:
+        return [task for task in self.running() if _holds(_frames(task), self._handles)]
+
+
+def note_publication(stored: Any) -> None:
+    if begun := _noting():
+        begun._publications.append(stored)
+
+
+def _noting() -> Begun | None:
+    """A background task keeps the context of the handler that has started it."""
+    begun = _current.get()
+    return begun if begun and begun._is_noting else None
+
+
+def _frames(task: Any) -> Iterator[FrameType]:
+    coroutine = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame
+        coroutine = coroutine.cr_await
+
+
+def _holds(frames: Iterable[FrameType], handles: list[Any]) -> bool:
+    found = {id(it): it for frame in frames for it in frame.f_locals.values()}
+    for _ in range(DEPTH):
+        found |= {id(it): it for value in found.values() for it in _parts(value)}
+    return any(id(it) in found for it in handles)
+
+
+def _parts(value: Any) -> Iterable[Any]:
+    if type(value) is FunctionType:
+        return value.__closure__ or ()
+    # Nearly everything can be reached through these.
+    is_shared = issubclass(type(value), (type, ModuleType, FrameType, asyncio.AbstractEventLoop, asyncio.Future))
+    return () if is_shared else gc.get_referents(value)
+
+
+class _Factory:
+    def __init__(self, before: Any):
+        self._before = before
+
+    def __call__(self, loop: Any, work: Any, /, **options: Any) -> Any:
+        task = self._before(loop, work, **options) if self._before else asyncio.Task(work, loop=loop, **options)
+        if begun := _noting():
+            begun._tasks.append(task)
+        return task
+
+
+def _note_collection(phase: str, _: object) -> None:
+    global _is_collecting
+    _is_collecting = phase == "start"
+
+
+def _note_dropped(coroutine: Any) -> None:
+    # The garbage collector frees the coroutines of any handler, whichever is running.
+    if not _is_collecting and (begun := _noting()):
+        begun._dropped.append(coroutine.__qualname__)
+    _warn(coroutine)
+
+
+gc.callbacks.append(_note_collection)
+
+# CPython calls this when it frees a coroutine that was never awaited, whatever the filters are.
+_warn: Any = vars(warnings).get("_warn_unawaited_coroutine")
+vars(warnings)["_warn_unawaited_coroutine"] = _note_dropped

@@ -1,0 +1,1 @@
+"""What a user starts on Postgres: create_inbox and exactly_once."""

@@ -1,0 +1,188 @@
+"""create_inbox: the package runs each message's transaction, and the handler gets it in its client's own type."""
+
+from __future__ import annotations
+
+import inspect
+import time
+from collections.abc import Awaitable, Callable, Coroutine
+from contextvars import ContextVar
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+
+from ..batch.invocation import RESERVE, Invocation
+from ..clients import client_of
+from ..clients.base import is_asynchronous
+from ..ground.driver import _finish
+from ..ground.errors import Unusable
+from ..ground.function import function_of, is_async_def
+from ..key.key import system_attribute
+from ..outbox.outbox import Outbox
+from ..postgres.engine import _run
+from ..postgres.lease import Lease
+from ..postgres.transaction import Handling, TransactionWorker
+from ..record.inbox_message import InboxMessage, message_for
+from ..record.messages import Message
+from ..settings import Settings
+from ..source.body import check_schema, decode
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from .types import InboxFunction, PublishOptions
+
+# The longest that we wait for the answer to one of our own questions, in seconds. A connection may have died without a sign.
+ANSWER_MAX = 10.0
+
+# How long `send` may take, in seconds.
+SEND = 5.0
+
+# The X-Ray header of the message whose handler runs.
+_trace: ContextVar[str | None] = ContextVar("trace", default=None)
+
+Body = TypeVar("Body")
+Tx = TypeVar("Tx")
+# Only a client without types, such as asyncpg, fits the overloads with None.
+IsAsync = TypeVar("IsAsync", Literal[True], Literal[False], None)
+
+
+class Inbox(Generic[Body, Tx, IsAsync]):
+    """What create_inbox returns."""
+
+    def __init__(self, consumer: str, db: Any, *, schema: Any = None, json: bool = True, **options: Any):
+        check_schema(schema)
+        self._settings, self._client = Settings(consumer, options, is_short=True), client_of(db)
+        self._schema, self._is_json = schema, json
+        self._outbox = Outbox(**self._settings.senders, log=self._settings.log)
+        if self._client.is_async is False:
+            self._settings.check_concurrency(is_async=False)
+
+    @overload
+    def handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[InboxMessage[Body], Tx], None]) -> InboxFunction: ...
+    @overload
+    def handler(
+        self: Inbox[Body, Tx, Literal[True]], handler: Callable[[InboxMessage[Body], Tx], Awaitable[object]]
+    ) -> InboxFunction: ...
+    def handler(self, handler: Any) -> Any:
+        """Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
+
+        The handler gets the message and an open transaction. If it returns, its writes commit together with the message's key. If it
+        raises, they are rolled back and the message is retried. It must not commit or roll back; savepoints are fine.
+
+        It is an `async def` if the client is asynchronous. A test that shares the client's connections with it then writes
+        `await handler.run_async(event, context)`, because connections belong to one event loop.
+        """
+
+        def run(message: Message, tx: Any, invocation: Invocation) -> Any:
+            body = decode(message, schema=self._schema, json=self._is_json)
+            _trace.set(system_attribute(message.record, "AWSTraceHeader") or None)
+            return handler(message_for(message, body, invocation), tx)
+
+        return self._function(handler, run, is_bulk=False)
+
+    @overload
+    def bulk_handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[list[InboxMessage[Body]], Tx], None]) -> InboxFunction: ...
+    @overload
+    def bulk_handler(
+        self: Inbox[Body, Tx, Literal[True]], handler: Callable[[list[InboxMessage[Body]], Tx], Awaitable[object]]
+    ) -> InboxFunction: ...
+    def bulk_handler(self, handler: Any) -> Any:
+        """Like `handler`, for a handler that takes a list of messages. Its writes commit together with all their keys.
+
+        The list is never empty, and is in the order of arrival. It has no duplicates, and at most one message of each group. If the
+        handler raises, the list is halved and runs again, down to single messages. Raise BulkError to name those that have failed.
+        """
+        from ..postgres.bulk.handler import run_set
+
+        return self._function(handler, partial(run_set, handler, partial(decode, schema=self._schema, json=self._is_json)), is_bulk=True)
+
+    def _function(self, handler: Any, run: Callable[[Message, Any, Invocation], Any], is_bulk: bool) -> Any:
+        is_async = _check(handler, is_bulk)
+        if self._client.is_async not in (None, is_async):
+            raise Unusable.by_mode(not is_async)
+        self._settings.check_concurrency(is_async)
+        self._client.is_async = is_async
+        handling = Handling(run, self._lease, is_async)
+
+        async def run_async(event: Any, context: Any = None) -> Any:
+            # A worker that waited for a connection would use up its message's time.
+            self._settings.concurrency = min(self._settings.concurrency, self._client.size or self._settings.concurrency)
+            invocation = Invocation(self._settings, context, is_async)
+            invocation.is_bulk = is_bulk
+            invocation.query = lambda sql: self._query(sql, invocation.ends)
+            invocation.new_worker = lambda: TransactionWorker(invocation, handling)
+            try:
+                return await _run(invocation, event)
+            finally:
+                _trace.set(None)
+                if not invocation.is_a_test:
+                    await self._send(invocation.ends)
+
+        return function_of(handler, run_async, self._client.loop)
+
+    @overload
+    def publish(self: Inbox[Body, Tx, None], tx: Tx, destination: str, body: object, **options: Unpack[PublishOptions]) -> Any: ...
+    @overload
+    def publish(
+        self: Inbox[Body, Tx, Literal[False]], tx: Tx, destination: str, body: object, **options: Unpack[PublishOptions]
+    ) -> str: ...
+    @overload
+    def publish(
+        self: Inbox[Body, Tx, Literal[True]], tx: Tx, destination: str, body: object, **options: Unpack[PublishOptions]
+    ) -> Coroutine[Any, Any, str]: ...
+    def publish(self, tx: Any, destination: str, body: object, **options: Any) -> Any:
+        """Stores a message for a queue or a topic in the transaction `tx`, and returns its id. It is sent only if `tx` commits.
+
+        A text is sent as it is, and any other body as JSON. Outside of a handler, call `send` after your COMMIT.
+        """
+        stored = self._outbox.publish(self._client.runner(tx), destination, body, options, _trace.get())
+        if not (is_asynchronous(tx) if self._client.is_async is None else self._client.is_async):
+            return _finish(stored)
+        from ..ground.tasks import note_publication
+
+        note_publication(stored)
+        return stored
+
+    @overload
+    def send(self: Inbox[Body, Tx, None]) -> Any: ...
+    @overload
+    def send(self: Inbox[Body, Tx, Literal[False]]) -> None: ...
+    @overload
+    def send(self: Inbox[Body, Tx, Literal[True]]) -> Coroutine[Any, Any, None]: ...
+    def send(self) -> Any:
+        """Sends what this inbox has published and you have committed. After a handler this happens by itself.
+
+        It never raises: a message that is not sent waits for the relay."""
+        sending = self._send(time.monotonic() + SEND)
+        return sending if self._client.find_mode() else _finish(sending)
+
+    async def _send(self, ends: float) -> None:
+        def transaction(work: Any) -> Any:
+            return self._lease().transaction(work, min(SEND, ends - time.monotonic() - RESERVE / 10))
+
+        if self._settings.sends_outbox:
+            await self._outbox.send(transaction, ends, is_async=bool(self._client.is_async))
+
+    async def _query(self, sql: str, ends: float) -> Any:
+        # Each query has a connection and a transaction of its own, so there is nothing to roll back.
+        if sql.startswith("ROLLBACK"):
+            return None
+        return await self._lease().query(sql, min(ANSWER_MAX, (ends - time.monotonic()) / 2))
+
+    def _lease(self) -> Lease:
+        return Lease(self._client, bool(self._client.is_async))
+
+
+def _check(handler: Any, is_bulk: bool) -> bool:
+    """Returns whether the handler is asynchronous."""
+    first, gets, decorator = ("messages", "a list of messages", "bulk_handler") if is_bulk else ("message", "one message", "handler")
+    try:
+        signature = inspect.signature(handler, follow_wrapped=False)
+        signature.bind("message", "tx")
+    except TypeError:
+        raise TypeError(f"a handler takes two arguments: {gets}, and its transaction") from None
+    if [*signature.parameters][1:2] in (["context"], ["ctx"], ["_context"], ["lambda_context"]):
+        raise TypeError(
+            f"a handler takes ({first}, tx), not (event, context): it gets {gets} and its transaction, and Lambda's context is "
+            f"message.context. Put middleware for the whole event above @inbox.{decorator}"
+        )
+    return is_async_def(handler)

@@ -1,0 +1,112 @@
+"""The form in which the handler runs its own transaction, and calls `claim` in it."""
+
+from __future__ import annotations
+
+import inspect
+import time
+from collections.abc import Callable
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any
+
+from ..batch.invocation import Invocation, end_process
+from ..batch.response import Function
+from ..ground.driver import _check, _finish
+from ..postgres.engine import _run
+from ..postgres.look_up import can_compare_bodies
+from ..postgres.own_transaction import Handler, HandlerWorker, Shared
+from ..settings import Settings
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from .types import Options
+
+# How often we ask whether old tables have been migrated, in seconds.
+ASK_EVERY = 600
+
+OLD_TABLES = (
+    "the tables cannot compare bodies: run the migrations (`python -m lambda_inbox migrate`), and grant the role EXECUTE on the "
+    "functions claim_message and look_up"
+)
+
+BROKEN = "ends, because each handler has failed since one was stopped; that stop may have broken a connection"
+
+
+def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Callable[[Handler], Function]:
+    """Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
+
+    The handler gets the record and `claim`. In a transaction of its own it calls `claim(run)` first, then does its work.
+    `run` runs a text of SQL in that transaction and returns the result; a cursor or a session of SQLAlchemy will do too.
+    For a message with nothing to do, the handler calls `claim.nothing()` instead.
+
+    `query` is like `run`, but outside of any transaction. By it we ask the inbox which messages have committed. Those are
+    done, whatever the handler says, and the others go back to the queue. Other sources than SQS take no single record back, so
+    there the function raises `Incomplete` unless each record has committed or is parked.
+
+    `attribute` names a message attribute that the producer sets, and that is the same if it sends a message twice. Without
+    it, the SQS MessageId tells messages apart, as it does if the value is an all-zero UUID. If two different events have one
+    value, the second is skipped with a warning; with mismatch="report" it is retried until it is a dead letter.
+
+    A record of another source has the fields of SQS, its headers as `messageAttributes`, and its body also as `bytes`. Raise
+    `Permanent` to park it at once. The query that notes a failure contains the body, so do not let your client log queries.
+
+    The function stops a second before Lambda would. A handler that takes too long is stopped, and its message is retried. We then
+    close its connection if the stop has left that unusable, so let your code connect again if its connection is closed. If `query` fails
+    twice, or if handlers only fail after a stop, the process ends on purpose, so that the next one has new connections.
+
+    If the handler is an `async def`, what `run` and `query` return is awaited, and so must be `claim`. inbox/types.py explains the other
+    options.
+    """
+    settings, tables = Settings(consumer, dict(options), is_short=False), _Tables(is_required=options.get("mismatch") == "report")
+    _check(query, "query")
+
+    def decorate(handler: Handler) -> Function:
+        loop, is_async, shared = None, inspect.iscoroutinefunction(handler), Shared(handler, query)
+        settings.check_concurrency(is_async)
+
+        async def run(event: dict[str, Any], context: Any) -> dict[str, Any]:
+            invocation = Invocation(settings, context, is_async)
+            invocation.query, invocation.new_worker = partial(shared.query, invocation), partial(HandlerWorker, invocation, shared)
+            was_in_doubt, shared.has_failed = shared.is_in_doubt, False
+            try:
+                return await _run(invocation, event, tables.prepare)
+            finally:
+                if was_in_doubt and shared.is_in_doubt and shared.has_failed and not invocation.acknowledges:
+                    end_process(invocation.log, BROKEN)
+
+        @wraps(handler)
+        def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
+            nonlocal loop
+            answer = run(event, context)
+            if not is_async:
+                response: dict[str, Any] = _finish(answer)
+                return response
+            import asyncio
+
+            # The same one each time, because connections belong to a loop.
+            loop = loop or asyncio.new_event_loop()
+            return loop.run_until_complete(answer)
+
+        return function
+
+    return decorate
+
+
+class _Tables:
+    """The function must go on working if the package is upgraded before the tables. A variable may be meant for other functions,
+    so only the option makes new tables required."""
+
+    def __init__(self, is_required: bool):
+        self._is_required, self._compare_bodies, self._ask_at = is_required, False, 0.0
+
+    async def prepare(self, invocation: Invocation) -> None:
+        # The wall clock goes on while the environment is frozen.
+        if not self._compare_bodies and time.time() >= self._ask_at:
+            self._compare_bodies = await can_compare_bodies(invocation)
+            if not self._compare_bodies:
+                if self._is_required:
+                    raise RuntimeError(OLD_TABLES)
+                if not self._ask_at:
+                    invocation.log("warn", f"{OLD_TABLES}. Until then, a known key with another body is skipped without a warning")
+                self._ask_at = time.time() + ASK_EVERY
+        invocation.compares_bodies = self._compare_bodies

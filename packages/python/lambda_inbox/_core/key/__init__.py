@@ -1,0 +1,1 @@
+"""Which message is the same one."""

@@ -1,0 +1,115 @@
+"""Stores a message by the SQL function publish, which has the rules for its id and refuses what could never be sent."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64encode
+from collections.abc import Awaitable, Callable
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from ..ground.address import Address, address_of
+from ..ground.errors import _chain, sqlstate
+from ..ground.sql import _literal, _schema
+from ..record.inbox_message import origin_of
+from .outgoing import attributes_text, body_text
+
+FIX = (
+    "run the migrations (`python -m lambda_inbox migrate`), check the schema's name, and grant the role SELECT, INSERT and UPDATE "
+    "on the table outbox and USAGE on the sequence outbox_position"
+)
+
+# No such schema, table, function or column; no right.
+NEEDS_FIX = ("3F000", "42P01", "42883", "42703", "42501")
+
+INTEGER_MAX = 2**31 - 1
+
+# Runs SQL and returns its first value.
+Run = Callable[[str], Awaitable[Any]]
+
+
+class OutboxError(Exception):
+    """A query about the outbox has failed. `sqlstate` is None if the database gave none."""
+
+    sqlstate: str | None = None
+
+
+class Published(NamedTuple):
+    id: str
+    row_id: str
+    transaction_id: str
+    address: Address
+
+
+async def publish(
+    run: Run,
+    destination: str,
+    body: object,
+    trace: str | None,
+    *,
+    group: object = None,
+    delay_seconds: int | None = None,
+    attributes: object = None,
+    maximum_message_size: int | None = None,
+    fresh_id: bool = False,
+    caused_by: object = None,
+) -> Published:
+    if not destination:
+        raise ValueError("the destination is empty or None: is its variable set?")
+    # The error does not quote it, because it is the body if the arguments were swapped.
+    if not (address := address_of(destination)):
+        raise ValueError(
+            "the destination must be the URL or the ARN of an SQS queue, or the ARN of an SNS topic (a URL without a region needs "
+            "AWS_REGION)"
+        )
+    if group is not None and not isinstance(group, (str, int, UUID)):
+        raise TypeError("group must be a text, a whole number or a UUID")
+    call = "publish("
+    if origin := caused_by is not None and origin_of(caused_by):
+        trace = origin.trace or trace
+        call = call if fresh_id else f"publish_for({origin.count(address.arn)}, "
+    values = [
+        _literal(address.arn),
+        _compact(body_text(body)),
+        f"CAST({_compact(attributes_text(attributes or {}))} AS jsonb)",
+        "NULL" if group is None else _compact(body_text(group if isinstance(group, str) else str(group))),
+        _integer(delay_seconds, "delay_seconds"),
+        _compact(body_text(trace)) if trace else "NULL",
+        str(bool(fresh_id)),
+        _integer(maximum_message_size, "maximum_message_size"),
+    ]
+    sql = f"SELECT concat_ws(' ', id, row_id, pg_current_xact_id()) FROM {_schema()}.{call}{', '.join(values)})"
+    try:
+        answer = await run(sql)
+    except Exception as error:  # noqa: BLE001 - each driver has its own errors
+        answer = without_statement("the message was not stored in the outbox", error)
+    # In the except clause, the driver's error would become the context of ours.
+    if isinstance(answer, OutboxError):
+        raise answer
+    if not isinstance(answer, str):
+        raise TypeError("what you give to publish must return the query's result")
+    id, row_id, transaction_id = answer.split()
+    return Published(id, row_id, transaction_id, address)
+
+
+def _compact(text: str) -> str:
+    """A text for SQL. Base64 has no character that a client takes for a placeholder, and is far shorter than `_literal` for JSON."""
+    return f"convert_from(decode('{b64encode(text.encode()).decode()}', 'base64'), 'UTF8')"
+
+
+def _integer(value: object, name: str) -> str:
+    if value is None:
+        return "NULL"
+    if type(value) is not int or value < 0:
+        raise TypeError(f"{name} must be a whole number, 0 or more")
+    return str(min(value, INTEGER_MAX))
+
+
+def without_statement(what: str, error: Exception) -> OutboxError:
+    """A new error with the same SQLSTATE. Clients put the statement into their errors, and so the body."""
+    cause, state = _chain(error)[-1], sqlstate(error)
+    line = str(cause).partition("\n")[0] or type(cause).__name__
+    reason = "the query failed" if re.search("base64|[A-Za-z0-9+/]{100}", line) else line
+    new = OutboxError(f"{what}: {reason}" + (f"; {FIX}" if state in NEEDS_FIX else ""))
+    new.sqlstate = state or None
+    return new

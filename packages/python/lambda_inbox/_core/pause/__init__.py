@@ -1,0 +1,1 @@
+"""When SQS retries a failed message."""

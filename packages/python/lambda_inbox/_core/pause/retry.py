@@ -1,0 +1,72 @@
+"""When SQS delivers a failed message again: later and later, or when the handler said.
+
+We hide the message for longer before the response is sent. If that fails, the queue's own timeout holds, and nothing is lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from ..ground.errors import _chain
+
+if TYPE_CHECKING:
+    from ..outbox.relay import Log
+    from ..record.messages import Message
+    from .length import Wish
+
+_has_said_that_it_is_off = False
+
+
+class RetryAfter(Exception):
+    """Raise it if the message should come back after a pause, for example because a service asks for patience.
+
+    It may also be the cause of your own error. It needs the options `sqs` and `retry_pause_max_seconds`. Other sources than SQS
+    ignore the pause.
+    """
+
+    def __init__(self, seconds: float, message: str | None = None) -> None:
+        if not isinstance(seconds, (int, float)) or not seconds >= 0:
+            raise TypeError("RetryAfter takes a number of seconds first, 0 or more")
+        # With both as its arguments, it can be copied and pickled.
+        super().__init__(seconds, message or f"the handler asks for a pause of {seconds} s")
+        self.seconds = seconds
+
+    def __str__(self) -> str:
+        return str(self.args[1])
+
+
+async def pause_failed(
+    messages: Iterable[Message], ends: float | None, *, sqs: Any, max_seconds: float | None, log: Log, is_async: bool = False
+) -> None:
+    """Hides the failed messages of a batch from SQS for as long as each should wait. It never raises."""
+    global _has_said_that_it_is_off
+    try:
+        going_back = [it for it in messages if not it.done and it.record.get("receiptHandle")]
+        if not going_back:
+            return
+        from .length import failed_of
+
+        failed = [failed_of(it.record, it.group, _wish_of(it)) for it in going_back]
+        if not any(it.needs_pause for it in failed):
+            return
+        if sqs is not None and max_seconds:
+            from .hide import hide
+
+            await hide(sqs, going_back[0].record.get("eventSourceARN"), failed, max_seconds, ends, is_async)
+        elif not _has_said_that_it_is_off:
+            _has_said_that_it_is_off = True
+            fix = "pauses need the options sqs and retry_pause_max_seconds"
+            log("info", f"failed messages come back after the queue's visibility timeout, whatever a handler asks for: {fix}", {})
+    except Exception as error:  # noqa: BLE001 - nothing here may fail the batch
+        reason = str(error).partition("\n")[0]
+        log("warn", "some failed messages come back after the queue's visibility timeout, not when they should", {"reason": reason})
+
+
+def _wish_of(message: Message) -> Wish:
+    for error in _chain(message.error):
+        if isinstance(error, RetryAfter):
+            return error.seconds
+    # A message that has an error and did not start has met an outage. Poison and mismatches need not stay longer in the queue, nor
+    # hold up their group. The others did not fail themselves.
+    return "later" if message.outcome == "failed" or (message.outcome == "not_started" and message.error) else None

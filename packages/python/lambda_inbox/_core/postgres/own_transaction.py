@@ -1,0 +1,194 @@
+"""Runs a handler of exactly_once for one message: gives it `claim`, and stops it if it takes too long."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable
+from contextlib import nullcontext, suppress
+from typing import Any, Protocol
+
+from ..batch.invocation import RESERVE, Invocation, Next, end_process
+from ..batch.turns import SUSPECT
+from ..ground.deadline import GRACE, Deadline, called_after, clean_up_after, time_to_clean_up
+from ..ground.driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
+from ..ground.errors import Duplicate, name_the_fix
+from ..ground.sql import WHICH_DATABASE
+from ..key.key import idempotency_key
+from ..record.messages import Message
+from .claim_sql import claim_message_sql, claim_sql
+from .stopped_handlers import Connections
+
+Handler = Callable[[dict[str, Any], "Claim"], Any]
+
+
+class _Executes(Protocol):
+    @property
+    def execute(self) -> Any: ...
+
+
+class Claim:
+    """Claims the message in your transaction: call it first there."""
+
+    def __init__(self, invocation: Invocation, message: Message, until: float, connections: Connections):
+        self._invocation, self._message, self._until, self._connections = invocation, message, until, connections
+        self._run: Any = None
+        # With asyncio: the handler's own task, and then each that has called us. `asyncio.shield` lets those outlive it.
+        self._tasks: list[Any] = []
+        # Lambda's.
+        self.context = invocation.context
+
+    def __call__(self, run: Callable[..., Any] | _Executes) -> Any:
+        self._note_task()
+        return (_started if self._invocation.is_async else _finish)(self._claim(run))
+
+    def nothing(self) -> None:
+        """Says that there is nothing to do for this message."""
+        self._message.outcome = "ignored"
+
+    @property
+    def idempotency_key(self) -> str:
+        """A UUID for the services that the handler calls. It is the same for each delivery, and in each language."""
+        assert self._message.key, "no handler runs for a message without a key"
+        return idempotency_key(self._invocation.consumer, self._message.key)
+
+    def _note_task(self) -> None:
+        if self._invocation.is_async:
+            self._tasks.append(sys.modules["asyncio"].current_task())
+
+    async def _claim(self, run: Any) -> None:
+        message = self._message
+        _check(run, "claim")
+        if message.was_stopped:
+            raise TimeoutError("the handler was stopped, so it cannot claim its message any more")
+        message.claimed, self._run = "asked", run
+        try:
+            run = await _below_session(run)
+            self._connections.note("claim", run)
+            result = await _execute(run, f"{self._sql()} || ' ' || {WHICH_DATABASE}")
+            self._connections.note("claim", result)
+            is_new, _, message.database = str(await _first(result)).partition(" ")
+        except Exception as error:
+            message.claim_error = error
+            name_the_fix(error)
+            raise
+        message.claimed = "yes"
+        message.is_duplicate = is_new == "false"
+        if message.is_duplicate:
+            raise Duplicate("this message was processed before, so its transaction is rolled back")
+        if is_new != "true":
+            raise TypeError("what you give to claim must return the query's result")
+
+    def _sql(self) -> str:
+        invocation, message, left = self._invocation, self._message, self._until - time.monotonic()
+        assert message.key, "no handler runs for a message without a key"
+        if not invocation.compares_bodies:
+            return claim_sql(invocation.consumer, message.key, str(message.record["messageId"]), left)
+        # The test helper can have the server refuse the COMMIT.
+        wait_ms, caller_commits = invocation.settings.claim_wait_ms, not invocation.fails_before_commit
+        return f"SELECT CAST({claim_message_sql(invocation.consumer, message, left, wait_ms, caller_commits)} IS NOT NULL AS text)"
+
+    def _cancel_query(self) -> None:
+        """Works if claim got a cursor of psycopg2, also one that Django or SQLAlchemy has wrapped."""
+        with suppress(Exception):
+            self._run.connection.cancel()
+
+
+class Shared:
+    """What one function of the user's keeps between its invocations. Its handlers may share a connection with `query`."""
+
+    def __init__(self, handler: Handler, query: Any):
+        self.handler, self._query, self.connections = handler, query, Connections()
+        self.running = 0
+        # Whether a handler was stopped and none has succeeded since, and whether one has failed by itself in this invocation.
+        self.is_in_doubt = self.has_failed = False
+
+    async def query(self, invocation: Invocation, sql: str) -> Any:
+        """The user's `query`, with a time limit. No signal stops a query of psycopg2, so that has none."""
+        # It could end the transaction of a handler, whose further writes would then commit without the key.
+        if self.running and sql.startswith("ROLLBACK"):
+            return None
+        deadline = Deadline(max(invocation.left, (invocation.left + RESERVE) * 3 / 4), invocation.is_async)
+        try:
+            result = await deadline.run(_execute(self._query, sql))
+        finally:
+            if deadline.has_stopped and not self.running:
+                await self.connections.close_after_stop()
+        self.connections.note("query", result)
+        return result
+
+
+class HandlerWorker:
+    def __init__(self, invocation: Invocation, shared: Shared):
+        self._invocation, self._shared, self._has_stopped = invocation, shared, False
+
+    async def attempt(self, message: Message, limit: float, next: Next) -> None:
+        await self.close()
+        message.outcome = "ignored" if message.is_ignored else "processed"
+        if message.is_ignored:
+            return
+        shared = self._shared
+        shared.running += 1
+        try:
+            await self._run(message, limit)
+        finally:
+            shared.running -= 1
+        if message.was_stopped:
+            shared.is_in_doubt = self._has_stopped = True
+            if not shared.running:
+                await shared.connections.close_after_stop()
+        elif message.error is None:
+            shared.is_in_doubt &= message.claimed != "yes"
+        else:
+            shared.has_failed |= not message.is_duplicate
+        if message.error is not None:
+            # Some handlers do it only if all goes well, and the next one gets their connection.
+            await _roll_back(self._invocation.query)
+
+    async def close(self) -> None:
+        if self._has_stopped and not self._shared.running:
+            self._shared.connections.close_miscounted()
+        self._has_stopped = False
+
+    async def _run(self, message: Message, limit: float) -> None:
+        invocation = self._invocation
+        deadline = Deadline(limit, invocation.is_async, time_to_clean_up(invocation.left + RESERVE - limit))
+        # The server ends the transaction a little later than we do. No signal stops a query of psycopg2, so a suspect gets little
+        # extra time: the others would lose it. So does a record of another source, whose failure we must still note.
+        extra = min(limit, RESERVE) / 4 if message.receives >= SUSPECT or message.item else RESERVE
+        claim = Claim(invocation, message, deadline.until + extra, self._shared.connections)
+        # The server's timeout begins anew with each query. So a query of psycopg2 that begins late would outlast the function, and its
+        # record would never be parked. SQS counts the deliveries itself.
+        cancels = message.item and "psycopg2" in sys.modules and not invocation.is_async
+        try:
+            with called_after(deadline.until - time.monotonic(), claim._cancel_query) if cancels else nullcontext():
+                await deadline.run(self._call(message, claim, deadline))
+        except BaseException as error:
+            # A person's Ctrl-C, or an exit.
+            if type(error) in (KeyboardInterrupt, SystemExit):
+                raise
+            message.error, message.was_stopped = error, time.monotonic() >= deadline.until or deadline.has_stopped
+        await self._wait_for(claim._tasks, message)
+
+    async def _call(self, message: Message, claim: Claim, deadline: Deadline) -> None:
+        claim._note_task()
+        try:
+            work = self._shared.handler(message.record, claim)
+            if self._invocation.is_async:
+                await work
+        except BaseException as error:
+            if deadline.has_stopped:
+                clean_up_after(error)
+            raise
+
+    async def _wait_for(self, tasks: list[Any], message: Message) -> None:
+        """Waits for a stopped handler that goes on. The next handler might share its connection, and end its transaction."""
+        while message.was_stopped and (running := [task for task in tasks if not task.done()]):
+            if self._invocation.left < -RESERVE / 2:
+                why = "ignores that it was cancelled, so the process ends and the whole batch comes again; let CancelledError through"
+                end_process(self._invocation.log, why, {"message_id": message.record["messageId"]})
+                # Outside of Lambda we wait only for the handler itself, because another task may never end.
+                if tasks[0].done():
+                    return
+            tasks[0].cancel()
+            await sys.modules["asyncio"].wait(running, timeout=GRACE)

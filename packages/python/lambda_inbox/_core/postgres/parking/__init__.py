@@ -1,0 +1,1 @@
+"""Keeps the failed records of sources that take no single record back."""

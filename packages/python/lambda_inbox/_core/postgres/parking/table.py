@@ -1,0 +1,243 @@
+"""Sources other than SQS take no single record back. So we note a record's failures in a table, and a function in SQL decides whether
+its batch comes again, or whether the record is stored or parked there. The rule is in migrations/0017_blame.sql, for all languages."""
+
+from __future__ import annotations
+
+import math
+import re
+import uuid
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from ...batch.invocation import Invocation
+from ...batch.verdict import judge, why_behind
+from ...ground.driver import _execute, _first, _roll_back
+from ...ground.errors import first_line, name_the_fix, sqlstate
+from ...ground.sql import _literal, _schema, utf8
+from ...record.messages import Message
+from ...settings import _switch, _variable
+from ...source.item import Item, record_of
+from .crashes import STARTS_MAX, start_row
+from .note import expiring, is_at_fault, is_expiring, is_given_up_soon
+
+# The namespace of the rows' ids. The Rust library has the same.
+ROWS = uuid.UUID("6c616d62-6461-5d69-8e62-6f7800000002")
+
+# A large batch is stored in parts, so that the next delivery can go on if the time ends.
+STORED_AT_ONCE = 500
+
+# Lambda's longest timeouts: of an ordinary function, and on Managed Instances.
+TIMEOUT_MAX_SECONDS = 1800
+MANAGED_TIMEOUT_MAX_SECONDS = 5400
+
+# If the clock is behind by no more than this, a function with the longest timeout still keeps its records.
+CLOCK_TOLERANCE_SECONDS = 60
+
+HOPELESS = ("poison", "mismatch")
+
+FIX = (
+    "this source needs the table inbox_parked; run the migrations (`python -m lambda_inbox migrate`), and grant the role SELECT, "
+    "INSERT, UPDATE and DELETE on it"
+)
+
+
+class Parking:
+    """The table of parked records, for one invocation."""
+
+    def __init__(self, invocation: Invocation):
+        self._consumer, self._query, self._log = invocation.consumer, invocation.query, invocation.log
+        self._runs_transactions = invocation.runs_transactions
+        if not re.fullmatch(r"[0-9]{1,18}", seconds := _variable("PARK_AFTER_S") or "300"):
+            raise ValueError("LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds")
+        self._patience = f"{seconds}, {_switch('OVERTAKE') is not False}"
+        # The records that run now: those of the event, or the last that were taken.
+        self._batch: list[Message] = []
+        # Whether an earlier delivery had finished all records of the event.
+        self._is_repeat: bool | None = None
+
+    async def look_up(self, messages: list[Message], ask: Callable[[str, str], Awaitable[Any]]) -> bool:
+        """Finds out which records have failed before, and which are in the table or must wait behind one. Returns whether any are
+        stored or due.
+
+        `ask` returns the first value of a query, and tries twice."""
+        self._batch = messages
+        for message in messages:
+            message.row = row_id(self._consumer, message)
+        asked = ",".join(f"{it.row},{start_row(it.row)}" for it in messages if it.row)
+        sql = (
+            "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) "
+            f"FROM {_schema()}.failed_before({_literal(self._consumer)}, '{{{asked}}}')"
+        )
+        answer = str(await ask(sql, FIX))
+        if not answer.startswith("."):
+            raise TypeError("`query` must return the query's result")
+        rows = {id: (failures, is_parked) for id, failures, is_parked in (row.split(" ") for row in answer.split(",")[1:])}
+        for message in messages:
+            if not message.row:
+                continue
+            row, started = rows.get(message.row), rows.get(start_row(message.row))
+            if row:
+                message.record["attributes"]["ApproximateReceiveCount"] = str(int(row[0]) + 1)
+            message.had_row, message.starts = bool(row), int(started[0]) if started else 0
+            if any(it and it[1] == "t" for it in (row, started)):
+                message.is_in_table, message.outcome, message.error = True, "not_started", None
+        if "" in rows:
+            await self._hold_groups(ask)
+        return "" in rows
+
+    async def _hold_groups(self, ask: Callable[[str, str], Awaitable[Any]]) -> None:
+        groups: dict[tuple[str, str], list[Message]] = {}
+        for message in self._batch:
+            if message.item and message.group is not None and message.is_open:
+                groups.setdefault((message.item.source, message.group), []).append(message)
+        if not groups:
+            return
+        calls = [f"{_schema()}.is_group_waiting({_literal(self._consumer)}, {utf8(source)}, {utf8(group)})" for source, group in groups]
+        for messages, answer in zip(groups.values(), await ask(f"SELECT array_to_string(ARRAY[{', '.join(calls)}], '')", FIX)):
+            for message in messages:
+                message.is_behind = answer == "t"
+
+    async def take_due(self, seconds_left: float, read: Callable[[Item, int], Message]) -> list[Message]:
+        """The next stored or due records."""
+        if self._is_repeat is None:
+            is_new = self._neighbours() == "processed" or any(it.row and it.is_noted for it in self._batch)
+            self._is_repeat = bool(self._batch) and not is_new
+        # More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
+        seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS else math.ceil(seconds_left)
+        sql = (
+            "SELECT string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality) "
+            f"FROM {_schema()}.take_records({_literal(self._consumer)}, {seconds}, {self._is_repeat}, {self._patience}) "
+            "WITH ORDINALITY"
+        )
+        answer = await self._change(sql, "parked records are due, and could not be read")
+        self._batch = []
+        for position, line in enumerate(answer.split(",") if answer else []):
+            row, _, record = line.partition(" ")
+            try:
+                message = read(Item.from_json(bytes.fromhex(record)), position)
+            except (ValueError, TypeError, AttributeError):
+                item, error = Item("", row), ValueError("its stored record cannot be read")
+                message = Message(record_of(item, position), item=item, outcome="poison", error=error)
+            message.row, message.had_row = row, True
+            self._batch.append(message)
+        return self._batch
+
+    async def note_failures(self, messages: list[Message]) -> None:
+        """Notes that these records have failed, if each has run and failed. If it cannot be noted, they stay with their source."""
+        if all(it.outcome in HOPELESS or is_at_fault(it) for it in messages):
+            causes = [(it, "hopeless" if it.outcome in HOPELESS else "cut_short" if it.was_cut_short else "failed") for it in messages]
+            await self._note(causes, "the handler returned, but no claim has committed")
+
+    async def note_try(self, message: Message, why: str) -> None:
+        """Counts a try for which the record is not to blame."""
+        await self._note([(message, "not_run")], why)
+
+    async def note_start(self, message: Message, row: str, why: str, before: int) -> bool:
+        """Returns whether it is now in the table."""
+        cause = "started" if before < STARTS_MAX - is_given_up_soon(message.item) else "failed"
+        await _roll_back(self._query)
+        status = await self._change(f"SELECT {self._call(message, row, cause, why, self._neighbours())}", "a start could not be noted")
+        if status and status != "failing":
+            _set_status(message, status)
+        return message.is_in_table
+
+    async def delete_unless_parked(self, rows: list[str]) -> bool:
+        """Returns whether that has worked."""
+        # The lock keeps another delivery from parking a row between our look and our DELETE.
+        failing = f"SELECT id FROM {_schema()}.inbox_parked WHERE id = ANY ('{{{','.join(rows)}}}') AND status = 'failing' FOR UPDATE"
+        await _roll_back(self._query)
+        sql = f"SELECT 1 FROM {_schema()}.release_records(ARRAY({failing}), '{{}}')"
+        return bool(await self._change(sql, "`inboxctl parked` may list a start that has ended"))
+
+    async def close(self, were_due: bool) -> None:
+        """After a batch: deletes the rows of records that have committed after all, and gives back or notes those that did not run."""
+        messages = self._batch
+        committed = [message for message in messages if message.had_row and message.done]
+        not_run = [message for message in messages if were_due and not message.done and not message.is_noted]
+        if committed or not_run:
+            sql = f"SELECT 1 FROM {_schema()}.release_records({_ids(committed)}, {_ids(not_run)})"
+            await self._change(sql, "`inboxctl parked` may list records that have committed")
+        if were_due:
+            return
+        await self._note([(it, "not_run") for it in expiring(messages)], "too little time was left for it")
+        waiting = {it.group for it in messages if it.group is not None and (it.is_behind or it.is_stored)}
+        behind = [it for it in messages if (it.is_behind or it.group in waiting) and it.is_open]
+        for message in behind:
+            message.is_behind, message.outcome, message.error = True, "not_started", None
+        for at in range(0, len(behind), STORED_AT_ONCE):
+            await self._note([(it, "behind") for it in behind[at : at + STORED_AT_ONCE]], why_behind(behind[at]))
+            if behind[at].is_open:
+                break
+        # A record without a row's id gets a new row each time. So it is noted only if the batch then does not come again.
+        left = [message for message in messages if message.is_open]
+        if not any(message.row for message in left):
+            await self.note_failures(left)
+        if count := sum(message.is_stored for message in messages):
+            self._log("warn", "records are stored, and run again by themselves: see `inboxctl parked`", {"count": count})
+
+    async def _note(self, causes: list[tuple[Message, str]], without_error: str) -> None:
+        if not causes:
+            return
+        neighbours = self._neighbours()
+        calls = [self._call(it, it.row, cause, without_error if it.error is None else first_line(it.error), neighbours) for it, cause in causes]
+        # A handler may have left its transaction open.
+        await _roll_back(self._query)
+        sql = f"SELECT array_to_string(ARRAY[{', '.join(calls)}], ' ')"
+        answer = await self._change(sql, "a failure could not be noted, so its record is not parked yet")
+        for (message, _), status in zip(causes, answer.split()):
+            _set_status(message, status)
+
+    def _call(self, message: Message, row: str | None, cause: str, why: str, neighbours: str | None) -> str:
+        item, key = message.item, message.key
+        assert item
+        texts = ", ".join(map(utf8, [item.source, item.id, key.id if key else None, message.group, why, item.to_json()]))
+        facts = f"{_literals(cause, sqlstate(message.error), neighbours)}, {is_expiring(item)}"
+        return f"{_schema()}.note_record({_literals(self._consumer, row)}, {texts}, {facts}, {self._patience})"
+
+    def _neighbours(self) -> str | None:
+        """What has committed of the batch."""
+        for outcome in "processed", "duplicate":
+            if any(it.done and judge(it, self._runs_transactions).outcome == outcome for it in self._batch):
+                return outcome
+        return None
+
+    async def _change(self, sql: str, warning: str) -> str:
+        """Runs a statement that writes, and returns its value. Warns and returns an empty text unless it has committed: if `query`
+        ran it in an open transaction, the source would forget a record that is stored nowhere."""
+        try:
+            answer = await _first(await _execute(self._query, f"SELECT concat(pg_current_xact_id(), '/', ({sql}))"))
+            transaction, _, value = str(answer).partition("/")
+            if await _first(await _execute(self._query, f"SELECT pg_xact_status({_literal(transaction)})")) == "committed":
+                return value
+            why = "`query` must run outside of any transaction; is autocommit missing?"
+        except Exception as error:  # noqa: BLE001 - each driver has its own errors
+            name_the_fix(error, FIX)
+            why = first_line(error)
+        self._log("warn", warning, {"reason": why})
+        await _roll_back(self._query)
+        return ""
+
+
+def row_id(consumer: str, message: Message) -> str | None:
+    """The id of a record's row. Only RabbitMQ's ids are the producer's, who may use one twice or none; the inbox's key counts there.
+    The data counts too, unless AWS writes it and may add a field."""
+    if not (item := message.item):
+        return None
+    # A key from the content tells records apart that have one id.
+    is_of_its_source = message.key and message.key.source == item.source and item.source.startswith(("kinesis:", "kafka:"))
+    id = (message.key and message.key.id) if is_of_its_source or item.source == "rabbitmq" else item.id
+    data = "" if item.source.startswith("dynamodb:") else item.data or ""
+    return str(uuid.uuid5(ROWS, f"{consumer}\n{item.source}\n{id}\n{data}")) if id else None
+
+
+def _set_status(message: Message, status: str) -> None:
+    message.is_noted, message.is_stored = True, status in ("stored", "due")
+    message.is_in_table = message.is_stored or status == "parked"
+
+
+def _literals(*words: str | None) -> str:
+    return ", ".join(_literal(it) if it else "NULL" for it in words)
+
+
+def _ids(messages: list[Message]) -> str:
+    return "'{" + ",".join(message.row for message in messages if message.row) + "}'"

@@ -1,0 +1,234 @@
+"""Runs a message's transaction for create_inbox: BEGIN, the claim, the handler, the proof, COMMIT. The server refuses a COMMIT
+without the proof, so a handler that we have stopped can never commit."""
+
+from __future__ import annotations
+
+import inspect
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from ..batch.invocation import RESERVE, Invocation, Next
+from ..clients.base import Link, PlainLink
+from ..ground.deadline import Deadline
+from ..ground.driver import _value
+from ..ground.errors import BoundaryViolation, Unusable, name_the_fix, real_error, sqlstate
+from ..key.key import is_plain
+from ..record.messages import Message
+from .claim_sql import cancel_sql, claim_message_sql, prove_sql
+from .lease import Lease
+
+if TYPE_CHECKING:
+    from ..ground.tasks import Begun
+
+# How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it.
+NEXT_WAIT_MS = 5
+
+NOTHING_WRITTEN = (
+    "a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it "
+    "uses tx: a write through db can happen twice"
+)
+TASK_LEFT = (
+    "a handler has left a task running, and its message commits without it. That is fine for a library's background task. If the task "
+    "should write, await it"
+)
+PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
+CANNOT_DISCARD = (
+    "the adapter cannot discard the connection of a handler that was stopped or has left a task running, so its transaction stays "
+    "open until they end; give the adapter a method `discard`"
+)
+
+
+class Handling:
+    """What one function of the user's keeps between its invocations."""
+
+    def __init__(self, run: Callable[[Message, Any, Invocation], Any], new_lease: Callable[[], Lease], is_async: bool):
+        self.run, self.new_lease, self.is_async = run, new_lease, is_async
+        # Whether we still want to know if it writes through `tx`.
+        self.looks_for_writes = True
+        self.has_warned_of_task = False
+
+
+class TransactionWorker:
+    """Runs one message after the other. Between two it holds a connection only if the second has been claimed on it."""
+
+    def __init__(self, invocation: Invocation, handling: Handling):
+        self._invocation, self._handling = invocation, handling
+        self._carried: _Attempt | None = None
+
+    async def attempt(self, message: Message, limit: float, next: Next) -> None:
+        if self._carried and self._carried.message is not message:
+            await self.close()
+        attempt, self._carried = self._carried or _Attempt(self._invocation, self._handling, message), None
+        self._carried = await attempt.run(limit, next)
+
+    async def close(self) -> None:
+        carried, self._carried = self._carried, None
+        if carried:
+            await carried.lease.end()
+
+
+class _Attempt:
+    def __init__(self, invocation: Invocation, handling: Handling, message: Message):
+        self._invocation, self._handling, self.message = invocation, handling, message
+        self.lease = handling.new_lease()
+        # SQL for the id of the claim's transaction. A duplicate has none.
+        self._id: str | None = None
+        self._following: _Attempt | None = None
+        self._begun: Begun | None = None
+        self._has_returned = self._needs_cancel = False
+
+    async def run(self, limit: float, next: Next) -> _Attempt | None:
+        """Returns the attempt of the next message, if its claim went with this COMMIT."""
+        message, deadline = self.message, Deadline(limit, self._handling.is_async)
+        try:
+            with self.lease.watched(deadline, cancels=True):
+                await deadline.run(self._work(deadline, next))
+        except BaseException as error:
+            if not deadline.has_stopped or not isinstance(error, TimeoutError):
+                await self.lease.discard()
+                raise
+            message.was_stopped = True
+            if not message.done and message.error is None:
+                self._note(error)
+            if self._following:
+                await self._following.lease.discard()
+            if self.lease.link and not self.lease.link.can_discard:
+                self._invocation.log("warn", CANNOT_DISCARD, {"message_id": message.record["messageId"]})
+            else:
+                await self.lease.discard()
+            if self._id and self._needs_cancel:
+                # The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks.
+                with suppress(Exception):
+                    await self._handling.new_lease().query(cancel_sql(self._id), RESERVE / 4)
+            return None
+        return self._following
+
+    async def _work(self, deadline: Deadline, next: Next) -> None:
+        """With asyncio all of this runs in one task, because some clients tie their transaction to it."""
+        try:
+            link = await self._claim(deadline)
+            if self._id and not deadline.has_stopped:
+                await self._handle(link, deadline)
+                # The handler may have caught the exception that stopped it.
+                if not deadline.has_stopped:
+                    self._has_returned = True
+                    deadline.extend(self._invocation.ends - RESERVE / 2)
+                    await self._commit(link, self._id, next)
+        except BaseException as error:
+            # A person's Ctrl-C, or an exit.
+            if deadline.has_stopped or type(error) in (KeyboardInterrupt, SystemExit):
+                raise
+            if isinstance(error, Unusable) and self.message.claimed != "yes":
+                raise
+            self._note(error)
+        finally:
+            deadline.extend(time.monotonic() + RESERVE / 4)
+            await self._end(deadline)
+
+    async def _claim(self, deadline: Deadline) -> Link:
+        message = self.message
+        if not self.lease.link:
+            claim = self._claim_sql(message, deadline.until - time.monotonic(), self._invocation.settings.claim_wait_ms)
+            message.claimed = "asked"
+            self._id = await self.lease.start(lambda link: link.begin(claim))
+        message.claimed, message.is_duplicate = "yes", self._id is None
+        message.outcome = "ignored" if message.is_ignored else "processed"
+        assert self.lease.link
+        self._needs_cancel = not self.lease.link.cancels_queries
+        return self.lease.link
+
+    def _claim_sql(self, message: Message, limit: float, wait_ms: int) -> str:
+        # The server ends the transaction a little later than we do.
+        return claim_message_sql(self._invocation.consumer, message, limit + RESERVE, wait_ms, caller_commits=False)
+
+    async def _handle(self, link: Link, deadline: Deadline) -> None:
+        if not self.message.is_ignored:
+            with link.guarded():
+                await (self._run_async(link, deadline) if self._handling.is_async else self._run(link))
+        if deadline.has_stopped:
+            return
+        if link.violation:
+            raise link.violation
+        await link.flush()
+        if self._invocation.fails_before_commit:
+            raise RuntimeError("the test has made it fail before the COMMIT")
+
+    async def _run(self, link: Link) -> None:
+        result = self._handling.run(self.message, link.tx, self._invocation)
+        result = await _value(result) if self._handling.is_async else result
+        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise BoundaryViolation("the handler returned work that has not run: is an await missing, or does it have a yield?")
+        # A handler that was written for whole batches reports its failure so.
+        if isinstance(result, dict) and result.get("batchItemFailures"):
+            raise BoundaryViolation("the handler has returned batchItemFailures; raise an error instead")
+
+    async def _run_async(self, link: Link, deadline: Deadline) -> None:
+        from ..ground.tasks import Begun
+
+        self._begun = Begun(link.handles())
+        with self._begun.noting():
+            await self._run(link)
+            if deadline.has_stopped:
+                return
+            await self._begun.finish()
+        if self._has_tasks() and not self._handling.has_warned_of_task:
+            self._handling.has_warned_of_task = True
+            self._invocation.log("warn", TASK_LEFT, {"message_id": self.message.record["messageId"]})
+
+    async def _commit(self, link: Link, id: str, next: Next) -> None:
+        message, handling = self.message, self._handling
+        looks = handling.looks_for_writes and not message.is_ignored
+        answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
+        if answer == "nothing" and handling.looks_for_writes:
+            self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
+        handling.looks_for_writes &= answer == "proven"
+        message.is_committing = True
+        if not isinstance(link, PlainLink):
+            # That this returns proves nothing, so the table is asked afterwards.
+            return await link.commit()
+        # If the query fails, we do not know which part did, so the table is asked.
+        message.is_chained = True
+        proof = f"{prove_sql(id, False)}; "
+        if link.reset_sql is not None and not self._has_tasks() and (following := next()) and _is_chainable(following[0]):
+            attempt = _Attempt(self._invocation, handling, following[0])
+            attempt._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), before=f"{proof}COMMIT; {link.reset_sql}")
+            self._following, attempt.lease, self.lease = attempt, self.lease, attempt.lease
+        else:
+            await link.commit(before=proof)
+        message.done = True
+
+    def _has_tasks(self) -> bool:
+        """Then nobody else gets the connection. A task may have `tx` where we do not see it, as in a ContextVar."""
+        return bool(self._begun and self._begun.running())
+
+    async def _end(self, deadline: Deadline) -> None:
+        link, had_tasks = self.lease.link, self._has_tasks()
+        if link and self._begun and not self.message.is_committing:
+            await self._begun.stop(waits_for_all=not link.can_discard)
+        # The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong.
+        await (self.lease.discard() if deadline.has_stopped or had_tasks else self.lease.release())
+
+    def _note(self, error: BaseException) -> None:
+        message, error = self.message, real_error(error)
+        state = sqlstate(error)
+        if message.claimed != "yes":
+            # The outcome stays not_started unless the database has refused this claim.
+            message.claim_error = error if isinstance(error, Exception) else None
+            name_the_fix(error)
+            if state == "2D000":
+                error = Unusable("the client commits each query by itself: do not give create_inbox an engine or adapter with autocommit")
+            if state and not state.startswith(("08", "53300", "57P")):
+                message.outcome = "failed"
+        elif state in ("2D000", "25P02"):
+            error = BoundaryViolation.ended() if state == "2D000" else BoundaryViolation.swallowed()
+        elif self._has_returned:
+            name_the_fix(error, PROOF_FIX)
+        message.error = error
+
+
+def _is_chainable(message: Message) -> bool:
+    """The server reads the whole query before it runs any of it. If its encoding lacked a character of the next key, the COMMIT
+    would fail too."""
+    return bool(message.key and is_plain(f"{message.key.source}{message.key.id}{message.record['messageId']}"))

@@ -1,0 +1,1 @@
+"""A record, how it gets its key, and what has happened to it."""

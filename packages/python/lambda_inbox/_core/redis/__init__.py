@@ -1,0 +1,1 @@
+"""once_on_redis, and the engine on Redis."""

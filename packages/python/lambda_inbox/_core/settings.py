@@ -1,0 +1,128 @@
+"""Reads a function's options and variables at its start. An option wins over its variable."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from typing import Any
+
+from .ground.log import Log, log_of
+from .key.key import check_consumer
+from .record.reading import reading_of
+
+READING_OPTIONS = ("key", "attribute", "unwrap", "may_differ", "handles_s3_test_events", "partition_order")
+OPTIONS = ("mismatch", "concurrency", "failure_log", "retry_pause_max_seconds", "sqs", "logger")
+
+PREFIX = "LAMBDA_INBOX_"
+VARIABLES = ("SCHEMA", "PARK_AFTER_S", "OVERTAKE", "MISMATCH_POLICY", "FAILURE_LOG", "CLAIM_WAIT_MS")
+
+# SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit, in seconds.
+PAUSE_MAX = 11 * 3600
+
+SWITCH = {"on": True, "true": True, "yes": True, "1": True, "off": False, "false": False, "no": False, "0": False}
+
+# The variables that need no more warning. The project's own test scripts read the first.
+_named = {"NODE_MODULES"}
+
+
+class Settings:
+    """`is_short` for create_inbox, which runs the transaction itself."""
+
+    def __init__(self, consumer: str, options: dict[str, Any], is_short: bool):
+        known = [*READING_OPTIONS, *(["schema", "json", "sns"] if is_short else []), *OPTIONS]
+        self._read_shared("create_inbox" if is_short else "exactly_once", consumer, options, known)
+        # exactly_once has always started with any value of these.
+        if is_short:
+            _check_schema_name()
+            _whole(f"{PREFIX}PARK_AFTER_S", _variable("PARK_AFTER_S") or 0, 0, 10**18 - 1)
+            _switch("OVERTAKE")
+            _whole(f"{PREFIX}RETRY_PAUSE_MAX_S", _variable("RETRY_PAUSE_MAX_S") or 0, 0, PAUSE_MAX)
+        self.concurrency = _whole("concurrency", options.get("concurrency", 1), 1, 10_000)
+        self.has_failure_log = bool(_switch("FAILURE_LOG") if options.get("failure_log") is None else options["failure_log"])
+        self.claim_wait_ms = _whole(f"{PREFIX}CLAIM_WAIT_MS", _variable("CLAIM_WAIT_MS") or 250, 0, 900_000)
+        sends = _switch("SEND_OUTBOX")
+        self.sends_outbox = sends is not False
+        self.senders = {name: options[name] for name in ("sqs", "sns") if options.get(name) is not None}
+        may_work = {
+            "RETRY_PAUSE_MAX_S": self.sqs is not None,
+            "SEND_OUTBOX": not sends or (is_short and bool(self.senders)),
+            "LAYOUT": _variable("LAYOUT").lower() == "keyed",
+            "OUTBOX_IDS": _variable("OUTBOX_IDS").lower() == "lasting",
+        }
+        warn_of_variables([*VARIABLES, *(name for name, works in may_work.items() if works)], self.log)
+
+    def _read_shared(self, form: str, consumer: str, options: dict[str, Any], known: list[str]) -> None:
+        """The settings that Postgres and DynamoDB share. `known` names the options of this form."""
+        check_consumer(consumer)
+        for name in options.keys() - known:
+            raise TypeError(f'{form} has no option "{name}"; it has {", ".join(known)}')
+        is_short = form != "exactly_once"
+        self.consumer, self.is_short, self.mismatch = consumer, is_short, mismatch_of(options.get("mismatch"))
+        reading = {name: options[name] for name in READING_OPTIONS if name in options}
+        self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text=is_short)
+        self.log = log_of(consumer, options.get("logger"), is_json=is_short)
+        self.has_logger = options.get("logger") is not None
+        self.logs_text = not is_short and options.get("logger") is None
+        self.sqs = options.get("sqs")
+        self.retry_pause_max_seconds = _pause_of(options.get("retry_pause_max_seconds"), self.sqs)
+
+    def check_concurrency(self, is_async: bool) -> None:
+        if self.concurrency > 1 and not is_async:
+            raise TypeError("concurrency above 1 needs an `async def` handler and an asynchronous client")
+
+
+def mismatch_of(option: object) -> str | None:
+    """None if the user has not chosen."""
+    policy = _variable("MISMATCH_POLICY").lower() or None if option is None else option
+    if policy not in (None, "report", "skip"):
+        raise ValueError(f"mismatch (or {PREFIX}MISMATCH_POLICY) must be report or skip")
+    return None if policy is None else str(policy)
+
+
+def mark_as_read(names: Iterable[str]) -> None:
+    """Keeps the warning from naming variables that another part of this package reads."""
+    _named.update(names)
+
+
+def warn_of_variables(working: Iterable[str], log: Log) -> None:
+    """Names each variable that has no effect, once in a process. `working` has names without LAMBDA_INBOX_."""
+    names = {name.removeprefix(PREFIX) for name in os.environ if name.startswith(PREFIX)}
+    if idle := sorted(filter(_variable, names - _named - set(working))):
+        _named.update(idle)
+        hint = " Pauses and sending need the option sqs." if {"RETRY_PAUSE_MAX_S", "SEND_OUTBOX"} & set(idle) else ""
+        log(
+            "warn",
+            f"these variables have no effect unless your own code reads them: {', '.join(PREFIX + name for name in idle)}.{hint} The "
+            'guide "Configuration" says which ones work in Python',
+        )
+
+
+def _check_schema_name() -> None:
+    if not re.fullmatch(r"(?!pg_)[A-Za-z_][A-Za-z0-9_$]{0,62}|", os.environ.get(f"{PREFIX}SCHEMA", "")):
+        raise ValueError(f"{PREFIX}SCHEMA must be up to 63 letters, digits, _ and $, and begin with neither a digit nor pg_")
+
+
+def _pause_of(option: object, sqs: object) -> int | None:
+    if option is not None and sqs is None:
+        raise TypeError('retry_pause_max_seconds needs the option sqs: give it boto3.client("sqs")')
+    seconds = _variable("RETRY_PAUSE_MAX_S") or None if option is None else option
+    name = f"retry_pause_max_seconds (or {PREFIX}RETRY_PAUSE_MAX_S)"
+    return None if seconds is None or sqs is None else _whole(name, seconds, 0, PAUSE_MAX)
+
+
+def _variable(name: str) -> str:
+    return os.environ.get(PREFIX + name, "").strip()
+
+
+def _switch(name: str) -> bool | None:
+    value = _variable(name).lower()
+    if value and value not in SWITCH:
+        raise ValueError(f"{PREFIX}{name} must be on or off")
+    return SWITCH.get(value)
+
+
+def _whole(name: str, value: object, least: int, most: int) -> int:
+    if not (re.fullmatch("[0-9]{1,18}", str(value)) and least <= int(str(value)) <= most):
+        raise ValueError(f"{name} must be a whole number, at least {least} and at most {most}")
+    return int(str(value))

@@ -1,0 +1,1 @@
+"""Reads the events of the six sources, their envelopes and their bodies."""
