@@ -3,7 +3,7 @@
 import signal
 import time
 
-from redis_support import Server, free_port, wait_until
+from support.redis_server import Server, free_port, wait_until
 
 from .history import Stored
 from .source import id_of

@@ -4,8 +4,7 @@ import json
 import random
 import uuid
 
-import events
-from support import record
+from support import events, record
 
 # The template's maxReceiveCount.
 RECEIVES_MAX = 21

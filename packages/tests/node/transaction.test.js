@@ -1,6 +1,6 @@
 'use strict';
 
-// Handlers and setups that only Node's clients allow. test_node_transactions.py runs this file.
+// Handlers and setups that only Node's clients allow. test_transactions.py runs this file.
 
 const assert = require('node:assert/strict');
 const { AsyncLocalStorage } = require('node:async_hooks');

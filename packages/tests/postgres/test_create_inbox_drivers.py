@@ -1,0 +1,131 @@
+"""The short form on the plain drivers, which send a COMMIT together with the next message's claim."""
+
+import time
+
+import psycopg
+from support import PgBouncer
+from support.create_inbox import SideBySide, for_each, message
+from support.wire import Wire
+
+
+def is_async(function):
+    return function.client != "psycopg"
+
+
+class PlainDrivers(SideBySide):
+    clients = (("node", "pg"), ("node", "postgres"), ("python", "psycopg"), ("python", "async psycopg"), ("python", "asyncpg"))
+
+    def wire(self, function):
+        wire = Wire(function.database.url)
+        self.addCleanup(wire.stop)
+        return wire
+
+    @for_each
+    def test_a_message_costs_one_round_trip_besides_those_of_its_handler(self, function):
+        wire = self.wire(function)
+        batches, trips = [[message() for _ in range(size)] for size in (10, 10, 30)], []
+        for batch in batches:
+            wire.trips.clear()
+            self.assert_back(function, batch, [], url=wire.url, pool=1)
+            trips.append([trip for trip in wire.trips if b"INSERT INTO effect" not in trip])
+        self.assert_booked(function, *(it for batch in batches for it in batch))
+        claims = [(b"BEGIN" in trip, b"COMMIT" in trip) for trip in trips[2] if b"claim_message" in trip]
+        self.assertEqual(claims, [(True, False)] + [(True, True)] * 29)
+        # The pool of asyncpg resets a connection that it gets back.
+        resets = function.client == "asyncpg"
+        self.assertEqual([len(it) - resets for it in trips[1:]], [11, 31], trips[1])
+
+    @for_each
+    def test_keys_are_looked_up_unless_new_messages_follow_new_messages(self, function):
+        wire, good = self.wire(function), [message(id=f"order-{number}") for number in range(9)]
+        copy, other, bad = message(id="order-0"), message(id="order-1", amount=2), message("fails", id="bad")
+        good[6]["attributes"]["ApproximateReceiveCount"] = "2"
+
+        def looks_up(batch, back=()):
+            wire.trips.clear()
+            self.assert_back(function, batch, back, url=wire.url, options={"key": "/id"})
+            return b"look_up" in next(trip for trip in wire.trips if b"look_up" in trip or b"claim_message" in trip)
+
+        self.assertTrue(looks_up(good[:2]))
+        self.assertFalse(looks_up([copy, good[2], other], [other]))
+        self.assertEqual(function.report(other)["outcome"], "mismatch")
+        self.assertTrue(looks_up([good[3]]))
+        self.assertFalse(looks_up([good[4], bad], [bad]))
+        self.assertTrue(looks_up([good[5]]))
+        self.assertTrue(looks_up([good[6]]))
+        function.end_sessions()
+        self.assertFalse(looks_up([good[7]]))
+        time.sleep(5.1)
+        self.assertTrue(looks_up([good[8]]))
+        good.append(message(None, "a", id="in a group"))
+        self.assertTrue(looks_up([good[9]]))
+        self.assert_booked(function, *good)
+
+    @for_each(only=lambda function: function.client in ("pg", "psycopg"))
+    def test_an_outage_between_two_batches_fails_the_invocation(self, function):
+        wire = self.wire(function)
+        self.assert_back(function, [message()], [], url=wire.url)
+        wire.stop()
+        function.end_sessions()
+        self.assertIn("cannot use its database", str(function.invoke({"Records": [message(), message()]}, url=wire.url)))
+
+    @for_each
+    def test_a_message_whose_commit_gets_no_answer_is_booked_once(self, function):
+        wire = self.wire(function)
+        batches = [[message()], [message() for _ in range(3)]]
+        for batch in batches:
+            wire.loses_answer_to = b"COMMIT"
+            self.assert_back(function, batch, [], url=wire.url)
+            self.assertIsNone(wire.loses_answer_to)
+        self.assert_booked(function, *batches[0], *batches[1])
+
+    @for_each
+    def test_a_next_key_that_is_busy_harms_no_other(self, function):
+        first, held, last = message(), message(), message()
+        with psycopg.connect(function.database.url) as other:
+            other.execute("SELECT lambda_inbox.claim('payments', %s)", [held["messageId"]])
+            self.assert_back(function, [first, held, last], [held])
+            other.rollback()
+        self.assert_booked(function, first, last)
+        self.assertEqual((function.report(held)["outcome"], function.warnings()), ("busy", []))
+        self.assertNotIn("HAPPENS AGAIN", function.logged())
+        self.assert_back(function, [held], [])
+        self.assert_booked(function, first, held, last)
+
+    @for_each
+    def test_a_next_key_that_is_a_duplicate_harms_no_other(self, function):
+        first, second, last = message(), message(), message()
+        self.assert_back(function, [first, first, first, second, first, last, last], [])
+        self.assert_booked(function, first, second, last)
+
+    @for_each
+    def test_a_next_key_that_the_encoding_lacks_harms_no_other(self, function):
+        latin = self.start(function, self.new_database(encoding="LATIN1"))
+        batch = [message(id=id) for id in ("a", "\u20ac", "b", "\xe4", "c", "'; COMMIT; --\\", "%s $1 :name")]
+        for _ in range(2):
+            self.assert_back(latin, batch, [batch[1]], options={"key": "/id"})
+            self.assert_booked(latin, batch[0], *batch[2:])
+
+    @for_each
+    def test_what_commits_of_a_group_is_a_prefix(self, function):
+        for does in "fails", "swallows an error", "breaks a deferred constraint":
+            function.forget()
+            a1, a2, a3, b1, b2 = message(None, "a"), message(does, "a"), message(None, "a"), message(None, "b"), message(None, "b")
+            self.assert_back(function, [a1, b1, a2, a3, b2], [a2, a3])
+            self.assert_booked(function, a1, b1, b2)
+            self.assertEqual(function.report(a3)["outcome"], "not_started")
+
+    @for_each(only=is_async)
+    def test_messages_run_at_once_if_the_concurrency_allows_it(self, function):
+        batch = [message("meets"), message("meets"), message("fails"), message(), message("swallows an error"), message()]
+        self.assert_back(function, batch, [batch[2], batch[4]], options={"concurrency": 2}, seconds=10)
+        self.assert_booked(function, batch[0], batch[1], batch[3], batch[5])
+
+    @for_each
+    def test_it_works_behind_pgbouncer(self, function):
+        pooler = PgBouncer(function.database)
+        self.addCleanup(pooler.stop)
+        good, bad = [message() for _ in range(12)], [message("fails"), message("swallows an error"), message("commits")]
+        for _ in range(2):
+            self.assert_back(function, good[:6] + bad + good[6:], bad, url=pooler.url)
+        self.assert_booked(function, *good)

@@ -1,0 +1,78 @@
+"""Runs the tests of the packages, and those of their releases. scripts/dev/test-packages first installs what they need."""
+
+import argparse
+import importlib.util
+import subprocess
+import sys
+import unittest
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parent
+ROOT = TESTS.parents[1]
+
+
+def all_files() -> list[str]:
+    # The files in guide/ are for pytest. Other tests run them.
+    ours = [file for file in TESTS.rglob("test_*.py") if not file.is_relative_to(TESTS / "guide")]
+    return sorted(str(file.relative_to(ROOT)) for file in [*ours, *ROOT.glob("released/*/packages/test_*.py")])
+
+
+def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
+    path = ROOT / file
+    if path.is_relative_to(TESTS):
+        return loader.loadTestsFromName(".".join(path.relative_to(TESTS).with_suffix("").parts))
+    # A release's folder, such as 0.1, cannot be part of a module's name.
+    sys.path.insert(0, str(path.parent))
+    spec = importlib.util.spec_from_file_location(file.removesuffix(".py"), path)
+    assert spec and spec.loader
+    module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return loader.loadTestsFromModule(module)
+
+
+def run_here(files: list[str], names: list[str], is_verbose: bool) -> bool:
+    loader = unittest.TestLoader()
+    loader.testNamePatterns = [f"*{name}*" for name in names] or None
+    suite = unittest.TestSuite(load(file, loader) for file in files)
+    if not suite.countTestCases():
+        sys.exit("no test was found")
+    return unittest.TextTestRunner(verbosity=1 + is_verbose, warnings="default").run(suite).wasSuccessful()
+
+
+def run_in_processes(files: list[str]) -> bool:
+    """The tests mostly wait for deadlines, so two files run at once. Each prints its output in one piece."""
+    failed = []
+    threads = ThreadPoolExecutor(2)
+    output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "errors": "replace"}
+    runs = {threads.submit(subprocess.run, [sys.executable, "-B", __file__, file], **output): file for file in files}
+    try:
+        for run in as_completed(runs):
+            print(f"-- {runs[run]}\n{run.result().stdout}", flush=True)
+            if run.result().returncode:
+                failed.append(runs[run])
+    finally:
+        # After Ctrl-C, no other file starts.
+        threads.shutdown(cancel_futures=True)
+    print(f"{len(files) - len(failed)} of {len(files)} files passed", *(f"FAILED: {file}" for file in failed), sep="\n")
+    return not failed
+
+
+def main() -> bool:
+    usage = 'make test-packages ARGS="[FILE ...] [-k NAME] [-v]" [CLIENT=knex]'
+    parser = argparse.ArgumentParser(prog="make test-packages", usage=usage, description=__doc__)
+    parser.add_argument("words", nargs="*", metavar="FILE", help="a part of a file's path, such as bulk, parking/ or released/")
+    parser.add_argument("-k", dest="names", action="append", default=[], metavar="NAME", help="a part of the name of a test or class")
+    parser.add_argument("-v", dest="is_verbose", action="store_true", help="print each test's name")
+    given = parser.parse_intermixed_args()
+    files = [file for file in all_files() if any(word in file for word in given.words or [""])]
+    for word in given.words:
+        if not any(word in file for file in files):
+            parser.error(f"no file has '{word}' in its path; for a test's name, use -k {word}")
+    if len(files) == 1 or given.names or given.is_verbose:
+        return run_here(files, given.names, given.is_verbose)
+    return run_in_processes(files)
+
+
+if __name__ == "__main__":
+    sys.exit(0 if main() else 1)

@@ -1,0 +1,174 @@
+"""What the tests share: databases, and consumers in processes of their own."""
+
+import json
+import os
+import pathlib
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import uuid
+from urllib.parse import urlsplit
+
+import psycopg
+
+TESTS = pathlib.Path(__file__).resolve().parents[1]
+ROOT = TESTS.parents[1]
+SERVER = os.environ["DATABASE_URL"]
+# Where scripts/dev/test-packages installs what the clients need.
+MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
+
+
+def is_chosen(language, client):
+    """CLIENT=knex runs only the clients with this word in their name or language."""
+    return os.environ.get("CLIENT", "") in f"{language} {client}"
+
+
+class Database:
+    """A database of its own, with the inbox and one account. The inbox is new, or migrated from a dump."""
+
+    def __init__(self, dump=None, encoding=None):
+        self.name = f"packages_{uuid.uuid4().hex}"
+        with psycopg.connect(SERVER, autocommit=True) as server:
+            server.execute(f"CREATE DATABASE {self.name}" + (f" ENCODING {encoding} LOCALE 'C' TEMPLATE template0" if encoding else ""))
+        self.url = urlsplit(SERVER)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
+        self.connection = psycopg.connect(self.url, autocommit=True)
+        self.connection.execute(dump.read_text() + "RESET ALL" if dump else "CREATE SCHEMA lambda_inbox")
+        version = self.one("SELECT max(version) FROM lambda_inbox.migration") if dump else 0
+        for migration in sorted((ROOT / "migrations").glob("*.sql"))[version:]:
+            self.connection.execute(migration.read_text())
+        self.connection.execute("CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL)")
+        self.connection.execute("INSERT INTO account VALUES (1, 0)")
+
+    def one(self, sql):
+        return self.connection.execute(sql).fetchone()[0]
+
+    def drop(self):
+        self.connection.close()
+        with psycopg.connect(SERVER, autocommit=True) as server:
+            server.execute(f"DROP DATABASE {self.name} WITH (FORCE)")
+
+
+class Consumer:
+    """A process that takes events, as a function's environment does."""
+
+    def __init__(self, language, client, url, options=None, function=None, program="consumer", variables=None):
+        program = ["node", f"{program}.js"] if language == "node" else [sys.executable, f"{program}.py"]
+        self.log = tempfile.TemporaryFile("w+")  # noqa: SIM115 - stop() closes it
+        variables = os.environ | (variables or {}) | ({"AWS_LAMBDA_FUNCTION_NAME": function} if function else {})
+        self.process = subprocess.Popen(
+            [*program, client, json.dumps(options or {})],
+            cwd=TESTS / language,
+            env=variables | {"DATABASE_URL": url, "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python")},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self.log,
+            text=True,
+        )
+
+    def deliver(self, records, seconds=30):
+        """Returns the ids that go back to the queue, or None if the process has died."""
+        answer = self.invoke({"Records": records}, seconds)
+        return answer and [failure["itemIdentifier"] for failure in answer["batchItemFailures"]]
+
+    def invoke(self, event, seconds=30):
+        """Returns the response, or None if the process has died."""
+        try:
+            self.process.stdin.write(json.dumps({"event": event, "seconds": seconds}) + "\n")
+            self.process.stdin.flush()
+        except BrokenPipeError:
+            return None
+        answer = self.process.stdout.readline()
+        # A client may print something too.
+        while answer and not answer.startswith(('{"batchItemFailures', '{"error')):
+            answer = self.process.stdout.readline()
+        return json.loads(answer) if answer else None
+
+    def logged(self):
+        self.log.seek(0)
+        return self.log.read()
+
+    def stop(self):
+        self.process.kill()
+        self.process.communicate()
+        self.log.close()
+
+
+def record(body="", group=None, attributes=None, receives=1):
+    return {
+        "messageId": str(uuid.uuid4()),
+        "body": body,
+        "eventSourceARN": "arn:aws:sqs:eu-central-1:123456789012:payments" + (".fifo" if group else ""),
+        "attributes": {"SentTimestamp": str(round(1000 * time.time())), "ApproximateReceiveCount": str(receives)}
+        | ({"MessageGroupId": group} if group else {}),
+        "messageAttributes": {
+            name: {"dataType": "String", "stringValue": value} for name, value in (attributes or {}).items()
+        },
+    }
+
+
+def conformance(*topics):
+    return [case for topic in topics for case in json.loads((ROOT / f"tests/conformance/{topic}.json").read_bytes())]
+
+
+def sqs_cases(language):
+    """The cases of SQS whose keys a package finds, by their attribute: the name, the records, the keys, and the ids of poison."""
+    gaps = {gap.get("case") for gap in json.loads((ROOT / f"tests/conformance/gaps/{language}.json").read_bytes())}
+    found = {}
+    for case in conformance("sqs", "attribute", "stamp_and_outbox", "weak_ids"):
+        settings = case.get("settings", {})
+        if "records" in case and settings.keys() <= {"attribute"} and case["name"] not in gaps:
+            records, expected = case["event"]["Records"], case["records"]
+            keys = {tuple(it["key"]) for it in expected if "key" in it}
+            poison = [record["messageId"] for record, it in zip(records, expected) if "poison" in it]
+            found.setdefault(settings.get("attribute"), []).append((case["name"], [{"body": ""} | it for it in records], keys, poison))
+    return found
+
+
+class PgBouncer:
+    """A pooler in transaction mode, with fewer connections to the server than clients may open."""
+
+    def __init__(self, database):
+        with socket.socket() as free:
+            free.bind(("127.0.0.1", 0))
+            port = free.getsockname()[1]
+        server = urlsplit(database.url)
+        self.folder = pathlib.Path(tempfile.mkdtemp())
+        password = f" password={server.password}" if server.password else ""
+        (self.folder / "users").write_text(f'"{server.username}" ""\n')
+        (self.folder / "pgbouncer.ini").write_text(
+            f"""
+            [databases]
+            {database.name} = host={server.hostname} port={server.port or 5432} user={server.username}{password}
+            [pgbouncer]
+            listen_addr = 127.0.0.1
+            listen_port = {port}
+            unix_socket_dir =
+            auth_type = trust
+            auth_file = {self.folder}/users
+            pool_mode = transaction
+            default_pool_size = 3
+            """
+        )
+        program = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin:/usr/local/bin:/opt/homebrew/bin")
+        user = []
+        if os.getuid() == 0:
+            # It refuses to run as root.
+            user = ["--user", "nobody"]
+            shutil.chown(self.folder, "nobody")
+        self.process = subprocess.Popen([program, "--quiet", *user, self.folder / "pgbouncer.ini"])
+        self.url = server._replace(netloc=f"{server.username}@127.0.0.1:{port}").geturl()
+        for _ in range(100):
+            try:
+                psycopg.connect(self.url).close()
+                return
+            except psycopg.OperationalError:
+                time.sleep(0.1)
+        raise TimeoutError("PgBouncer does not answer")
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.folder)

@@ -1,0 +1,81 @@
+"""One handler in both forms of the Python package, on a database of its own. It books the body's id, and fails for the id `bad`."""
+
+import io
+import json
+import logging
+import os
+import subprocess
+import sys
+import unittest
+from contextlib import ExitStack, redirect_stdout
+
+import psycopg
+
+from support import ROOT, TESTS
+from support.commands import PATHS
+
+sys.path.insert(0, str(ROOT / "packages/python"))
+from lambda_inbox import create_inbox, exactly_once
+from lambda_inbox.testing import create_database
+
+
+def book(body, tx, _record=None):
+    if body["id"] == "bad":
+        raise LookupError("the real error")
+    tx.execute("INSERT INTO booking VALUES (%(id)s)", body)
+
+
+def outcomes(results):
+    return [result.outcome + ", retried" * result.is_retried for result in results]
+
+
+class InNode(unittest.TestCase):
+    def passes(self, file):
+        ran = subprocess.run(["node", file], cwd=TESTS / "node", env=os.environ | PATHS, capture_output=True, text=True, timeout=120, check=False)
+        self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
+
+
+class Shop(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cleanups = ExitStack()
+        cls.addClassCleanup(cleanups.close)
+        cls.database = cleanups.enter_context(create_database())
+        cls.connection = cleanups.enter_context(psycopg.connect(cls.database.url, autocommit=True))
+        cls.connection.execute("CREATE TABLE booking (id text)")
+
+    def setUp(self):
+        self.cleanups, self.log = ExitStack(), io.StringIO()
+        self.addCleanup(self.cleanups.close)
+        self.cleanups.enter_context(redirect_stdout(self.log))
+        logger, to_log = logging.getLogger("lambda_inbox"), logging.StreamHandler(self.log)
+        logger.addHandler(to_log)
+        self.addCleanup(logger.removeHandler, to_log)
+        self.connection.execute("TRUNCATE booking, lambda_inbox.inbox")
+
+    def connect(self):
+        connection = psycopg.connect(self.database.url, autocommit=True)
+        self.addCleanup(connection.close)
+        return connection
+
+    def booked(self):
+        return [row["id"] for row in self.database.query("SELECT id FROM booking ORDER BY id")]
+
+
+class ShortForm(Shop):
+    def form(self, work, **options):
+        """Makes a function from `work(body, tx, record)`."""
+        return create_inbox("short", self.connect, **options).handler(lambda message, tx: work(message.body, tx, message.record))
+
+
+class ReleasedForm(Shop):
+    def form(self, work, **options):
+        connection = self.connect()
+
+        @exactly_once("released", connection.execute, **options)
+        def handler(record, claim):
+            with connection.transaction():
+                claim(connection)
+                work(json.loads(record["body"]), connection, record)
+
+        return handler

@@ -1,8 +1,0 @@
-"""Handlers and setups that only Node's clients allow."""
-
-import forms
-
-
-class Node(forms.InNode):
-    def test_the_transaction(self):
-        self.passes("transaction.test.js")

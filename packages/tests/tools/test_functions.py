@@ -1,0 +1,373 @@
+"""The handlers that migrate and prune, and the command `prune`, in Node and in Python."""
+
+import json
+import os
+import subprocess
+import sys
+import threading
+import unittest
+import uuid
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import psycopg
+from support import MODULES, ROOT, TESTS, Database, emulator
+
+ENVIRONMENT = {"PATH": os.environ["PATH"], "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}
+PRUNE = {"PRUNE_CONSUMERS": "payments", "RETENTION": "28d", "SOURCE_RETENTION": "18d"}
+NO_SERVER = "postgres://owner:hunter2@127.0.0.1:1/shop"
+PRUNE_LOCK = "SELECT pg_advisory_xact_lock(hashtextextended('lambda_inbox/prune/lambda_inbox', 0))"
+# What `inboxctl prune --function` sends if it is given no option.
+OF_INBOXCTL = {"retention": None, "retentions": {}, "failure_retention": None, "batch_rows": None, "force": None, "dry_run": False}
+LATEST = len(list((ROOT / "migrations").glob("*.sql")))
+
+
+class CloudFormation(HTTPServer):
+    """Takes the answers of a custom resource. It gives the statuses in `refusals` first."""
+
+    def __init__(self, *refusals):
+        self.answers, self.requests = [], []
+        statuses = list(refusals)
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_PUT(self):
+                self.server.answers.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+                self.server.requests.append((self.path, self.headers.get("Content-Type") or None))
+                self.send_response(statuses.pop(0) if statuses else 200)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        super().__init__(("127.0.0.1", 0), Handler)
+        threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
+
+    def request(self, kind, **more):
+        url = f"http://127.0.0.1:{self.server_port}/a%3Ab%7Cc?Signature=s%2Bg"
+        return {"RequestType": kind, "ResponseURL": url, "StackId": "s", "RequestId": "r", "LogicalResourceId": "Tables", **more}
+
+    def stop(self):
+        self.shutdown()
+        self.server_close()
+
+
+class Functions:
+    """All tests of a language share one database, and one process that runs the handlers."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.database = Database()
+        cls.addClassCleanup(cls.database.drop)
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        cls.process = subprocess.Popen(cls.PROGRAM, cwd=TESTS, env=ENVIRONMENT, text=True, **pipes)
+        cls.addClassCleanup(cls.process.communicate)
+        cls.addClassCleanup(cls.process.kill)
+
+    def setUp(self):
+        self.execute = self.database.connection.execute
+        self.execute("DELETE FROM lambda_inbox.inbox; DELETE FROM lambda_inbox.inbox_failure; DELETE FROM lambda_inbox.outbox")
+        self.schema = f"Own_{uuid.uuid4().hex}"
+
+    def invoke(self, handler, event, options=None, seconds=60, environment=None, **variables):
+        """Returns the answer, or the error's text. `variables` get the prefix LAMBDA_INBOX_."""
+        variables = {f"LAMBDA_INBOX_{name}": value for name, value in variables.items()}
+        variables |= {"DATABASE_URL": self.database.url, "AWS_LAMBDA_FUNCTION_NAME": "nightly"} | (environment or {})
+        request = {"handler": handler, "options": options or {}, "variables": variables, "event": event, "seconds": seconds}
+        print(json.dumps(request), file=self.process.stdin, flush=True)
+        self.log = ""
+        for line in self.process.stdout:
+            if line.startswith('{"result"'):
+                (result,) = json.loads(line)["result"].values()
+                return result
+            self.log += line
+        raise AssertionError(f"the process has ended: {self.log}")
+
+    def migrate(self, event=None, **more):
+        return self.invoke("migrate", event, **{"SCHEMA": self.schema} | more)
+
+    def prune(self, event=None, **more):
+        return self.invoke("prune", event, **PRUNE | more)
+
+    def command(self, line, **variables):
+        variables = ENVIRONMENT | {"DATABASE_URL": self.database.url} | variables
+        ran = subprocess.run([*self.COMMAND, "prune", *line.split()], cwd=TESTS, env=variables, capture_output=True, text=True, check=False)
+        return ran.returncode, ran.stdout + ran.stderr
+
+    def metrics(self):
+        """What CloudWatch would take from the last invocation's log."""
+        found = {}
+        for line in (json.loads(it) for it in self.log.splitlines() if '"_aws"' in it):
+            (directive,) = line["_aws"]["CloudWatchMetrics"]
+            self.assertEqual((directive["Namespace"], directive["Dimensions"]), ("lambda-inbox", [["function_name"]]))
+            self.assertEqual(line["function_name"], "nightly")
+            found |= {it["Name"].removeprefix("lambda_inbox."): line[it["Name"]] for it in directive["Metrics"]}
+        return found
+
+    def cloud_formation(self, *refusals):
+        server = CloudFormation(*refusals)
+        self.addCleanup(server.stop)
+        return server
+
+    def hold(self, sql):
+        """Runs `sql` in a transaction that stays open until the test ends."""
+        other = psycopg.connect(self.database.url)
+        self.addCleanup(other.close)
+        other.execute(sql)
+
+    def has_table(self, name):
+        return self.database.one(f"SELECT to_regclass('{name}') IS NOT NULL")
+
+    def add_keys(self, consumer, age, count=1):
+        self.execute(
+            """INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint, processed_at)
+            SELECT %s, 'queue', %s || ' ' || n, '', now() - %s::interval FROM generate_series(1, %s) AS n""",
+            [consumer, age, age, count],
+        )
+
+    def keys(self):
+        return [key for (key,) in self.execute("SELECT consumer || ' ' || message_id FROM lambda_inbox.inbox ORDER BY 1")]
+
+    def publish(self, arn, count=1, group=None):
+        sql = "SELECT lambda_inbox.publish(%s, n::text, '{}', %s) FROM generate_series(1, %s) AS n"
+        self.execute(sql, [arn, group, count])
+
+    def test_on_citus_it_warns_unless_the_users_sql_has_the_script(self):
+        self.execute((ROOT / "tests/citus/stand_in.sql").read_text())
+        self.addCleanup(self.execute, "DROP TABLE pg_dist_partition")
+        self.assertIn("citus_two_phase.sql", self.migrate()["warning"])
+        self.assertIn("citus_two_phase.sql", self.log)
+        variables = ENVIRONMENT | {"LAMBDA_INBOX_SCHEMA": self.schema}
+        script = subprocess.check_output([*self.COMMAND, "migrate", "--print-citus"], cwd=TESTS, env=variables, text=True)
+        self.assertIsNone(self.migrate({"sql": script}).get("warning"))
+        self.assertNotIn("Citus", self.log)
+
+    def test_a_plain_invocation_migrates_and_then_runs_the_users_scripts(self):
+        table = f'"{self.schema}".own'
+        options = {"sql": f"CREATE TABLE IF NOT EXISTS {table} AS SELECT '100% ?' AS id; SELECT FROM \"{self.schema}\".inbox"}
+        as_in_rust = {"schema": self.schema, "before": 0, "after": LATEST, "layout": "keyed", "partitions_created": [], "roles": []}
+        self.assertEqual(self.migrate(options=options), as_in_rust)
+        again = self.migrate({"sql": f"UPDATE {table} SET id = id || '!'"}, options=options)
+        self.assertEqual((again["before"], self.database.one(f"SELECT id FROM {table}")), (LATEST, "100% ?!"))
+
+    def test_a_script_that_fails_leaves_nothing_and_fails_the_invocation(self):
+        error = self.migrate({"sql": "CREATE TABLE half (); SELECT 1 / 0"})
+        self.assertIn("your own SQL failed: division by zero", error)
+        self.assertEqual((self.has_table("half"), self.has_table(f'"{self.schema}".inbox')), (False, True))
+
+    def test_a_script_from_windows_runs_and_does_not_wait_long_for_a_lock(self):
+        table = f'"{self.schema}".own'
+        answer = self.migrate({"sql": f"\ufeffBEGIN;\r\nCREATE TABLE {table} AS SELECT current_setting('lock_timeout');\r\nCOMMIT;\r\n"})
+        self.assertIsInstance(answer, dict)
+        self.assertEqual(self.database.one(f"TABLE {table}"), "10s")
+
+    def test_a_named_role_can_claim_but_not_prune(self):
+        role = f"Packages_{uuid.uuid4().hex}"
+        self.assertEqual(self.migrate(CONSUMER_ROLES=f" {role}, ")["roles"], [role])
+        self.addCleanup(self.execute, f'RESET ROLE; DROP OWNED BY "{role}"; DROP ROLE "{role}"')
+        self.execute(f'SET ROLE "{role}"')
+        with self.database.connection.transaction(force_rollback=True):
+            self.assertTrue(self.database.one(f"""SELECT "{self.schema}".claim('payments', 'm-1', 'queue')"""))
+        with self.assertRaises(psycopg.errors.InsufficientPrivilege):
+            self.execute(f'DELETE FROM "{self.schema}".inbox')
+        self.assertIn("LAMBDA_INBOX_CONSUMER_ROLES", self.migrate(CONSUMER_ROLES="a'b"))
+
+    def test_cloud_formation_gets_success_under_one_id_and_a_delete_needs_no_database(self):
+        server = self.cloud_formation()
+        self.migrate(server.request("Create", ResourceProperties={"Sql": f'CREATE TABLE "{self.schema}".own ()'}))
+        self.migrate(server.request("Update", PhysicalResourceId="earlier"))
+        self.migrate(server.request("Delete", PhysicalResourceId="earlier"), environment={"DATABASE_URL": ""})
+        data = {"Schema": self.schema, "VersionBefore": "0", "VersionAfter": str(LATEST)}
+        created = {"Status": "SUCCESS", "Reason": "done", "PhysicalResourceId": "lambda-inbox-tables", "Data": data}
+        self.assertEqual(server.answers[0], created | {"StackId": "s", "RequestId": "r", "LogicalResourceId": "Tables"})
+        self.assertEqual([(it["Status"], it["PhysicalResourceId"]) for it in server.answers[1:]], [("SUCCESS", "earlier")] * 2)
+        self.assertEqual(server.requests[0], ("/a%3Ab%7Cc?Signature=s%2Bg", None))
+        self.assertTrue(self.has_table(f'"{self.schema}".own'))
+
+    def test_cloud_formation_gets_each_failure_with_its_reason(self):
+        server = self.cloud_formation()
+        long_error = "DO $$ BEGIN RAISE '%', repeat('é', 5000); END $$"
+        for reason, event, more in [
+            ("no connection to the database", server.request("Create"), {"environment": {"DATABASE_URL": NO_SERVER}}),
+            ("DATABASE_URL is not set", server.request("Create"), {"environment": {"DATABASE_URL": ""}}),
+            ("LAMBDA_INBOX_SCHEMA", server.request("Create"), {"SCHEMA": "my-schema"}),
+            ("RequestType is none of", server.request("Rename"), {}),
+            ("sql must be", server.request("Update", ResourceProperties={"Sql": ["SELECT"]}), {}),
+            ("your own SQL failed", server.request("Update", ResourceProperties={"Sql": long_error}), {}),
+            ("time ran out", server.request("Update", ResourceProperties={"Sql": "SELECT pg_sleep(600)"}), {"seconds": 2.2}),
+        ]:
+            with self.subTest(reason):
+                self.assertIsNone(self.migrate(event, **more))
+                answer = server.answers.pop()
+                self.assertEqual(answer["Status"], "FAILED")
+                self.assertIn(reason, answer["Reason"])
+                self.assertLessEqual(len(answer["Reason"]), 900)
+                self.assertNotIn("hunter2", answer["Reason"] + self.log)
+
+    def test_an_answer_is_repeated_if_the_server_fails_but_not_if_it_refuses(self):
+        server = self.cloud_formation(503, 403)
+        self.assertEqual(self.migrate(server.request("Delete")), "127.0.0.1 answered with status 403")
+        self.assertEqual(len(server.answers), 2)
+        self.assertEqual(self.migrate(server.request("Delete", ResponseURL="ftp://127.0.0.1/")), "ResponseURL is not an HTTPS URL")
+
+    def test_a_prune_deletes_only_its_consumers_keys_and_only_after_the_grace(self):
+        self.add_keys("payments", "28 days 13 hours", 2500)
+        self.add_keys("payments", "28 days 11 hours")
+        self.add_keys("orders", "90 days")
+        answer = self.prune({"source": "aws.events", "detail-type": "Scheduled Event"})
+        self.assertEqual(self.keys(), ["orders 90 days 1", "payments 28 days 11 hours 1"])
+        self.assertEqual(round(answer.pop("oldest_seconds") / 3600), 28 * 24 + 11)
+        outbox = {"sent": 0, "parked": 0, "oldest_seconds": 0}
+        self.assertEqual(answer, {"rows": 2500, "finished": True, "stopped": None, "dry_run": False, "warnings": [], "outbox": outbox})
+        metrics = self.metrics()
+        self.assertEqual((metrics["prune.rows"], metrics["prune.finished"], round(metrics["prune.oldest_key"] / 3600)), (2500, 1, 683))
+        of_rust = (ROOT / "crates/lambda-inbox-functions/src/metrics.rs").read_text().split('"lambda_inbox.')[1:]
+        self.assertEqual(set(metrics), {it.partition('"')[0] for it in of_rust})
+
+    def test_the_rows_of_inbox_parked_keep_their_keys_and_become_metrics(self):
+        self.add_keys("payments", "90 days", 4)
+        self.addCleanup(self.execute, "DELETE FROM lambda_inbox.inbox_parked")
+        self.execute(
+            """INSERT INTO lambda_inbox.inbox_parked (id, consumer, status, source, key, reason, failures, first_failed_at, record)
+            SELECT gen_random_uuid(), consumer, status, 'kafka:orders', '90 days ' || n, '', 1, now() - n * interval '1 hour', ''
+            FROM (VALUES ('payments', 'parked', 3), ('payments', 'due', 2), ('orders', 'failing', 4)) AS rows (consumer, status, n)"""
+        )
+        self.prune()
+        self.assertEqual(self.keys(), ["payments 90 days 2", "payments 90 days 3"])
+        self.assertEqual((self.metrics()["prune.parked_records"], round(self.metrics()["prune.oldest_waiting_record"] / 3600)), (1, 2))
+
+    def test_old_failures_and_sent_messages_go_by_their_own_retentions(self):
+        for consumer in "payments", "orders":
+            self.execute("SELECT lambda_inbox.log_failure(%s, 'q', 'k', 'm', 'failed', NULL, 'why', 1)", [consumer])
+        self.execute("UPDATE lambda_inbox.inbox_failure SET failed_at = now() - interval '29 days'")
+        self.publish("arn:aws:sqs:eu-central-1:123456789012:next", 2)
+        self.execute("UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now() - interval '6 days' WHERE body = '1'")
+        self.assertEqual(self.prune()["rows"], 0)
+        self.assertEqual(self.prune(FAILURE_RETENTION="28d", OUTBOX_RETENTION="5d")["rows"], 2)
+        self.assertEqual(self.database.one("SELECT array_agg(consumer) FROM lambda_inbox.inbox_failure"), ["orders"])
+        self.assertEqual(self.database.one("SELECT array_agg(body) FROM lambda_inbox.outbox"), ["2"])
+
+    def test_options_win_over_variables(self):
+        for consumer, age in ("payments", "41 days"), ("orders", "41 days"), ("orders", "39 days"):
+            self.add_keys(consumer, age)
+        self.prune(options={"consumers": ["orders"], "retention": "39d 24h", "source_retention": "30d"}, SOURCE_RETENTION="50d")
+        self.assertEqual(self.keys(), ["orders 39 days 1", "payments 41 days 1"])
+
+    def test_wrong_settings_delete_nothing_and_name_the_fix(self):
+        self.add_keys("payments", "90 days")
+        for expected, variables in [
+            *((f"LAMBDA_INBOX_{name}) is not set", {name: ""}) for name in PRUNE),
+            ("names no consumer", {"PRUNE_CONSUMERS": ","}),
+            ("LAMBDA_INBOX_RETENTION) must be a text such as 14d", {"RETENTION": "28"}),
+            ("keep keys for 18 days or more", {"RETENTION": "17d"}),
+            ("LAMBDA_INBOX_RETENTION_PER_CONSUMER works only in the prune for Rust", {"RETENTION_PER_CONSUMER": "payments=100d"}),
+            ("LAMBDA_INBOX_PUBLISH_TO) must name each queue or topic by its ARN", {"PUBLISH_TO": "next"}),
+            ("run the migrations", {"SCHEMA": self.schema}),
+        ]:
+            with self.subTest(expected):
+                self.assertIn(expected, self.prune(**variables))
+                self.assertEqual((len(self.keys()), self.metrics().get("prune.finished")), (1, None))
+
+    def test_a_dry_run_only_counts(self):
+        self.add_keys("payments", "90 days", 3)
+        for event in {"dry_run": True}, OF_INBOXCTL | {"dry_run": True}, {"dry_run": True, "relay": {}}:
+            answer = self.prune(event)
+            self.assertEqual((answer["rows"], answer["dry_run"], len(self.keys()), self.metrics()), (3, True, 3, {}))
+
+    def test_an_event_that_asks_for_something_else_deletes_nothing(self):
+        self.add_keys("payments", "90 days")
+        for name, value in {"retention": "100d", "consumers": ["orders"], "retentions": {"payments": "100d"}, "dry-run": True}.items():
+            self.assertIn(f'nothing was pruned, because this prune takes no "{name}"', self.prune(OF_INBOXCTL | {name: value}))
+        self.assertEqual(self.prune(OF_INBOXCTL)["rows"], 1)
+
+    def test_a_consumer_without_keys_is_named_if_others_have_some(self):
+        self.assertEqual(self.prune()["warnings"], [])
+        self.add_keys("Payments", "1 day")
+        (warning,) = self.prune()["warnings"]
+        self.assertIn("there are no keys of payments, but there are keys of Payments", warning)
+        self.assertIn(warning, self.log)
+
+    def test_keys_in_the_time_ordered_table_keep_the_prune_from_finishing(self):
+        self.execute("CREATE TABLE lambda_inbox.inbox_by_time AS SELECT 'payments' AS consumer, now() AS sent_at")
+        self.addCleanup(self.execute, "DROP TABLE lambda_inbox.inbox_by_time")
+        self.assertIn("inbox_by_time", self.prune()["warnings"][0])
+        self.assertEqual(self.metrics()["prune.finished"], 0)
+
+    def test_the_outbox_is_sent_in_order_and_only_to_the_named_destinations(self):
+        fifo, plain, behind_topic, foreign = emulator.Queue(is_fifo=True), emulator.Queue(), emulator.Queue(), emulator.Queue()
+        topic, missing = emulator.topic(behind_topic, is_raw=True), f"{plain.arn}-missing"
+        self.publish(fifo.arn, 12, "group")
+        for arn, count in (missing, 11), (plain.arn, 101), (topic, 1), (foreign.arn, 1):
+            self.publish(arn, count)
+        self.add_keys("payments", "90 days")
+        answer = self.prune({"relay": {}}, environment=emulator.variables(), PUBLISH_TO=f"{missing},{fifo.arn}, {plain.arn},{topic}")
+        self.assertEqual((list(answer), answer["outbox"]["sent"], len(self.keys())), (["outbox"], 114, 1))
+        self.assertEqual([it["body"] for it in fifo.drain()], [str(n) for n in range(1, 13)])
+        self.assertEqual((plain.attribute("ApproximateNumberOfMessages"), len(behind_topic.drain())), ("101", 1))
+        left = self.execute("SELECT DISTINCT destination, error IS NOT NULL FROM lambda_inbox.outbox WHERE done_at IS NULL")
+        self.assertEqual(dict(left.fetchall()), {missing: True, foreign.arn: False})
+        self.assertEqual((self.metrics()["outbox.sent"], self.metrics()["outbox.oldest"] > 0), (114, True))
+
+    def test_messages_that_nobody_sends_are_reported_with_the_variable(self):
+        self.prune()
+        self.assertNotIn("WARN", self.log)
+        self.publish("arn:aws:sqs:eu-central-1:123456789012:next")
+        self.prune()
+        self.assertIn("LAMBDA_INBOX_PUBLISH_TO", self.log)
+        self.assertGreater(self.metrics()["outbox.oldest"], 0)
+
+    def test_the_outbox_is_sent_although_the_prune_fails(self):
+        queue = emulator.Queue()
+        self.publish(queue.arn)
+        self.assertIn("the prune failed", self.prune(environment=emulator.variables(), PUBLISH_TO=queue.arn, RETENTION="1d"))
+        self.assertEqual((len(queue.drain()), self.metrics()["outbox.sent"]), (1, 1))
+
+    def test_a_failure_of_the_outbox_is_raised_after_the_prune_has_reported(self):
+        self.execute("ALTER FUNCTION lambda_inbox.outbox_backlog RENAME TO away")
+        self.addCleanup(self.execute, "ALTER FUNCTION lambda_inbox.away RENAME TO outbox_backlog")
+        self.add_keys("payments", "90 days")
+        self.assertRegex(self.prune(), "^the outbox was not sent")
+        self.assertEqual(self.metrics()["prune.rows"], 1)
+
+    def test_a_backlog_stops_at_the_deadline_and_leaves_time_for_the_outbox(self):
+        self.execute(
+            """CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.1); RETURN NULL; END';
+            CREATE TRIGGER slow AFTER DELETE ON lambda_inbox.inbox EXECUTE FUNCTION public.slow()"""
+        )
+        self.addCleanup(self.execute, "DROP FUNCTION slow CASCADE")
+        self.add_keys("payments", "90 days", 20_000)
+        answer = self.prune(seconds=5)
+        self.assertEqual((answer["stopped"], answer["rows"]), ("deadline", 20_000 - len(self.keys())))
+        self.assertEqual((self.metrics()["prune.finished"], self.metrics()["outbox.oldest"]), (0, 0))
+
+    def test_a_prune_gives_way_to_another(self):
+        self.add_keys("payments", "90 days")
+        self.hold(PRUNE_LOCK)
+        answer = self.prune(seconds=10)
+        self.assertEqual((answer["finished"], answer["stopped"], len(self.keys())), (False, "another_runner", 1))
+
+    def test_the_command_counts_prunes_and_refuses(self):
+        for consumer in "payments", "orders", "mail":
+            self.add_keys(consumer, "90 days")
+        line = "--consumer payments --consumer orders --source-retention 18d"
+        self.assertEqual(self.command(f"{line} --dry-run", LAMBDA_INBOX_RETENTION="28d"), (0, "2 rows can be deleted.\n"))
+        for arguments, code, expected in (line, 2, "--retention (or LAMBDA_INBOX_RETENTION) is not set"), (f"{line} --retention 1d", 3, "18 days"):
+            found, output = self.command(arguments)
+            self.assertEqual((found, expected in output), (code, True), output)
+        found, output = self.command(f"{line} --retention 28d")
+        self.assertEqual((found, output.splitlines()[0], self.keys()), (0, "2 rows deleted.", ["mail 90 days 1"]))
+
+
+class Node(Functions, unittest.TestCase):
+    PROGRAM = ("node", "node/operations.js")
+    COMMAND = ("node", ROOT / "packages/node/cli/main.js")
+
+    def test_the_package_has_the_script_for_a_consumers_role(self):
+        script = (ROOT / "crates/lambda-inbox-store/roles/consumer.sql").read_text()
+        copy = ROOT / "packages/node/functions/consumer-role.json"
+        if os.environ.get("REWRITE_SCRIPT"):
+            copy.write_text(f"{json.dumps(script)}\n")
+        self.assertEqual(json.loads(copy.read_text()), script, "run this test with REWRITE_SCRIPT=1")
+
+
+class Python(Functions, unittest.TestCase):
+    PROGRAM = (sys.executable, "python/operations.py")
+    COMMAND = (sys.executable, "-m", "lambda_inbox")

@@ -1,0 +1,161 @@
+"""`migrate` of both packages with each driver, and its script in psql. Each way goes on from any other."""
+
+import functools
+import os
+import shutil
+import subprocess
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+from postgres.test_exactly_once_clients import NODE, PYTHON
+from support import ROOT, Consumer, Database, PgBouncer, record
+from support.commands import DRIVERS, command
+
+FILES = sorted((ROOT / "migrations").glob("*.sql"))
+LATEST = len(FILES)
+WAYS = [*DRIVERS, "inboxctl"]
+SHAPE = """
+    SELECT array_agg(part ORDER BY part) FROM (
+        SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'lambda_inbox'::regnamespace
+        UNION ALL SELECT indexdef FROM pg_indexes WHERE schemaname = 'lambda_inbox'
+        UNION ALL SELECT pg_get_triggerdef(oid) FROM pg_trigger
+        UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = 'lambda_inbox'::regnamespace
+        UNION ALL SELECT version || description FROM lambda_inbox.migration
+    ) AS parts (part)"""
+
+
+def migrate(way, url, **variables):
+    return command(way, "migrate", *["--yes"] * (way == "inboxctl"), DATABASE_URL=url, **variables)
+
+
+class Migrate(unittest.TestCase):
+    def database(self, sql=""):
+        database = Database()
+        self.addCleanup(database.drop)
+        database.connection.execute(f"DROP SCHEMA lambda_inbox CASCADE; {sql}; RESET ALL")
+        return database
+
+    def says(self, ran, text, code=0):
+        self.assertIn(text, ran.stdout + ran.stderr)
+        self.assertEqual(ran.returncode, code, ran.stderr)
+
+    def test_from_any_earlier_state_each_driver_makes_the_tables_that_inboxctl_makes(self):
+        dumps = (ROOT / "crates/lambda-inbox/tests/formats").glob("*.sql")
+        by_hand = "CREATE SCHEMA lambda_inbox;" + "".join(file.read_text() for file in FILES[:4])
+        for version, sql in [(0, ""), (4, by_hand), *((dump.stem.split("-")[0], dump.read_text()) for dump in dumps)]:
+            shapes = set()
+            for way, next_way in zip(WAYS, [*WAYS[1:], WAYS[0]]):
+                with self.subTest(way, version=version):
+                    database = self.database(sql)
+                    self.says(migrate(way, database.url), f"went from version {version} to {LATEST}.")
+                    shapes.add(tuple(database.one(SHAPE)))
+                    self.says(migrate(next_way, database.url), f"were up to date: version {LATEST}.")
+            self.assertEqual(len(shapes), 1)
+
+    def test_all_print_the_same_script_for_any_schema(self):
+        for schema in "", "A$$b$1", "lambda_inbox_2":
+            printed = {command(way, "migrate", "--print", LAMBDA_INBOX_SCHEMA=schema).stdout for way in ("pg", "psycopg", "inboxctl")}
+            self.assertEqual(len(printed), 1, schema)
+            database = self.database()
+            database.connection.execute(printed.pop())
+            self.says(migrate("inboxctl", database.url, LAMBDA_INBOX_SCHEMA=schema), "up to date")
+
+    def test_on_citus_each_way_names_the_script_until_somebody_has_run_it(self):
+        database, schema = self.database((ROOT / "tests/citus/stand_in.sql").read_text()), {"LAMBDA_INBOX_SCHEMA": "A$$b$1"}
+        for way in WAYS:
+            self.says(migrate(way, database.url, **schema), "citus_two_phase.sql")
+        notices = []
+        database.connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+        for option in "--print", "--print-statement":
+            notices.clear()
+            database.connection.execute(command("pg", "migrate", option, **schema).stdout)
+            self.assertIn("citus_two_phase.sql", "".join(notices))
+        [script] = {command(way, "migrate", "--print-citus", **schema).stdout for way in ("node", "python", "inboxctl")}
+        self.assertNotRegex(script, r"[%?]|:\w", "a migration tool would take it for a placeholder")
+        database.connection.execute(script)
+        for way in "pg", "psycopg":
+            self.assertEqual(migrate(way, database.url, **schema).stderr, "")
+
+    def test_psql_runs_the_script_twice(self):
+        database, script = self.database(), command("pg", "migrate", "--print").stdout
+        psql = shutil.which("psql") or f"{os.environ['POSTGRES_BIN']}/psql"
+        for before in 0, LATEST:
+            said = subprocess.check_output([psql, "-XqAt", "-v", "ON_ERROR_STOP=1", database.url], input=script, text=True)
+            self.assertEqual(said.split()[-1], f"{before}|{LATEST}")
+
+    def test_of_all_at_once_one_creates_the_tables_also_behind_a_pooler(self):
+        database = self.database()
+        database.connection.execute(f"ALTER DATABASE {database.name} SET default_transaction_isolation = serializable")
+        pooler = PgBouncer(database)
+        self.addCleanup(pooler.stop)
+        with ThreadPoolExecutor(len(DRIVERS)) as threads:
+            runs = list(threads.map(functools.partial(migrate, url=pooler.url), DRIVERS))
+        self.assertEqual([ran.stderr for ran in runs if ran.returncode], [])
+        self.assertEqual(sum("went from" in ran.stdout for ran in runs), 1)
+
+    def test_the_tables_of_a_later_release_stay_as_they_are(self):
+        database = self.database()
+        migrate("pg", database.url)
+        database.connection.execute("INSERT INTO lambda_inbox.migration VALUES (999, 'later'); DROP TABLE lambda_inbox.outbox")
+        for way in "pg", "psycopg":
+            self.says(migrate(way, database.url), "up to date: version 999")
+        self.assertIsNone(database.one("SELECT to_regclass('lambda_inbox.outbox')"))
+
+    def test_the_owner_can_go_on_after_an_administrator(self):
+        owned = "CREATE SCHEMA lambda_inbox AUTHORIZATION pg_monitor; SET ROLE pg_monitor;"
+        owned += "".join(file.read_text() for file in FILES[:5]) + "RESET ROLE;"
+        for way in WAYS:
+            with self.subTest(way):
+                database = self.database(owned)
+                as_owner = f"ALTER DATABASE {database.name} SET role = pg_monitor"
+                self.says(migrate(way, database.url), "went from version 5")
+                database.connection.execute(as_owner)
+                self.says(migrate(way, database.url), "up to date")
+
+                database.connection.execute("ALTER FUNCTION lambda_inbox.place_published OWNER TO CURRENT_USER")
+                self.says(migrate(way, database.url), "ALTER FUNCTION lambda_inbox.place_published() OWNER TO pg_monitor", 3)
+                database.connection.execute(f"ALTER DATABASE {database.name} RESET role")
+                self.says(migrate(way, database.url), "up to date")
+                database.connection.execute(as_owner)
+                self.says(migrate(way, database.url), "up to date")
+
+    def test_it_tries_again_if_a_table_is_locked(self):
+        database = self.database()
+        migrate("pg", database.url)
+        waiting = "SELECT max(xact_start) FROM pg_stat_activity WHERE wait_event = 'relation' AND datname = current_database()"
+        for way in "pg", "psycopg":
+            with ThreadPoolExecutor() as threads, psycopg.connect(database.url) as other:
+                other.execute("LOCK lambda_inbox.migration")
+                running, attempts = threads.submit(migrate, way, database.url), set()
+                while len(attempts - {None}) < 2 and not running.done():
+                    attempts.add(database.one(waiting))
+                    time.sleep(0.05)
+            self.says(running.result(), "up to date")
+
+    def test_mistakes_name_their_fix_and_no_password(self):
+        database = self.database()
+        database.connection.execute(f"ALTER DATABASE {database.name} SET role = pg_monitor")
+        for way in DRIVERS:
+            with self.subTest(way):
+                self.says(migrate(way, database.url), "CREATE on the database", 3)
+                self.says(migrate(way, database.url + "x"), "no connection to the database", 3)
+        for way in "pg", "psycopg":
+            self.says(migrate(way, database.url, LAMBDA_INBOX_SCHEMA='a"; --'), "is not usable", 3)
+            for url in "", "secret", "postgres://me:a@secret@127.0.0.1/shop", "postgres://me:secret/a@127.0.0.1/shop":
+                ran = migrate(way, url)
+                self.says(ran, "set DATABASE_URL", 3)
+                self.assertNotIn("secret", ran.stderr)
+        for way in "node", "python":
+            self.says(migrate(way, database.url), "--print | psql", 3)
+
+    def test_without_tables_each_client_names_the_command(self):
+        database = self.database()
+        for language, clients, program in ("node", NODE, "npx lambda-inbox"), ("python", PYTHON, "python -m lambda_inbox"):
+            for client in clients:
+                with self.subTest(client):
+                    consumer = Consumer(language, client, database.url)
+                    self.addCleanup(consumer.stop)
+                    self.assertIsNone(consumer.deliver([record()]))
+                    self.assertIn(f"the inbox cannot be used: run the migrations (`{program} migrate`)", consumer.logged())

@@ -1,0 +1,92 @@
+"""`sandbox` and `invoke` off the beaten path. The quickstart itself is in tests/install."""
+
+import shutil
+import tempfile
+import unittest
+from pathlib import Path
+
+import psycopg
+from support.commands import command
+
+
+class EachLanguage:
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp(" my folder"))
+        self.addCleanup(shutil.rmtree, self.folder)
+        self.addCleanup(self.type, "sandbox", "--stop")
+        self.url = ""
+        self.url = self.type("sandbox").stdout.strip()
+        self.type("migrate")
+
+    def type(self, *arguments, code=0):
+        ran = command(self.driver, *arguments, cwd=self.folder, DATABASE_URL=self.url)
+        self.assertEqual(ran.returncode, code, ran.stderr)
+        return ran
+
+    def test_a_second_start_keeps_files_and_server_and_stop_ends_it(self):
+        (self.folder / self.sample).write_text("mine")
+        self.assertEqual(self.type("sandbox").stdout.strip(), self.url)
+        self.assertEqual((self.folder / self.sample).read_text(), "mine")
+        with psycopg.connect(self.url) as connection:
+            data, address = connection.execute("SELECT current_setting('data_directory'), current_setting('listen_addresses')").fetchone()
+        self.assertEqual(address, "127.0.0.1")
+        self.assertRaises(psycopg.OperationalError, psycopg.connect, self.url, password="wrong")
+        self.type("sandbox", "--stop")
+        self.assertRaises(psycopg.OperationalError, psycopg.connect, self.url)
+        self.assertFalse(Path(data).exists())
+
+    def test_an_event_is_the_same_however_it_was_saved(self):
+        event = (self.folder / "event.json").read_text().replace("m-1", "m-é").replace("\n", "\r\n")
+        outcomes = []
+        for mark, encoding in ("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16le"), ("\ufeff", "utf-16be"), ("", "utf-16le"):
+            (self.folder / "saved.json").write_bytes((mark + event).encode(encoding))
+            outcomes.append(self.type("invoke", "saved.json").stdout)
+        self.assertEqual(outcomes, ["m-é: processed\n"] + 4 * ["m-é: duplicate skipped\n"])
+
+    def test_mistakes_name_their_fix(self):
+        for text in "{", "null", '{"account": 7}', '{"Records": []}', '{"Records": [{"messageId": "m-1", "body": {}}]}':
+            (self.folder / "wrong.json").write_text(text)
+            self.assertIn("an event looks like", self.type("invoke", "wrong.json", code=3).stderr)
+        self.assertIn("export DATABASE_URL=", command(self.driver, "invoke", "event.json", cwd=self.folder).stderr)
+        self.assertIn("other.json", self.type("invoke", "other.json", code=3).stderr)
+        self.type("invoke", code=2)
+        (self.folder / "src").mkdir()
+        (self.folder / self.sample).rename(self.folder / "src" / self.sample)
+        self.assertIn("--handler", self.type("invoke", "event.json", code=3).stderr)
+        self.assertEqual(self.type("invoke", "event.json", "--handler", "src/index.handler").stdout, "m-1: processed\n")
+        self.a_failure_has_its_reason()
+
+    def a_failure_has_its_reason(self):
+        """exactlyOnce has it in the log instead. This is part of another test, because each sandbox takes seconds."""
+        event = self.folder / "event.json"
+        event.write_text(event.read_text().replace("7", "8").replace("m-1", "m-2"))
+        ran = self.type("invoke", "event.json", "--handler", "src/index.handler", code=1)
+        self.assertRegex(ran.stdout, r"\Am-2: failed: \w+: there is no such account\n\Z")
+        (self.folder / self.sample).write_text(self.released)
+        ran = self.type("invoke", "event.json", code=1)
+        self.assertEqual(ran.stdout, "m-2: failed\n")
+        self.assertIn("the reason", ran.stderr)
+
+
+class Node(EachLanguage, unittest.TestCase):
+    driver, sample = "pg", "index.js"
+    released = """
+const pool = new (require('pg').Pool)({ connectionString: process.env.DATABASE_URL });
+exports.handler = require('lambda-inbox').exactlyOnce('payments', (sql) => pool.query(sql), () => Promise.reject(Error('the reason')));
+"""
+
+    def test_the_sample_runs_among_es_modules(self):
+        (self.folder / self.sample).unlink()
+        (self.folder / "package.json").write_text('{"type": "module"}')
+        self.type("sandbox")
+        self.assertEqual(self.type("invoke", "event.json").stdout, "m-1: processed\n")
+
+
+class Python(EachLanguage, unittest.TestCase):
+    driver, sample = "psycopg", "index.py"
+    released = """
+import os, lambda_inbox, psycopg
+@lambda_inbox.exactly_once("payments", psycopg.connect(os.environ["DATABASE_URL"], autocommit=True).execute)
+def handler(record, claim):
+    raise LookupError("the reason")
+"""
