@@ -1,11 +1,11 @@
-# Two commands matter: `make demo` shows the product at work, `make test` runs every test.
+# Two commands matter: `make demo` shows the product at work, `make test` tests it in Rust, Node and Python.
 # Each finds or installs what it needs; CARGO_TARGET_DIR is honoured everywhere.
 
 SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-postgres test-valkey hostile test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint audit
+.PHONY: help demo test test-rust test-postgres test-valkey hostile test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint audit
 
 demo: ## A thousand payments through crashes and duplicates, each booked once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
@@ -17,15 +17,18 @@ else
 	@"$${CARGO_TARGET_DIR:-target}/debug/examples/demo" $(ARGS)
 endif
 
-test: ## Every test, on a real Postgres and real processes
+test: ## Rust, Node and Python, on a real Postgres and real processes; it names what it leaves out (ARGS=word: the Rust tests with that word)
 	@scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
 
-test-postgres: ## The same on PostgreSQL VERSION=14 to 18, whatever is installed (needs npm)
+test-rust: ## Only the tests of Rust
+	@scripts/with-postgres --pgbouncer --redis scripts/test --rust $(ARGS)
+
+test-postgres: ## The tests of Rust on PostgreSQL VERSION=14 to 18, whatever is installed (needs npm)
 	@case "$(VERSION)" in 14 | 15 | 16 | 17 | 18) ;; *) echo "say which: make test-postgres VERSION=16 (or 14, 15, 17, 18)" >&2; exit 2 ;; esac
-	@POSTGRES_VERSION=$(VERSION) scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
+	@POSTGRES_VERSION=$(VERSION) scripts/with-postgres --pgbouncer --redis scripts/test --rust $(ARGS)
 
 test-valkey: ## The tests of the inbox on Redis, on Valkey (needs cargo-nextest, and valkey-server or micromamba)
-	@server=$$(scripts/dev/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test --profile valkey $(ARGS)
+	@server=$$(scripts/dev/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test --rust --profile valkey $(ARGS)
 
 hostile: ## Random handlers that try to break the promise (ARGS="--minutes 30"; ARGS=--help tells more)
 	@scripts/with-postgres --redis scripts/dev/hostile $(ARGS)
@@ -40,7 +43,7 @@ test-brokers: ## The real binary behind Kafka, RabbitMQ and ActiveMQ (Debian or 
 test-localstack: ## The real binaries on LocalStack: queues, mappings, the template (no Docker, no account)
 	@scripts/with-postgres scripts/dev/localstack test $(ARGS)
 
-test-packages: ## The packages for Node and Python with each database client, and consumers that are killed (needs npm)
+test-packages: ## Only the packages for Node and Python, with more kills (needs npm; ARGS=bulk CLIENT=knex runs one file with one client)
 	@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl --bin orders --bin payments
 	@scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/test-packages $(ARGS)
 

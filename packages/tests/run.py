@@ -2,6 +2,8 @@
 
 import argparse
 import importlib.util
+import os
+import shutil
 import subprocess
 import sys
 import unittest
@@ -16,6 +18,12 @@ def all_files() -> list[str]:
     # The files in guide/ are for pytest. Other tests run them.
     ours = [file for file in TESTS.rglob("test_*.py") if not file.is_relative_to(TESTS / "guide")]
     return sorted(str(file.relative_to(ROOT)) for file in [*ours, *ROOT.glob("released/*/packages/test_*.py")])
+
+
+def lacks_redis(file: str) -> bool:
+    """A release's tests never change, so they cannot learn to skip what needs Redis."""
+    has_redis = os.environ.get("REDIS_SERVER") or shutil.which("redis-server") or shutil.which("valkey-server")
+    return not has_redis and file.startswith("released/") and b"redis-server" in (ROOT / file).read_bytes()
 
 
 def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
@@ -69,6 +77,10 @@ def main() -> bool:
     for word in given.words:
         if not any(word in file for file in files):
             parser.error(f"no file has '{word}' in its path; for a test's name, use -k {word}")
+    if left_out := os.environ.get("TESTS_LEFT_OUT"):
+        with open(left_out, "a") as lines:
+            lines.writelines(f"{file} needs redis-server\n" for file in files if lacks_redis(file))
+        files = [file for file in files if not lacks_redis(file)]
     if len(files) == 1 or given.names or given.is_verbose:
         return run_here(files, given.names, given.is_verbose)
     return run_in_processes(files)

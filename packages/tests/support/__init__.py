@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
 import uuid
 from urllib.parse import urlsplit
 
@@ -24,6 +25,16 @@ MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 def is_chosen(language, client):
     """CLIENT=knex runs only the clients with this word in their name or language."""
     return os.environ.get("CLIENT", "") in f"{language} {client}"
+
+
+def find_program(*names):
+    """The first of these programs that is installed. Without any, the test is left out, and `make test` says so at its end."""
+    for name in names:
+        if found := shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin:/usr/local/bin:/opt/homebrew/bin"):
+            return found
+    with open(os.environ.get("TESTS_LEFT_OUT", os.devnull), "a") as left_out:
+        print(f"some tests of the packages need {names[0]}", file=left_out)
+    raise unittest.SkipTest(f"it needs {names[0]}")
 
 
 class Database:
@@ -131,6 +142,7 @@ class PgBouncer:
     """A pooler in transaction mode, with fewer connections to the server than clients may open."""
 
     def __init__(self, database):
+        program = find_program("pgbouncer")
         with socket.socket() as free:
             free.bind(("127.0.0.1", 0))
             port = free.getsockname()[1]
@@ -152,7 +164,6 @@ class PgBouncer:
             default_pool_size = 3
             """
         )
-        program = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin:/usr/local/bin:/opt/homebrew/bin")
         user = []
         if os.getuid() == 0:
             # It refuses to run as root.

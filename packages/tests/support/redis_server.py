@@ -1,7 +1,6 @@
 """A private Redis server, and a proxy that can disturb the way to it."""
 
 import os
-import shutil
 import socket
 import subprocess
 import tempfile
@@ -10,6 +9,8 @@ import time
 from contextlib import suppress
 
 import redis
+
+from support import find_program
 
 
 def free_port():
@@ -31,9 +32,9 @@ class Server:
     """The variable REDIS_SERVER names the program, which may be Valkey's."""
 
     def __init__(self, *options):
+        program = os.environ.get("REDIS_SERVER") or find_program("redis-server", "valkey-server")
         self.port, self.folder = free_port(), tempfile.TemporaryDirectory()
         self.url = f"redis://127.0.0.1:{self.port}"
-        program = os.environ.get("REDIS_SERVER") or shutil.which("redis-server") or "valkey-server"
         command = [program, "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--dir", self.folder.name, *options]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
         self.client = redis.Redis.from_url(self.url, decode_responses=True, protocol=2)
