@@ -19,11 +19,10 @@ TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target").res
 def variables() -> dict:
     """Installs the example's packages outside of the sources, where they are kept for the next time."""
     folder = TARGET / "cdk"
-    folder.mkdir(parents=True, exist_ok=True)
-    wanted = json.loads((ROOT / "examples/cdk/package.json").read_text())["dependencies"]
-    del wanted["aws-cdk"]
-    (folder / "package.json").write_text(json.dumps({"dependencies": wanted | {"lambda-inbox": f"file:{ROOT}/packages/node"}}))
-    subprocess.run(["npm", "install", "--no-audit", "--no-fund", "--no-package-lock", "--silent"], cwd=folder, check=True)
+    subprocess.run([ROOT / "scripts/dev/npm-ci", ROOT / "tests/template", folder], check=True)
+    link = folder / "node_modules/lambda-inbox"
+    link.unlink(missing_ok=True)
+    link.symlink_to(ROOT / "packages/node")
     # CDK's own linter of templates is slow. The tests in tests/deploy run it.
     return os.environ | {"NODE_PATH": str(folder / "node_modules"), "CDK_VALIDATION": "false"}
 
@@ -47,6 +46,10 @@ class Example(unittest.TestCase):
 
     def of_type(self, kind):
         return [it for it in self.resources.values() if it["Type"] == kind]
+
+    def test_it_names_the_versions_that_are_tested(self):
+        tested, named = (json.loads((ROOT / it / "package.json").read_text())["dependencies"] for it in ("tests/template", "examples/cdk"))
+        self.assertEqual(tested, {name: version for name, version in named.items() if name not in ("aws-cdk", "lambda-inbox")})
 
     def test_lambda_reads_the_response_and_waits_for_the_tables(self):
         (mapping,) = self.of_type("AWS::Lambda::EventSourceMapping")

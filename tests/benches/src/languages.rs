@@ -24,17 +24,8 @@ pub(crate) fn install_python() -> Result<PathBuf> {
 /// Returns the folder that has `node_modules`.
 pub(crate) fn install_node() -> Result<PathBuf> {
     let folder = std::path::absolute(target().join("bench/node"))?;
-    let list = source("tests/benches/peers/package.json");
-    unless_installed(&list, &folder, || {
-        fs::copy(&list, folder.join("package.json"))?;
-        let install = [
-            "install",
-            "--loglevel=error",
-            "--no-audit",
-            "--ignore-scripts",
-        ];
-        run(Command::new("npm").args(install).current_dir(&folder))
-    })?;
+    let mut install = Command::new(source("scripts/dev/npm-ci"));
+    run(install.arg(source("tests/benches/peers")).arg(&folder))?;
     // An old link may point to another clone that shares the target folder.
     let link = folder.join("node_modules/lambda-inbox");
     if link.is_symlink() {
