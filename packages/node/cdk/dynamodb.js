@@ -59,7 +59,7 @@ class DynamoDBInboxConsumer extends Construct {
 /** @param {DynamoDBInboxConsumerProps} props */
 function checkProps(props) {
   for (const [name, reason] of Object.entries(REFUSED)) {
-    if (props?.[name]) throw new TypeError(`the inbox on DynamoDB ${reason}`);
+    if (props?.[/** @type {keyof typeof props} */ (name)]) throw new TypeError(`the inbox on DynamoDB ${reason}`);
   }
   checkCommonProps('DynamoDBInboxConsumer', props, PROPS);
   if (!props.queue) throw new TypeError('DynamoDBInboxConsumer needs the prop queue');

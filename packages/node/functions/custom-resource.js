@@ -53,6 +53,7 @@ async function answer(request, { data = {}, reason }, until) {
  * @type {(url: URL, body: string, ms: number) => Promise<number | undefined>}
  */
 function put(url, body, ms) {
+  /** @type {typeof import('node:http')} */
   const { request } = builtin(url.protocol === 'https:' ? 'node:https' : 'node:http');
   const options = { method: 'PUT', agent: false, signal: AbortSignal.timeout(Math.max(Math.round(ms), 500)) };
   return new Promise((resolve) => {

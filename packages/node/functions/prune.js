@@ -75,7 +75,7 @@ function unlessLocked(error) {
 /** @type {(settings: PruneSettings, figures: any) => string[]} */
 function warningsOf({ consumers }, figures) {
   const warnings = [];
-  const present = figures.consumers.map(({ consumer }) => consumer);
+  const present = /** @type {{ consumer: string }[]} */ (figures.consumers).map(({ consumer }) => consumer);
   const absent = consumers.filter((consumer) => !present.includes(consumer));
   const others = present.filter((consumer) => !consumers.includes(consumer));
   if (absent.length && others.length) {

@@ -74,7 +74,9 @@ async function invoke(handler, event, context, failsBeforeCommit = false) {
   if (!Array.isArray(response?.batchItemFailures)) {
     throw new Error('the function returned no batchItemFailures, so SQS would delete failed messages: return what the inbox answers');
   }
-  const retried = new Set(response.batchItemFailures.map(({ itemIdentifier }) => itemIdentifier));
+  /** @type {{ itemIdentifier: string }[]} */
+  const failures = response.batchItemFailures;
+  const retried = new Set(failures.map(({ itemIdentifier }) => itemIdentifier));
   if (!results.length) throw new Error('the inbox has reported no message: pass the event and the whole context on to it');
   return results.map((result) => ({ ...result, isRetried: retried.has(result.id) }));
 }
