@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-rust test-postgres test-valkey hostile test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint audit
+.PHONY: help demo test test-rust test-postgres test-valkey hostile test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
 
 demo: ## A thousand payments through crashes and duplicates, each booked once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
@@ -74,6 +74,12 @@ bench: ## Rust, Node and Python against what one writes by hand (about five minu
 
 lint: ## Format, linters and type checkers, docs, dependencies, spelling, unchanged migrations (needs npm; ARGS=python runs one part)
 	@scripts/lint $(ARGS)
+
+format: ## Format Rust, Python, JavaScript and TypeScript (needs npm)
+	@scripts/lint --format
+
+generate: ## Write all generated files again
+	@scripts/dev/generate
 
 docs: ## The documentation as a book, with its links checked
 	@scripts/dev/docs
