@@ -29,6 +29,12 @@ def unlisted_pages() -> Iterator[str]:
         yield f"README.md: its tables lack {page}"
 
 
+def unlisted_examples() -> Iterator[str]:
+    index = Path("examples/README.md")
+    for example in sorted({file.parts[1] for file in files("examples/*/*")}.difference(LINK.findall(prose(index)))):
+        yield f"{index}: it has no link to the example {example}"
+
+
 def missing_tests() -> Iterator[str]:
     """A promise whose test was renamed holds nothing."""
     functions = {name for file in files("*.rs") for name in re.findall(r"fn (\w+)", file.read_text())}
