@@ -6,14 +6,24 @@ const { checkConsumer } = require('./key/key');
 const { jsonLog, textLog, usersLog } = require('./ground/log');
 const { READING_OPTIONS, readingOf } = require('./record/messages');
 const { Outbox } = require('./outbox/outbox');
-const { schemaName } = require('./ground/sql');
 
 /** @import { Log } from './ground/log.js' */
 
-/** @typedef {Omit<ReturnType<typeof settingsOf>, 'outbox'>} Settings */
+/** @typedef {Omit<ReturnType<typeof settingsOf>, 'outbox'> & { concurrency: number }} Settings */
+
+/**
+ * The options and defaults of one kind of function.
+ * @typedef {object} Offer
+ * @property {string} name
+ * @property {string[]} known Its options.
+ * @property {'report' | 'skip'} [defaultMismatch]
+ * @property {'json' | 'text'} [defaultLog]
+ */
 
 const PREFIX = 'LAMBDA_INBOX_';
-const OPTIONS = ['mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds', 'sqs', 'logger'];
+
+/** The options that each function on Postgres has. */
+const POSTGRES_OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds', 'sqs', 'logger'];
 
 /** SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit. */
 const PAUSE_MAX_SECONDS = 11 * 3600;
@@ -22,30 +32,25 @@ const PAUSE_MAX_SECONDS = 11 * 3600;
 const named = new Set(['NODE_MODULES']);
 
 /**
- * @param {'exactlyOnce' | 'createInbox'} form
+ * The settings of a function on Postgres.
+ * @param {Offer} offer
  * @param {string} consumer
  * @param {any} options
  */
-function settingsOf(form, consumer, options) {
-  const isShort = form === 'createInbox';
-  const shared = sharedSettings(form, consumer, options, [...READING_OPTIONS, ...(isShort ? ['schema', 'json', 'sns'] : []), ...OPTIONS]);
-  if (isShort) {
-    schemaName();
-    patience();
-  }
-  const { sqs, sns, concurrency = 1 } = options;
+function settingsOf(offer, consumer, options) {
+  const shared = sharedSettings(offer, consumer, options);
+  const { sqs, sns } = options;
   const { log } = shared;
   const sendsOutbox = switchOf('SEND_OUTBOX');
   const settings = {
     ...shared,
-    concurrency: isShort ? whole(concurrency, 'concurrency', 1) : Math.floor(concurrency) || 1,
     failureLog: Boolean(options.failureLog ?? switchOf('FAILURE_LOG')),
     claimWaitMs: whole(variable('CLAIM_WAIT_MS') ?? 250, `${PREFIX}CLAIM_WAIT_MS`, 0, 900_000),
     outbox: new Outbox(sendsOutbox === false ? { log() {} } : { sqs, sns, log }),
   };
   const working = ['SCHEMA', 'PARK_AFTER_S', 'OVERTAKE', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
   if (sqs) working.push('RETRY_PAUSE_MAX_S');
-  if (!sendsOutbox || (isShort && (sqs || sns))) working.push('SEND_OUTBOX');
+  if (!sendsOutbox || (offer.known.includes('sns') && (sqs || sns))) working.push('SEND_OUTBOX');
   if (variable('LAYOUT')?.toLowerCase() === 'keyed') working.push('LAYOUT');
   if (variable('OUTBOX_IDS')?.toLowerCase() === 'lasting') working.push('OUTBOX_IDS');
   warnOfVariables(working, log);
@@ -53,26 +58,29 @@ function settingsOf(form, consumer, options) {
 }
 
 /**
- * The settings that Postgres and DynamoDB share. `known` names the options of this form.
- * @param {string} form
+ * The settings that Postgres and DynamoDB share.
+ * @param {Offer} offer
  * @param {string} consumer
  * @param {any} options
- * @param {string[]} known
  */
-function sharedSettings(form, consumer, options, known) {
+function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 'json' }, consumer, options) {
   checkConsumer(consumer);
-  for (const name in options) {
-    if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; it has ${known.join(', ')}`);
+  for (const option in options) {
+    if (!known.includes(option)) throw new TypeError(`${name} has no option "${option}"; it has ${known.join(', ')}`);
   }
   const { sqs, logger } = options;
-  if (options.retryPauseMaxSeconds !== undefined && !sqs) throw new TypeError('retryPauseMaxSeconds needs the option sqs: give it an SQSClient');
-  const [isShort, mismatch] = [form !== 'exactlyOnce', mismatchOf(options.mismatch)];
+  if (options.retryPauseMaxSeconds !== undefined && !sqs)
+    throw new TypeError('retryPauseMaxSeconds needs the option sqs: give it an SQSClient');
+  const mismatch = mismatchOf(options.mismatch);
   return {
     consumer,
-    log: logger ? usersLog(consumer, logger) : (isShort ? jsonLog : textLog)(consumer),
-    logsText: !isShort && !logger,
-    reading: readingOf({ ...options, mismatch }, { needsText: isShort }),
+    log: logger ? usersLog(consumer, logger) : { json: jsonLog, text: textLog }[defaultLog](consumer),
+    logsText: defaultLog === 'text' && !logger,
+    /** Whether failures are also logged if the command `invoke` or the test helper shows the outcomes. */
+    logsInTests: defaultLog === 'text',
+    reading: readingOf({ ...options, mismatch }, { needsText: known.includes('schema') }),
     mismatch,
+    defaultMismatch,
     /** @type {number | undefined} */
     retryPauseMaxSeconds: sqs && pauseOf(options.retryPauseMaxSeconds),
     sqs,
@@ -125,13 +133,18 @@ function whole(value, name, least, most = Infinity) {
  * @type {(working: string[], log: Log) => void}
  */
 function warnOfVariables(working, log) {
-  const rest = Object.keys(process.env).filter((name) => name.startsWith(PREFIX)).map((name) => name.slice(PREFIX.length));
+  const rest = Object.keys(process.env)
+    .filter((name) => name.startsWith(PREFIX))
+    .map((name) => name.slice(PREFIX.length));
   const idle = rest.filter((name) => variable(name) && !working.includes(name) && !named.has(name)).sort();
   for (const name of idle) named.add(name);
   if (!idle.length) return;
   const hint = idle.some((name) => /^(RETRY_PAUSE_MAX_S|SEND_OUTBOX)$/.test(name)) ? ' Pauses and sending need the option sqs.' : '';
   const names = idle.map((name) => PREFIX + name).join(', ');
-  log('warn', `these variables have no effect unless your own code reads them: ${names}.${hint} The guide "Configuration" says which ones work in Node`);
+  log(
+    'warn',
+    `these variables have no effect unless your own code reads them: ${names}.${hint} The guide "Configuration" says which ones work in Node`,
+  );
 }
 
 /**
@@ -142,4 +155,4 @@ function markAsRead(names) {
   for (const name of names) named.add(name);
 }
 
-module.exports = { markAsRead, mismatchOf, patience, settingsOf, sharedSettings, variable, warnOfVariables, whole };
+module.exports = { POSTGRES_OPTIONS, markAsRead, mismatchOf, patience, settingsOf, sharedSettings, variable, warnOfVariables, whole };

@@ -4,8 +4,8 @@
 
 const { crypto } = require('../core/ground/builtin');
 const { agrees } = require('../core/key/fingerprint');
-const { begin } = require('../core/batch/invocation');
-const { runLanes } = require('../core/batch/lanes');
+const { begin, noteMismatch } = require('../core/batch/invocation');
+const { Lanes } = require('../core/batch/lanes');
 const { nameOf } = require('../core/key/expiring');
 const { RESERVE_MS, isOpen, read } = require('../core/record/messages');
 const { pauseFailed } = require('../core/pause/retry');
@@ -13,12 +13,13 @@ const { count, report, warnOfNil } = require('../core/batch/report');
 const { responseOf } = require('../core/batch/response');
 const { reason } = require('../core/ground/errors');
 const { hold } = require('../core/batch/turns');
-const { mismatched } = require('../core/batch/verdict');
+const { ifInboxCommits } = require('../core/outcome/verdict');
 const { endsWithin } = require('../core/ground/deadline');
 const { pause, textIn } = require('./table');
 const { checked } = require('./writes');
 
 /** @import { Message } from '../core/record/messages.js' */
+/** @import { Attempt, Obstacle } from '../core/record/state.js' */
 /** @import { Turn } from './table.js' */
 
 /** DynamoDB's limits: a partition key, and the keys of one read. */
@@ -27,14 +28,19 @@ const [ID_BYTES_MAX, KEYS_MAX] = [2048, 100];
 /** How often a handler runs if its conditions fail. */
 const RUNS_MAX = 3;
 
+/** @type {Record<string, string>} */
 const SOURCES = { kinesis: 'Kinesis', dynamodb: 'a DynamoDB stream', kafka: 'Kafka', rabbitmq: 'RabbitMQ', activemq: 'ActiveMQ' };
 
+/** @type {Record<string, string>} */
 const READ_FIXES = {
   denied: "check the function's credentials, and allow it dynamodb:BatchGetItem on that table",
   failed: "LAMBDA_INBOX_DYNAMODB_TABLE must name a table in the client's region, with the partition key `id` (a string) and no sort key",
   unclear: "check the table's capacity, and that the function's network reaches DynamoDB",
 };
 const WRITE_FIX = "check the function's credentials, and allow it dynamodb:PutItem on the table of keys, and each write of the handler";
+
+/** The handler has not returned in time. */
+class Stopped extends Error {}
 
 class Batch {
   /** The fingerprints of the keys that we know to be stored. @type {Map<string, string>} */
@@ -49,10 +55,7 @@ class Batch {
    * @param {(message: Message) => Promise<unknown>} handle
    */
   constructor(settings, context, table, handle) {
-    const nothing = async () => {};
-    const worker = () => ({ attempt: this.attempt.bind(this), close: nothing });
-    /** @type {import('../core/batch/invocation.js').Invocation} */
-    this.invocation = { ...begin(settings, context), runsTransactions: true, comparesBodies: true, query: nothing, rollBack: nothing, worker };
+    this.invocation = begin(settings, context, { worker: () => this, judgeAttempt: ifInboxCommits });
     this.table = table;
     this.handle = handle;
   }
@@ -68,24 +71,24 @@ class Batch {
     warnOfNil(consumer, messages, log);
     await this.findDuplicates(messages);
     hold(messages, log);
-    await runLanes(this.invocation, messages);
-    await report(this.invocation, messages);
-    await pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, messages, ends);
+    await new Lanes(this.invocation, messages).run();
+    const judged = report(this.invocation, messages);
+    await pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends);
     if (this.denial) {
       const outage = this.outage(this.denial);
       // Only a response acknowledges the messages that are done.
       if (messages.every(isOpen)) throw outage;
       log('error', outage.message);
     }
-    return responseOf(messages, isOpen);
+    return responseOf(judged);
   }
 
   /** @param {Message[]} messages */
   async findDuplicates(messages) {
     for (const message of messages.filter((it) => it.key && Buffer.byteLength(this.idOf(it)) > ID_BYTES_MAX)) {
-      fail(message, 'poison', "its key is longer than the 2,048 bytes that DynamoDB allows; shorten the key's scope");
+      message.state.noteDefect("its key is longer than the 2,048 bytes that DynamoDB allows; shorten the key's scope");
     }
-    const sound = messages.filter(({ outcome }) => outcome !== 'poison');
+    const sound = messages.filter(({ state }) => state.canRun);
     const ids = [...new Set(sound.map((it) => this.idOf(it)))];
     const turn = { until: this.invocation.ends - RESERVE_MS };
     while (ids.length && Date.now() < turn.until) {
@@ -95,25 +98,28 @@ class Batch {
     for (const message of sound) this.skipIfStored(message);
   }
 
-  /** @type {(message: Message, limit: number) => Promise<void>} */
+  /** @type {(message: Message, limit: number) => Promise<Attempt>} */
   async attempt(message, limit) {
-    if (this.skipIfStored(message)) return;
+    if (this.skipIfStored(message)) return { stage: 'known' };
     /** @type {Turn} */
     const turn = { until: Date.now() + limit };
-    try {
-      await this.commit(message, turn);
-    } catch (error) {
-      // The verdict then is that of any handler that throws.
-      Object.assign(message, { claimed: 'yes', error: error || new Error('it was rejected without a reason') });
-    }
-    if (turn.isInDoubt && !message.done && message.outcome !== 'mismatch') {
-      fail(message, 'unknown', `${message.reason || reason(message.error, 0)}; a request may have committed, and the next delivery finds out`);
-    }
+    /** @type {Attempt} */
+    const attempt = await this.commit(message, turn).catch((error) => {
+      return { stage: 'claimed', error: error || new Error('it was rejected without a reason'), wasStopped: error instanceof Stopped };
+    });
+    if (!turn.isInDoubt || !attempt.error) return attempt;
+    const why = attempt.obstacle?.reason || reason(attempt.error, 0);
+    return { ...attempt, ...failedWrite('unconfirmed', `${why}; a request may have committed, and the next delivery finds out`) };
   }
 
-  /** @type {(message: Message, turn: Turn) => Promise<void>} */
+  /** @type {(message: Message, turn: Turn) => Promise<Attempt>} */
   async commit(message, turn) {
-    const key = { id: this.idOf(message), fingerprint: message.fingerprint ?? '', delivery: String(message.record.messageId), run: crypto.randomUUID() };
+    const key = {
+      id: this.idOf(message),
+      fingerprint: message.fingerprint ?? '',
+      delivery: String(message.record.messageId),
+      run: crypto.randomUUID(),
+    };
     let answer;
     for (let runs = 1; ; runs += 1) {
       answer = await this.table.write(key, await this.writesOf(message, turn), turn);
@@ -122,12 +128,15 @@ class Batch {
     const item = answer.kind === 'done' ? key : answer.item;
     if (item) {
       this.remember(item);
-      if (textIn(item, 'run') === key.run) Object.assign(message, { done: true, hasReturned: true });
-      else this.skipIfStored(message);
-    } else if (answer.kind === 'denied') {
+      if (textIn(item, 'run') === key.run) return { stage: 'committed' };
+      this.skipIfStored(message);
+      return { stage: 'known' };
+    }
+    if (answer.kind === 'denied') {
       this.denial = `${answer.reason}; ${WRITE_FIX}`;
-      fail(message, 'not_started', this.denial);
-    } else fail(message, answer.kind === 'busy' || answer.kind === 'known' ? 'busy' : 'failed', answer.reason);
+      return failedWrite('unserved', this.denial);
+    }
+    return failedWrite(answer.kind === 'busy' || answer.kind === 'known' ? 'contended' : 'aborted', answer.reason);
   }
 
   /**
@@ -140,8 +149,7 @@ class Batch {
     const began = Date.now();
     const work = message.isIgnored ? [] : this.handle(message).then(checked);
     if (!(await endsWithin(turn.until - Date.now(), work)) || Date.now() > this.invocation.ends - RESERVE_MS) {
-      message.wasStopped = true;
-      throw new Error(`the handler was stopped after ${Date.now() - began} ms`);
+      throw new Stopped(`the handler was stopped after ${Date.now() - began} ms`);
     }
     // No timer stops a handler that blocks the thread. Its writes get one request.
     turn.until = Math.max(turn.until, Date.now());
@@ -154,8 +162,8 @@ class Batch {
   skipIfStored(message) {
     const stored = this.stored.get(this.idOf(message));
     if (stored === undefined) return false;
-    if (agrees(message.fingerprint ?? '', stored)) Object.assign(message, { done: true, isDuplicate: true });
-    else mismatched(this.invocation, message);
+    if (agrees(message.fingerprint ?? '', stored)) message.state.noteKeyFound();
+    else noteMismatch(this.invocation, message);
     return true;
   }
 
@@ -176,9 +184,7 @@ class Batch {
   }
 }
 
-/** @type {(message: Message, outcome: string, why: string) => void} */
-function fail(message, outcome, why) {
-  Object.assign(message, { outcome, reason: why, error: new Error(why) });
-}
+/** @type {(kind: Obstacle['kind'], why: string) => Attempt} */
+const failedWrite = (kind, why) => ({ stage: 'committing', obstacle: { kind, reason: why }, error: new Error(why) });
 
 module.exports = { Batch };

@@ -43,7 +43,7 @@ function mistakes(it) {
 function observe(message) {
   const { record, raw, item, key, group } = message;
   const seen = { poison: !key, key: key ? [key.source, key.id] : null, group: group ?? null, row_id: rowId('payments', message) ?? null };
-  Object.assign(seen, { ignored: Boolean(message.isIgnored), fingerprint: message.fingerprint, reason: message.error?.message });
+  Object.assign(seen, { ignored: Boolean(message.isIgnored), fingerprint: message.fingerprint, reason: message.state.error?.message });
   seen.parked = JSON.parse(JSON.stringify(item ?? null));
   if (!key) return seen;
   const body = record.bytes === null ? null : orElse(() => record.body ?? null, { base64: record.bytes?.toString('base64') });

@@ -11,6 +11,7 @@ const { z } = require('zod');
 const { z: z3 } = require('zod/v3');
 const { createInbox } = require('../../node');
 const { checkSchema, decode } = require('../../node/core/source/body');
+const { judge } = require('../../node/core/outcome/verdict');
 const { formerKeys } = require('../../node/core/record/released-keys');
 const { Permanent } = require('../../node/core/source/item');
 const { read, readingOf } = require('../../node/core/record/messages');
@@ -59,8 +60,9 @@ test('a key function without a usable result makes poison, and its error is not 
     [sns('{"id":"s3cret"}'), /add 'sns' to the option unwrap/],
   ];
   for (const [body, text] of cases) {
-    const { outcome, error } = first(sqs(body), { key });
-    assert.equal(outcome, 'poison');
+    const message = first(sqs(body), { key });
+    const { error } = message.state;
+    assert.equal(judge(message).outcome, 'poison');
     assert.match(error.message, text);
     assert.doesNotMatch(error.stack, /s3cret/);
   }
@@ -127,7 +129,7 @@ test('no key uses a header that was rounded, and other keys do not mind it', () 
   const event = { eventSource: 'aws:rmq', rmqMessagesByQueue: { q: [{ basicProperties: { headers: { long: -(2 ** 53), short: 7 } } }] } };
   const from = (name) => ({ scope: 's', from: ({ attributes }) => attributes[name] });
   for (const key of [{ attribute: 'long' }, from('long'), { id: 'message', withContent: true }]) {
-    assert.match(first(event, { key }).error.message, /"long" is a number that Node has rounded/);
+    assert.match(first(event, { key }).state.error.message, /"long" is a number that Node has rounded/);
   }
   assert.equal(first(event, { key: from('short') }).key.id, '7');
 });

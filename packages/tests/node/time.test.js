@@ -7,6 +7,7 @@ const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
 const { atOnce, heldOf, isPatient, lanesOf, mayHold, turnOf } = require('../../node/core/batch/turns');
+const { State } = require('../../node/core/record/state');
 
 const FOLDER = join(__dirname, '../../../tests/conformance/time');
 
@@ -19,7 +20,10 @@ function messageOf(given) {
   const { id, receives, group, found } = only(given, 'id', 'receives', 'group', 'found');
   assert.ok([undefined, 'duplicate', 'mismatch'].includes(found), `unknown finding "${found}"`);
   const record = { messageId: id, attributes: { ApproximateReceiveCount: String(receives) } };
-  return { record, group, done: found === 'duplicate', outcome: found === 'mismatch' ? 'mismatch' : 'not_started' };
+  const state = new State();
+  if (found === 'duplicate') state.noteKeyFound();
+  if (found === 'mismatch') state.noteMismatch('another body', 'report');
+  return { record, group, state };
 }
 
 const RUNNERS = {

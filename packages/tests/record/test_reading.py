@@ -25,6 +25,7 @@ sys.path.insert(0, str(ROOT / "packages/python"))
 from lambda_inbox import Permanent, create_inbox
 from lambda_inbox._core.key.may_differ import RANGES
 from lambda_inbox._core.key.strategy import Custom, DeduplicationId, JsonPointer
+from lambda_inbox._core.outcome.verdict import judge
 from lambda_inbox._core.record.messages import read_event
 from lambda_inbox._core.record.reading import reading_of
 from lambda_inbox._core.record.released_keys import FormerKey, former_keys
@@ -117,9 +118,9 @@ class Reading(unittest.TestCase):
         ]
         for body, text in cases:
             message = first(sqs(body), key=key)
-            self.assertEqual(message.outcome, "poison")
-            self.assertIn(text, str(message.error))
-            self.assertNotIn(SECRET, str(message.error))
+            self.assertEqual(judge(message, None).outcome, "poison")
+            self.assertIn(text, str(message.state.error))
+            self.assertNotIn(SECRET, str(message.state.error))
 
     def test_the_handler_of_the_released_form_still_gets_the_test_message_of_s3(self):
         event = sqs('{"Service":"Amazon S3","Event":"s3:TestEvent"}')
@@ -148,7 +149,7 @@ class Reading(unittest.TestCase):
             message = first(sqs(event), key="/id", may_differ=["/odd"], unwrap=["event_bridge"])
             self.assertEqual((message.key.id, message.fingerprint[66:]), ("7", part))
         deep = '{"id":7,"odd":' + "[" * 200_000 + "]" * 200_000 + "}"
-        self.assertEqual(first(sqs(deep), key="/id").outcome, "poison")
+        self.assertEqual(judge(first(sqs(deep), key="/id"), None).outcome, "poison")
         self.assertEqual(first(sqs(deep), needs_text=True).fingerprint, "01" + hashlib.sha256(deep.encode()).hexdigest())
 
     def refusal(self, message, *arguments):
@@ -198,7 +199,7 @@ class Reading(unittest.TestCase):
 
         for texts in ["hello"], ["USA"], ["no base64"], ["hello", "ZERO"], ["hello", "you", "aGVsbG8gYWxs"]:
             self.assertRaisesRegex(TypeError, "remove that middleware", first, event(*texts))
-        self.assertIn("not base64", str(first(event("WzEyXQ")).error))
+        self.assertIn("not base64", str(first(event("WzEyXQ")).state.error))
 
     def test_a_list_from_a_pipe_is_not_blamed_on_a_middleware(self):
         self.assertRaisesRegex(TypeError, "not from SQS", first, sqs("{}")["Records"])

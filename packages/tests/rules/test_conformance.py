@@ -46,7 +46,7 @@ def observe(message):
     seen = {"poison": key is None, "key": key and [key.source, key.id], "group": message.group, "row_id": row_id("payments", message)}
     seen["ignored"], seen["fingerprint"] = message.is_ignored, message.fingerprint
     seen["parked"] = item and json.loads(item.to_json())
-    seen["reason"] = str(message.error or "")
+    seen["reason"] = str(message.state.error or "")
     if not key:
         return seen
     if item and record["bytes"] is None:

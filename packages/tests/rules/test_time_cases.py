@@ -14,8 +14,10 @@ from lambda_inbox._core.record.messages import Message
 
 
 def message_of(receives, id="", group=None, found=None):
-    outcome, done = {None: ("not_started", False), "duplicate": ("not_started", True), "mismatch": ("mismatch", False)}[found]
-    return Message({"messageId": id, "attributes": {"ApproximateReceiveCount": str(receives)}}, group, outcome=outcome, done=done)
+    message = Message({"messageId": id, "attributes": {"ApproximateReceiveCount": str(receives)}}, group)
+    state = message.state
+    {None: lambda: None, "duplicate": state.note_key_found, "mismatch": lambda: state.note_mismatch("another body", "report")}[found]()
+    return message
 
 
 def turn_of(time, elapsed, waiting, receives, longest_success, **others):
@@ -58,7 +60,7 @@ class Cases(unittest.TestCase):
     def check_hold(self, messages, held):
         batch, warnings = [message_of(**it) for it in messages], []
         hold(batch, lambda *line: warnings.append(line))
-        self.assertEqual([position for position, it in enumerate(batch) if it.is_held], held)
+        self.assertEqual([position for position, it in enumerate(batch) if it.state.is_held], held)
         self.assertEqual(len(warnings), 1 if held else 0)
 
 

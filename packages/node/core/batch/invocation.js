@@ -1,15 +1,20 @@
 'use strict';
 
-// What exactlyOnce and createInbox tell the code that they share.
+// One invocation, and `Form`: the seam behind which createInbox and exactlyOnce differ. No shared code asks which of them runs.
 
+const { causeOfMismatch } = require('../key/key');
 const { OUTSIDE_OF_LAMBDA_MS } = require('../record/messages');
+const { isBeforeClaim } = require('../record/state');
 
 /** @import { Run } from '../../index.js' */
 /** @import { Log } from '../ground/log.js' */
+/** @import { JudgeAttempt } from '../outcome/verdict.js' */
 /** @import { Message } from '../record/messages.js' */
+/** @import { Attempt } from '../record/state.js' */
 /** @import { Settings } from '../settings.js' */
 
 /**
+ * @template {Form} [F=Form]
  * @typedef {object} Invocation
  * @property {string} consumer
  * @property {Settings} settings
@@ -18,30 +23,61 @@ const { OUTSIDE_OF_LAMBDA_MS } = require('../record/messages');
  * @property {number} time How long it may take.
  * @property {number} ends
  * @property {import('./turns.js').Progress} progress
- * @property {boolean} runsTransactions Whether the package begins and commits them, and not the handler.
- * @property {boolean} comparesBodies False on tables that were not migrated.
- * @property {Run} query Runs SQL outside of any transaction.
- * @property {() => Promise<void>} rollBack Ends what a handler may have left open on the connection of `query`.
- * @property {InstanceType<typeof import('../postgres/stopped-handlers.js').Guard>} [guard] Only exactlyOnce needs it.
- * @property {() => boolean} [lacksConnections] Whether stopped handlers of createInbox hold connections that we could not close.
- * @property {boolean} [isBulk] Whether the handler takes many messages at once.
- * @property {() => Worker} worker
- * @property {() => Promise<void>} [send] Sends what the handlers have published.
+ * @property {F} form
  */
 
 /**
- * Runs messages one after the other, and notes in each what happened.
+ * How one kind of function runs its handlers. The inbox on DynamoDB is a third kind.
+ * @typedef {object} Form
+ * @property {() => Worker} worker
+ * @property {JudgeAttempt} judgeAttempt
+ * @property {(messages: Message[]) => Promise<void>} [settle] Asks the store about the attempts that do not prove their commit.
+ * @property {Guard} [guard] For handlers that choose their own connections.
+ */
+
+/**
+ * How a form reaches Postgres.
+ * @typedef {object} Database
+ * @property {Run} query Runs SQL outside of any transaction.
+ * @property {(error: unknown) => never} giveUp Ends the invocation or the process, because the database does not answer.
+ * @property {(error: unknown) => boolean} [isFinal] Whether a query that has failed so gets no second try.
+ * @property {() => Promise<void>} [rollBack] Ends what a handler may have left open on the connection of `query`.
+ * @property {() => boolean} [hasOldTables] Whether the tables cannot compare bodies, because they were not migrated.
+ */
+
+/** @typedef {Invocation<Form & Database>} PostgresInvocation */
+
+/**
+ * Runs messages one after the other.
  * @typedef {object} Worker
- * @property {(message: Message, limit: number, next: Next) => Promise<void>} attempt
- * @property {() => Promise<void>} close
+ * @property {(message: Message, limit: number, next: Next) => Promise<Attempt>} attempt
+ * @property {() => Promise<void>} [close]
  */
 
 /** @typedef {() => { message: Message, limit: number } | undefined} Next The message that a worker runs next if this one commits. */
 
-/** @type {(settings: Settings, context: any) => Pick<Invocation, 'consumer' | 'settings' | 'log' | 'context' | 'time' | 'ends' | 'progress'>} */
-function begin(settings, context) {
+/**
+ * @typedef {object} Guard
+ * @property {boolean | undefined} isShared Whether all handlers use one connection, if we know.
+ * @property {Promise<unknown>} isKnownApart Resolves once we know that they do not.
+ * @property {boolean} isUnsafe Whether no handler may be given up.
+ * @property {(ends: number) => Promise<void>} makeWay Waits until the next handler can do no harm to one that still runs.
+ */
+
+/** @type {<F extends Form>(settings: Settings, context: any, form: F) => Invocation<F>} */
+function begin(settings, context, form) {
   const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
-  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time, progress: {} };
+  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time, progress: {}, form };
 }
 
-module.exports = { begin };
+/**
+ * Unless the user has chosen a policy, we skip no record of another source than SQS, and no message that its handler has rejected.
+ * @type {(invocation: Invocation, message: Message) => void}
+ */
+function noteMismatch({ settings }, { state, key, item }) {
+  const wasRejected = isBeforeClaim(state.attempt) && state.error;
+  const policy = settings.mismatch ?? (item || wasRejected ? 'report' : settings.defaultMismatch);
+  state.noteMismatch(`the same key was committed for another body: ${causeOfMismatch(key)}`, policy);
+}
+
+module.exports = { begin, noteMismatch };

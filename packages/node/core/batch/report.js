@@ -1,58 +1,49 @@
 'use strict';
 
-// Tells people about each message: in the log, in the failure log, and by counts for CloudWatch.
+// Tells people about each message: in the log, and by counts for CloudWatch.
 
 const { textLog } = require('../ground/log');
-const { reason, sqlstate, withFix } = require('../ground/errors');
-const { bytes, literal, schema } = require('../ground/sql');
-const { judge } = require('./verdict');
-const { within } = require('../ground/deadline');
+const { metricsOf } = require('../outcome/outcomes');
+const { judge } = require('../outcome/verdict');
+const { placeOf } = require('../record/messages');
+const { isPastClaim } = require('../record/state');
 
 /** @import { Invocation } from './invocation.js' */
 /** @import { Level, Log } from '../ground/log.js' */
+/** @import { Judged, Verdict } from '../outcome/outcomes.js' */
 /** @import { Message } from '../record/messages.js' */
-/** @import { Verdict } from './verdict.js' */
-
-/** The other metrics have the names of their outcomes. */
-const METRICS = { duplicate: 'duplicates', mismatch: 'mismatches' };
 
 /** If a large batch does not fit, a line for each message that has not started would use up the reserve. The metric counts all. */
 const NOT_STARTED_LINES_MAX = 100;
 
-/** How long the failure log may delay the response. */
-const FAILURE_LOG_MS = 1000;
-
-const FAILURE_LOG_FIX = 'run the migrations (`npx lambda-inbox migrate`), grant the role INSERT on inbox_failure, or switch the log off';
-
-/** @type {(invocation: Invocation, messages: Message[]) => Promise<void>} */
-async function report(invocation, messages) {
-  const { consumer, settings, log, context, runsTransactions } = invocation;
-  const judged = messages.map((message) => ({ message, verdict: judge(message, runsTransactions) }));
-  const metrics = [];
+/**
+ * Reports each message's verdict, and returns them.
+ * @type {(invocation: Invocation, messages: Message[]) => Judged[]}
+ */
+function report({ consumer, settings, log, context, form }, messages) {
+  const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
+  const metrics = judged.flatMap(metricsOf);
   let notStarted = 0;
   for (const { message, verdict } of judged) {
-    const { record, key, isNoted } = message;
-    const isParked = message.isInTable && !message.isStored;
-    const fields = { message_id: record.messageId, key: key?.id, outcome: verdict.outcome, reason: verdict.reason };
+    const message_id = message.record.messageId;
+    const isParked = placeOf(message) === 'parked';
+    const fields = settings.logsText
+      ? { message_id }
+      : { message_id, key: message.key?.id, outcome: verdict.outcome, reason: verdict.reason };
     const [level, text] = (settings.logsText ? sentence : line)(message, verdict);
     // The command `invoke` and the test helper show the outcomes themselves.
-    const isShown = context?.printOutcome && (level === 'info' || runsTransactions);
+    const isShown = context?.printOutcome && (level === 'info' || !settings.logsInTests);
     const isTooMany = verdict.outcome === 'not_started' && level === 'info' && (notStarted += 1) > NOT_STARTED_LINES_MAX;
-    if (!isShown && !isTooMany) log(level, text, settings.logsText ? { message_id: record.messageId } : fields);
-    if (isParked && isNoted && !isShown) {
-      log('error', 'record parked: see `inboxctl parked`', settings.logsText ? { message_id: record.messageId } : fields);
+    if (!isShown && !isTooMany) log(level, text, fields);
+    if (isParked && message.parking?.isNoted) {
+      metrics.push('parked');
+      if (!isShown) log('error', 'record parked: see `inboxctl parked`', fields);
     }
     if (verdict.outcome === 'duplicate') warnOfLastingId(message, log);
-    message.outcome = verdict.outcome;
-    context?.printOutcome?.(record.messageId, isParked ? 'parked' : verdict.outcome, withoutStack(verdict), !runsTransactions);
-
-    if (runsTransactions || !verdict.isViolation) metrics.push(METRICS[verdict.outcome] ?? verdict.outcome);
-    if (verdict.isViolation) metrics.push('boundary_violations');
-    if (key?.isWeak) metrics.push('weak_ids');
-    if (isParked && isNoted) metrics.push('parked');
+    context?.printOutcome?.(message_id, isParked ? 'parked' : verdict.outcome, withoutStack(verdict), settings.logsInTests);
   }
   count(consumer, metrics);
-  if (settings.failureLog) await writeFailureLog(invocation, judged);
+  return judged;
 }
 
 /** @type {(verdict: Verdict) => string | undefined} */
@@ -62,10 +53,10 @@ const withoutStack = (verdict) => verdict.reason?.replace(/(\n +at .*)+$/, '');
  * The level and text that Rust logs. Outcome and reason are fields.
  * @type {(message: Message, verdict: Verdict) => [Level, string]}
  */
-function line({ done, item, isInTable, isNoted }, { outcome, isBug }) {
+function line({ state: { isDone }, item, parking }, { outcome, isBug }) {
   if (isBug) return ['error', 'the handler has a bug'];
-  if ((done && outcome === 'mismatch') || (isInTable && !isNoted)) return ['warn', 'record skipped'];
-  if (done) return outcome === 'duplicate' ? ['info', 'duplicate skipped'] : ['debug', 'record done'];
+  if ((isDone && outcome === 'mismatch') || (parking?.place && !parking.isNoted)) return ['warn', 'record skipped'];
+  if (isDone) return outcome === 'duplicate' ? ['info', 'duplicate skipped'] : ['debug', 'record done'];
   const waits = outcome === 'busy' || outcome === 'not_started';
   return [waits ? 'info' : 'warn', item ? `record ${waits ? 'waits' : 'failed'}` : 'record reported to SQS'];
 }
@@ -74,37 +65,18 @@ function line({ done, item, isInTable, isNoted }, { outcome, isBug }) {
  * What exactlyOnce logs behind the message's id, if it has no logger.
  * @type {(message: Message, verdict: Verdict) => [Level, string]}
  */
-function sentence({ done, claimed, isInTable, isStored }, { outcome, reason: why = '', isBug }) {
-  const andThen = isInTable ? '' : ' and comes back';
+function sentence(message, { outcome, reason: why = '', isBug }) {
+  const { isDone, attempt } = message.state;
+  const andThen = placeOf(message) ? '' : ' and comes back';
   if (outcome === 'duplicate') return [isBug ? 'error' : 'info', `was processed before, and is skipped${isBug ? `, but ${why}` : ''}`];
   if (isBug) return ['error', why];
-  if (outcome === 'mismatch' && done) return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${why}`];
+  if (outcome === 'mismatch' && isDone)
+    return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${why}`];
   if (outcome === 'mismatch') return ['error', `is a mismatch${andThen}: ${why}`];
   if (outcome === 'busy') return ['info', `is busy${andThen}: ${why}`];
   if (outcome === 'poison') return ['error', `can never be processed: ${why}`];
-  if (outcome === 'failed') return ['error', `failed${andThen}${claimed === 'yes' ? '' : ' before it was claimed'}: ${why}`];
-  return isInTable && !isStored ? ['error', `is skipped, because ${why}`] : ['debug', outcome];
-}
-
-/**
- * Nothing depends on it: if it cannot be written, the response stays the same.
- * @type {(invocation: Invocation, judged: { message: Message, verdict: Verdict }[]) => Promise<void>}
- */
-async function writeFailureLog({ consumer, query, rollBack, log, ends }, judged) {
-  const failed = judged.filter(({ verdict }) => ['failed', 'poison', 'mismatch', 'unknown'].includes(verdict.outcome));
-  const calls = failed.map(({ message: { key, record, error }, verdict }) => {
-    const [ids, state] = [[key?.source, key?.id, record.messageId].map(bytes), sqlstate(error)];
-    const receives = /^\d{1,9}$/.exec(record.attributes?.ApproximateReceiveCount)?.[0] ?? 1;
-    const why = bytes(withoutStack(verdict)?.replaceAll('\0', '').slice(0, 2000) ?? '');
-    return `CAST(${schema()}.log_failure(${[literal(consumer), ...ids, literal(verdict.outcome), state ? literal(state) : 'NULL', why, receives]}) AS text)`;
-  });
-  if (!calls.length) return;
-  const sql = `SELECT array_to_string(ARRAY[${calls}], '')`;
-  // If `query` has left a transaction open, the next question would fail in it.
-  const write = async () => Promise.resolve(query(sql)).finally(rollBack);
-  await within(Math.min(FAILURE_LOG_MS, (ends - Date.now()) / 2), write()).catch((error) => {
-    log('warn', 'the failure log was not written', { count: calls.length, reason: reason(withFix(error, FAILURE_LOG_FIX), 0).replace(sql, '...') });
-  });
+  if (outcome === 'failed') return ['error', `failed${andThen}${isPastClaim(attempt) ? '' : ' before it was claimed'}: ${why}`];
+  return placeOf(message) === 'parked' ? ['error', `is skipped, because ${why}`] : ['debug', outcome];
 }
 
 /**
@@ -149,4 +121,4 @@ function writeMetrics(group, values, { Unit, consumer } = {}) {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-module.exports = { count, report, warnOfLastingId, warnOfNil, writeMetrics };
+module.exports = { count, report, warnOfLastingId, warnOfNil, withoutStack, writeMetrics };

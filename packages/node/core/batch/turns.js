@@ -3,6 +3,7 @@
 // The rule for time, on Postgres and on Redis: in which order messages run, which may start, and for how long.
 // docs/guide/time.md explains it, and tests/conformance/time has its cases.
 
+const { HELD } = require('../outcome/verdict');
 const { RESERVE_MS, isSuspect, receivesOf } = require('../record/messages');
 
 /** @import { Message } from '../record/messages.js' */
@@ -15,8 +16,6 @@ const OVERDUE_AFTER = 5;
 
 /** A batch of overdue messages has one worker for so many. */
 const OVERDUE_PER_WORKER = 10;
-
-const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
 
 /**
  * What an invocation has seen so far. Times are in milliseconds.
@@ -106,12 +105,12 @@ function mayHold(messages) {
 function heldOf(messages) {
   /** @param {Message[]} lane */
   const finishedOf = (lane) => {
-    const end = lane.findIndex(({ done }) => !done);
-    return lane.slice(0, end < 0 ? undefined : end).filter(({ outcome }) => outcome !== 'mismatch');
+    const end = lane.findIndex(({ state }) => !state.isDone);
+    return lane.slice(0, end < 0 ? undefined : end).filter(({ state }) => !state.isMismatch);
   };
   const highest = mostReceives(split(messages).flatMap(finishedOf));
   if (!isSuspect(highest) || highest % 2 === 0) return [];
-  return messages.filter((it) => !it.done && it.outcome === 'not_started' && receivesOf(it) > 1);
+  return messages.filter((it) => it.state.canRun && receivesOf(it) > 1);
 }
 
 /**
@@ -120,7 +119,7 @@ function heldOf(messages) {
  */
 function hold(messages, log) {
   const held = heldOf(messages);
-  for (const message of held) message.isHeld = true;
+  for (const message of held) message.state.hold();
   if (held.length) log('warn', `holds back ${held.length} redelivered message(s), ${HELD}`);
 }
 
@@ -142,4 +141,4 @@ function split(messages) {
 /** @type {(messages: Message[]) => number} */
 const mostReceives = (messages) => messages.reduce((most, message) => Math.max(most, receivesOf(message)), 1);
 
-module.exports = { HELD, TURNS_MAX, atOnce, heldOf, hold, isPatient, lanesOf, mayHold, mostReceives, turnOf };
+module.exports = { TURNS_MAX, atOnce, heldOf, hold, isPatient, lanesOf, mayHold, mostReceives, turnOf };

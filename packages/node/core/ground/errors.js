@@ -12,6 +12,9 @@ const AUTHORITY_FIX =
 /** No such schema, table, function or column; no right. */
 const SQLSTATES = ['3F000', '42P01', '42883', '42703', '42501'];
 
+/** A claim throws it, so that the transaction of a duplicate is rolled back. */
+class Duplicate extends Error {}
+
 /**
  * The error, and those within it. Prisma, Drizzle and Sequelize each wrap the driver's error in their own way.
  * @type {(error: any) => any[]}
@@ -107,4 +110,4 @@ function printable(id) {
   return String(id).replace(/[^ -~\xa0-\u2027\u202a-\uffff]/g, '\ufffd');
 }
 
-module.exports = { chain, hasState, isDisconnect, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };
+module.exports = { Duplicate, chain, hasState, isDisconnect, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };

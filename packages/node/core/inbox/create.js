@@ -2,19 +2,28 @@
 
 // The form in which the package runs the transaction.
 
-const { run } = require('../postgres/engine');
-const { checkSchema, decode } = require('../source/body');
-const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
+const { begin } = require('../batch/invocation');
 const { clientOf } = require('../clients/index');
 const { inATransaction, isDriver, query } = require('../clients/own');
-const { messageOf } = require('../record/inbox-message');
-const { begin } = require('../batch/invocation');
-const { settingsOf } = require('../settings');
-const { first } = require('../ground/sql');
+const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
+const { Late } = require('../ground/deadline');
+const { reason } = require('../ground/errors');
+const { first, schemaName } = require('../ground/sql');
+const { ifInboxCommits } = require('../outcome/verdict');
+const { Engine } = require('../postgres/engine');
+const { endProcess, settle } = require('../postgres/look-up');
+const { Streak } = require('../postgres/skip-look-up');
 const { adapterWorker, driverWorker } = require('../postgres/transaction');
+const { messageOf } = require('../record/inbox-message');
+const { POSTGRES_OPTIONS, patience, settingsOf, whole } = require('../settings');
+const { checkSchema, decode } = require('../source/body');
 
-/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { Invocation, PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Message } from '../record/messages.js' */
+/** @import { Handler } from '../postgres/transaction.js' */
+/** @import { Settings } from '../settings.js' */
+
+const OFFER = { name: 'createInbox', known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns'] };
 
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;
@@ -28,7 +37,8 @@ const ANSWER_MAX_MS = 10_000;
  */
 
 const PUBLISHED_LATE = 'a publication came after its handler had ended, and was not stored: await the code that calls publish';
-const PUBLISH_TAKES_TX = 'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
+const PUBLISH_TAKES_TX =
+  'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
 
 /**
  * A promise that knows whether anybody waits for it. A publication without `await` must still be stored before the COMMIT.
@@ -46,7 +56,11 @@ class Watched extends Promise {
 
 /** @type {typeof import('../../index.js').createInbox} See index.d.ts. */
 function createInbox(consumer, db, options = {}) {
-  const settings = settingsOf('createInbox', consumer, options);
+  const { concurrency = 1 } = options;
+  const settings = { ...settingsOf(OFFER, consumer, options), concurrency: whole(concurrency, 'concurrency', 1) };
+  // These two throw if their variables are wrong.
+  schemaName();
+  patience();
   const client = clientOf(db);
   if (options.schema !== undefined) checkSchema(options.schema);
   // A worker that waited for a connection would use up its message's time.
@@ -61,6 +75,7 @@ function createInbox(consumer, db, options = {}) {
   const byContext = new AsyncLocalStorage();
   /** @type {Set<Message>} */
   const undiscarded = new Set();
+  const streak = new Streak();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
@@ -68,10 +83,10 @@ function createInbox(consumer, db, options = {}) {
    * The function for Lambda. `call` runs the user's handler for a message, or for the set that it stands for.
    * @param {(message: Message, tx: any, invocation: Invocation) => Promise<unknown>} call
    * @param {{ isBulk: boolean }} kind
-   * @returns {(event: unknown, context?: unknown) => ReturnType<typeof run>}
+   * @returns {(event: unknown, context?: unknown) => Promise<import('../../index.js').Response>}
    */
   const functionOf = (call, { isBulk }) => {
-    /** @type {import('../postgres/transaction.js').Handler} */
+    /** @type {Handler} */
     const handler = {
       looksForWrites: true,
       undiscarded,
@@ -89,20 +104,10 @@ function createInbox(consumer, db, options = {}) {
       },
     };
     return async (event, context) => {
-      /** @type {Invocation} */
-      const invocation = {
-        ...begin(settings, context),
-        isBulk,
-        runsTransactions: true,
-        comparesBodies: true,
-        query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
-        rollBack: async () => {},
-        lacksConnections: () => undiscarded.size > 0,
-        worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
-        // The test helper never sends.
-        send: /** @type {any} */ (context)?.lambdaInbox ? undefined : () => send(invocation.ends),
-      };
-      return run(invocation, event);
+      const invocation = invocationOf(settings, context, client, handler);
+      // The test helper never sends.
+      const sendInTime = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
+      return new Engine(invocation, { streak, isBulk, send: sendInTime }).answer(event);
     };
   };
 
@@ -117,7 +122,9 @@ function createInbox(consumer, db, options = {}) {
     bulkHandler(handle) {
       if (!isHandler(handle)) throw new TypeError('inbox.bulkHandler takes a function: async (messages, tx) => { ... }');
       const { runSet } = require('../postgres/bulk/handler');
-      return functionOf((standIn, tx, invocation) => runSet(invocation, standIn, options, (messages) => handle(messages, tx)), { isBulk: true });
+      return functionOf((standIn, tx, invocation) => runSet(invocation, standIn, options, (messages) => handle(messages, tx)), {
+        isBulk: true,
+      });
     },
 
     publish(tx, destination, body, publishOptions = {}) {
@@ -138,6 +145,27 @@ function createInbox(consumer, db, options = {}) {
 
     send: () => send(),
   };
+}
+
+/** @type {(settings: Settings, context: unknown, client: ReturnType<typeof clientOf>, handler: Handler) => PostgresInvocation} */
+function invocationOf(settings, context, client, handler) {
+  /** @type {PostgresInvocation} */
+  const invocation = begin(settings, context, {
+    worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
+    judgeAttempt: ifInboxCommits,
+    settle: (messages) =>
+      settle(invocation, messages).catch((error) => {
+        // What is proven stays done.
+        settings.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
+      }),
+    query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
+    giveUp(error) {
+      // Stopped handlers may have used up the pool.
+      if (error instanceof Late && handler.undiscarded.size) endProcess(invocation, error);
+      throw new Error(`consumer ${settings.consumer} cannot use its database: ${reason(error, 0)}`, { cause: error });
+    },
+  });
+  return invocation;
 }
 
 /** A generator would return without having run. @param {any} handle */

@@ -2,14 +2,22 @@
 
 // The form in which the handler runs its own transaction, and calls `claim` in it.
 
-const { run } = require('../postgres/engine');
-const { Guard } = require('../postgres/stopped-handlers');
-const { attempt } = require('../postgres/own-transaction');
 const { begin } = require('../batch/invocation');
-const { settingsOf } = require('../settings');
-const { canCompareBodies } = require('../postgres/look-up');
+const { Late } = require('../ground/deadline');
+const { ifHandlerCommits } = require('../outcome/verdict');
+const { Engine } = require('../postgres/engine');
+const { canCompareBodies, endProcess, settle } = require('../postgres/look-up');
+const { findStrays, runHandler } = require('../postgres/own-transaction');
+const { Guard } = require('../postgres/stopped-handlers');
+const { POSTGRES_OPTIONS, settingsOf } = require('../settings');
 
-/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+
+/**
+ * It skips a mismatch by default, so that an upgrade makes no dead letters.
+ * @type {import('../settings.js').Offer}
+ */
+const OFFER = { name: 'exactlyOnce', known: POSTGRES_OPTIONS, defaultMismatch: 'skip', defaultLog: 'text' };
 
 /** How often we ask whether old tables have been migrated. */
 const ASK_EVERY_MS = 600_000;
@@ -23,17 +31,17 @@ const OLD_TABLES =
  * @type {typeof import('../../index.js').exactlyOnce}
  */
 function exactlyOnce(consumer, query, handler, options = {}) {
-  const settings = settingsOf('exactlyOnce', consumer, options);
+  const settings = { ...settingsOf(OFFER, consumer, options), concurrency: Math.floor(options.concurrency ?? 1) || 1 };
   if (typeof query !== 'function' || typeof handler !== 'function') {
     throw new TypeError('exactlyOnce takes a name, a function that runs SQL, and a handler');
   }
   let [comparesBodies, askAt] = [false, 0];
   const guard = new Guard(query, settings.log);
 
-  /** The function must go on working if the package is upgraded before the tables. @param {Invocation} invocation */
+  /** The function must go on working if the package is upgraded before the tables. @param {PostgresInvocation} invocation */
   const prepare = async (invocation) => {
     if (comparesBodies || Date.now() < askAt) return;
-    comparesBodies = invocation.comparesBodies = await canCompareBodies(invocation);
+    comparesBodies = await canCompareBodies(invocation);
     if (comparesBodies) return;
     if (options.mismatch === 'report') throw new Error(OLD_TABLES);
     if (!askAt) settings.log('warn', `${OLD_TABLES}. Until then, a known key with another body is skipped without a warning`);
@@ -41,17 +49,23 @@ function exactlyOnce(consumer, query, handler, options = {}) {
   };
 
   return async (event, context) => {
-    /** @type {Invocation} */
-    const invocation = {
-      ...begin(settings, context),
-      runsTransactions: false,
-      comparesBodies,
+    /** @type {PostgresInvocation} */
+    const invocation = begin(settings, context, {
+      worker: () => ({ attempt: (message, limit) => runHandler(invocation, guard, message, handler, limit) }),
+      judgeAttempt: ifHandlerCommits,
+      settle: (messages) => settle(invocation, messages).then(() => findStrays(invocation, messages)),
       guard,
       query: (sql) => guard.query(sql, invocation.ends),
+      giveUp(error) {
+        endProcess(invocation, error);
+        throw error;
+      },
+      // The query has had all the time that was left.
+      isFinal: (error) => error instanceof Late,
       rollBack: () => guard.rollBack(invocation.ends),
-      worker: () => ({ attempt: (message, limit) => attempt(invocation, guard, message, handler, limit), close: async () => {} }),
-    };
-    return run(invocation, event, prepare);
+      hasOldTables: () => !comparesBodies,
+    });
+    return new Engine(invocation, { prepare: () => prepare(invocation) }).answer(event);
   };
 }
 

@@ -3,7 +3,7 @@
 // When SQS delivers a failed message again: later and later, or when the handler said. We hide the message for longer before the
 // response is sent. If that fails, the queue's own timeout holds, and nothing is lost.
 
-/** @import { Message } from '../record/messages.js' */
+/** @import { Judged } from '../outcome/outcomes.js' */
 /** @import { Log } from '../outbox/outbox.js' */
 /** @import { Failed, Wish } from './length.js' */
 /** @import { SqsClient } from '../../types/outbox.js' */
@@ -28,12 +28,13 @@ let hasSaidThatItIsOff = false;
 
 /**
  * Hides the failed messages of a batch from SQS for as long as each should wait. It never rejects.
- * @type {(options: { sqs?: SqsClient, maxSeconds?: number, log: Log }, messages: Message[], ends?: number) => Promise<void>}
+ * @type {(options: { sqs?: SqsClient, maxSeconds?: number, log: Log }, judged: Judged[], ends?: number) => Promise<void>}
  */
-async function pauseFailed({ sqs, maxSeconds, log }, messages, ends) {
+async function pauseFailed({ sqs, maxSeconds, log }, judged, ends) {
   try {
+    const open = judged.filter(({ message }) => !message.state.isDone);
     /** @type {Failed[]} */
-    const all = messages.filter(({ done }) => !done).map((it) => ({ record: it.record, group: it.group, wish: wishOf(it) }));
+    const all = open.map((it) => ({ record: it.message.record, group: it.message.group, wish: wishOf(it) }));
     const failed = all.filter(({ record }) => record.receiptHandle);
     if (!failed.some(needsPause)) return;
     if (sqs && maxSeconds) return await require('./hide').hide(sqs, failed, maxSeconds, ends);
@@ -55,8 +56,9 @@ function needsPause({ record, wish }) {
   return wish === 'later' ? Number(record.attributes?.ApproximateReceiveCount) > 1 : wish !== undefined;
 }
 
-/** @type {(message: Message) => Wish} */
-function wishOf({ error, outcome }) {
+/** @type {(judged: Judged) => Wish} */
+function wishOf({ message, verdict: { outcome } }) {
+  const { error } = message.state;
   for (let it = error, seen = new Set(); it && !seen.has(it); it = it.cause) {
     if (it instanceof RetryAfter) return it.seconds;
     seen.add(it);

@@ -2,50 +2,130 @@
 
 // One invocation on Postgres: read the event, skip what is known, run the rest, and answer the source.
 
-const { runLanes } = require('../batch/lanes');
-const { RESERVE_MS, isOpen, mayStillCommit, read, readItem } = require('../record/messages');
-const { pauseFailed } = require('../pause/retry');
-const { findDuplicates, insist, settle } = require('./look-up');
+const { Lanes } = require('../batch/lanes');
 const { report, warnOfNil } = require('../batch/report');
 const { responseOf } = require('../batch/response');
-const { printable } = require('../ground/errors');
-const { checkName } = require('./shared-name');
-const { continuesStreak, noteBatch } = require('./skip-look-up');
 const { hold } = require('../batch/turns');
+const { printable } = require('../ground/errors');
+const { pauseFailed } = require('../pause/retry');
+const { RESERVE_MS, isOpen, mayStillCommit, placeOf, read } = require('../record/messages');
+const { findDuplicates, insist } = require('./look-up');
+const { checkName } = require('./shared-name');
 
 /** @import { Response } from '../../index.js' */
-/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Watch } from '../batch/lanes.js' */
 /** @import { Message } from '../record/messages.js' */
 
-/**
- * `prepare` runs before the first question about a key.
- * @type {(invocation: Invocation, event: unknown, prepare?: (invocation: Invocation) => Promise<void>) => Promise<Response>}
- */
-async function run(invocation, event, prepare) {
-  const { reading, sqs, retryPauseMaxSeconds: maxSeconds } = invocation.settings;
-  const { messages, isWhole } = read(event, reading);
-  await invocation.context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
-  if (isWhole || messages.some(({ key }) => key)) await prepare?.(invocation);
-  if (isWhole) {
-    await runWhole(invocation, messages).finally(invocation.send);
-    // This means success to every mapping, with or without ReportBatchItemFailures.
-    return responseOf(messages, () => false);
-  }
-  await runBatch(invocation, messages);
-  noteBatch(invocation, messages);
-  await Promise.all([invocation.send?.(), pauseFailed({ sqs, maxSeconds, log: invocation.log }, messages, invocation.ends)]);
-  return responseOf(messages, isOpen);
-}
+/** @typedef {InstanceType<typeof import('./parking/table.js').Parking>} Parking */
 
 /**
- * For a source that takes no single record back: throws unless each has committed or is parked.
- * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
+ * The steps that not every function has.
+ * @typedef {object} Extras
+ * @property {() => Promise<void>} [prepare] Runs before the first question about a key.
+ * @property {InstanceType<typeof import('./skip-look-up.js').Streak>} [streak]
+ * @property {boolean} [isBulk] Whether the handler takes many messages at once.
+ * @property {() => Promise<void>} [send] Sends what the handlers have published.
  */
-async function runWhole(invocation, messages) {
-  const { consumer, settings, log, ends } = invocation;
-  const parking = new (require('./parking/table').Parking)(invocation);
-  let areDue = await parking.lookUp(messages, (sql, fix) => insist(invocation, sql, fix));
-  await runBatch(invocation, messages, parking);
+
+class Engine {
+  /**
+   * @param {PostgresInvocation} invocation
+   * @param {Extras} extras
+   */
+  constructor(invocation, extras) {
+    this.invocation = invocation;
+    this.extras = extras;
+  }
+
+  /** @type {(event: unknown) => Promise<Response>} */
+  async answer(event) {
+    const { invocation } = this;
+    const { settings, context, log, ends } = invocation;
+    const { prepare, streak, send } = this.extras;
+
+    const { messages, isWhole } = read(event, settings.reading);
+    await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
+    if (isWhole || messages.some(({ key }) => key)) await prepare?.();
+    const areProbablyNew = streak?.continues(messages);
+    if (isWhole) return this.#answerWhole(messages).finally(send);
+
+    await this.#skipKnown(messages, areProbablyNew);
+    hold(messages, log);
+    await this.#runHandlers(messages);
+    if (areProbablyNew) await streak?.checkForOutage(invocation, messages);
+    const judged = await this.#report(messages);
+    streak?.noteBatch(messages);
+    await Promise.all([send?.(), pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends)]);
+    return responseOf(judged);
+  }
+
+  /**
+   * The other sources take no single record back, so this throws unless each has committed or is parked. An empty list of failures
+   * means success to every mapping, with or without ReportBatchItemFailures.
+   * @param {Message[]} messages
+   */
+  async #answerWhole(messages) {
+    const parking = new (require('./parking/table').Parking)(this.invocation);
+    const starts = new (require('./parking/crashes').Starts)(parking);
+
+    const areDue = await parking.lookUp(messages);
+    await this.#skipKnown(messages);
+    await starts.open(this.invocation.consumer, messages);
+    await this.#runHandlers(messages, parking, starts.isWatched ? starts : undefined);
+    await parking.close();
+    await starts.close(messages);
+    const judged = await this.#report(messages);
+    checkWhole(this.invocation, messages);
+    const response = responseOf(judged);
+    if (areDue) await this.#runDue(parking);
+    return response;
+  }
+
+  /**
+   * Runs the stored records, and those that a person has retried. The table itself counts how often they end the process.
+   * @param {Parking} parking
+   */
+  async #runDue(parking) {
+    while (Date.now() < this.invocation.ends - RESERVE_MS) {
+      const due = await parking.takeDue();
+      if (!due.length) return;
+      await this.#skipKnown(due);
+      await this.#runHandlers(due, parking);
+      await parking.close();
+      await this.#report(due);
+      // If none is done or parked, the next round would get the same records.
+      if (due.every((it) => isOpen(it) || placeOf(it) === 'stored') || due.some(mayStillCommit)) return;
+    }
+  }
+
+  /**
+   * What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
+   * @param {Message[]} messages
+   */
+  async #skipKnown(messages, areProbablyNew = false) {
+    const { invocation } = this;
+    warnOfNil(invocation.consumer, messages, invocation.log);
+    await (this.extras.isBulk ? require('./bulk/look-up').skipKnown : findDuplicates)(invocation, messages, areProbablyNew);
+    await checkName(invocation, messages[0]?.record.eventSourceARN);
+  }
+
+  /** @type {(messages: Message[], parking?: Parking, watch?: Watch) => Promise<void>} */
+  #runHandlers(messages, parking, watch) {
+    const Loop = this.extras.isBulk ? require('./bulk/sets').Sets : Lanes;
+    return new Loop(this.invocation, messages, { parking, watch }).run();
+  }
+
+  /** @param {Message[]} messages */
+  async #report(messages) {
+    const judged = report(this.invocation, messages);
+    if (this.invocation.settings.failureLog) await require('./failure-log').writeFailureLog(this.invocation, judged);
+    return judged;
+  }
+}
+
+/** @type {(invocation: PostgresInvocation, messages: Message[]) => void} */
+function checkWhole({ consumer, log }, messages) {
   if (process.env.AWS_LAMBDA_FUNCTION_NAME && messages.some(mayStillCommit)) {
     // Otherwise it could keep its claim for ever, or commit after its group has gone on. We do not end its session instead,
     // because postgres.js 3 may connect again and run the rest of the handler outside of any transaction.
@@ -60,39 +140,6 @@ async function runWhole(invocation, messages) {
       `duplicates, and one that goes on failing will be parked; the first is ${id}, and the log says why`;
     throw Object.assign(new Error(text), { name: 'LambdaInbox.Incomplete' });
   }
-  // They come last and change no response.
-  while (areDue && Date.now() < ends - RESERVE_MS) {
-    const due = await parking.takeDue(ends, (item, position) => readItem(item, position, settings.reading));
-    if (due.length) await runBatch(invocation, due, parking, true);
-    // If none is done or parked, the next round would get the same records.
-    areDue = due.some((it) => !isOpen(it) && !it.isStored) && !due.some(mayStillCommit);
-  }
 }
 
-/**
- * Runs each message that is not done, and reports the outcomes. `wereDue` if they are from the table of parked records.
- * @type {(invocation: Invocation, messages: Message[], parking?: InstanceType<typeof import('./parking/table.js').Parking>, wereDue?: boolean) => Promise<void>}
- */
-async function runBatch(invocation, messages, parking, wereDue = false) {
-  warnOfNil(invocation.consumer, messages, invocation.log);
-  const isInStreak = continuesStreak(invocation, messages);
-  // What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
-  await (invocation.isBulk ? require('./bulk/look-up').skipKnown : findDuplicates)(invocation, messages, isInStreak);
-  await checkName(invocation, messages[0]?.record.eventSourceARN);
-  if (!parking) hold(messages, invocation.log);
-  // The table itself counts the deaths of records that are due.
-  const starts = parking && !wereDue ? new (require('./parking/crashes').Starts)(parking) : undefined;
-  await starts?.open(invocation.consumer, messages);
-  const ofPostgres = { settle, parking, starts, wereDue };
-  if (invocation.isBulk) await new (require('./bulk/sets').Sets)(invocation, messages).run(ofPostgres);
-  else await runLanes(invocation, messages, ofPostgres);
-  // Without the look-up, nothing else would fail the invocation in an outage.
-  if (isInStreak && messages.some((it) => it.claimError) && !messages.some((it) => it.done || it.claimed === 'yes')) {
-    await insist(invocation, "SELECT 'up'");
-  }
-  await parking?.close(wereDue);
-  await starts?.close(messages);
-  await report(invocation, messages);
-}
-
-module.exports = { run };
+module.exports = { Engine };

@@ -6,14 +6,14 @@ const { isPlain } = require('../key/key');
 const { isOpen, receivesOf } = require('../record/messages');
 const { count } = require('../batch/report');
 const { isUnstorable, reason, withFix } = require('../ground/errors');
-const { WHICH_DATABASE, first, fromHex, literal, schema } = require('../ground/sql');
+const { first, fromHex, literal, schema } = require('../ground/sql');
 const { mayHold } = require('../batch/turns');
-const { mismatched } = require('../batch/verdict');
-const { Late } = require('../ground/deadline');
+const { noteMismatch } = require('../batch/invocation');
+const { isPastClaim } = require('../record/state');
 
 /** @import { FormerKey } from '../record/released-keys.js' */
 /** @import { Run } from '../../index.js' */
-/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Key } from '../key/key.js' */
 /** @import { Message } from '../record/messages.js' */
 
@@ -21,59 +21,36 @@ const { Late } = require('../ground/deadline');
 
 /**
  * Asks, outside of any transaction, about the messages that have run and are not proven to have committed.
- * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
+ * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<void>}
  */
 async function settle(invocation, messages) {
-  for (const message of messages) {
-    message.done ||= message.outcome === 'ignored' && message.claimed === 'no' && !message.error;
-  }
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
-  const unproven = messages.filter(({ done, outcome }) => !done && outcome !== 'mismatch' && outcome !== 'not_started');
-  const asked = unproven.flatMap((message) => questionOf(message, message.claimed === 'yes'));
+  const asked = messages.filter(({ state }) => state.isUnproven).flatMap((it) => questionOf(it, isPastClaim(it.state.attempt)));
   try {
-    await ask(invocation, asked, (message) => Object.assign(message, { done: true, isInTable: false, isStored: false }));
+    await ask(invocation, asked);
   } catch (error) {
-    if (!invocation.runsTransactions) throw error;
-    // What is proven stays done.
-    invocation.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
-    for (const { message } of asked) message.isInDoubt = true;
-  }
-  await findStrays(invocation, unproven);
-}
-
-/**
- * If a key is missing although nothing has failed, the handler has rolled back, or has claimed in another database.
- * @type {(invocation: Invocation, messages: Message[]) => Promise<void>}
- */
-async function findStrays({ query }, messages) {
-  const missing = messages.filter((it) => it.database && !it.done && it.outcome !== 'mismatch' && (it.isDuplicate || !it.error));
-  if (!missing.length) return;
-  try {
-    const ours = first(await query(`SELECT ${WHICH_DATABASE}`));
-    for (const message of missing) message.isElsewhere = message.database !== ours;
-  } catch {
-    // Only the text of the log depends on it.
+    for (const { message } of asked) message.state.noteDoubt();
+    throw error;
   }
 }
 
 /**
  * Finds the messages that have committed before this batch, under their key or under one that an earlier release gave them.
- * @type {(invocation: Invocation, messages: Message[], isInStreak?: boolean) => Promise<void>}
+ * @type {(invocation: PostgresInvocation, messages: Message[], areProbablyNew?: boolean) => Promise<void>}
  */
-async function findDuplicates(invocation, messages, isInStreak = false) {
+async function findDuplicates(invocation, messages, areProbablyNew = false) {
+  const { form, settings } = invocation;
   /** @type {Run} */
   const tolerant = async (sql) => {
     try {
-      return await invocation.query(sql);
+      return await form.query(sql);
     } catch (error) {
       if (!isUnstorable(error)) throw error;
       // If the database's encoding lacks a character of the key, nobody has stored it.
-      await invocation.rollBack();
+      await form.rollBack?.();
       return 'n';
     }
   };
-  /** @param {Message} message */
-  const skip = (message) => Object.assign(message, { done: true, outcome: 'not_started', error: undefined });
   const [together, singly] = /** @type {Question[][]} */ ([[], []]);
   const needsAll = mayHold(messages) && !messages[0].item;
   for (const message of messages.filter(isOpen)) {
@@ -82,12 +59,13 @@ async function findDuplicates(invocation, messages, isInStreak = false) {
     // Otherwise only its claim finds out about a key that the database's encoding may lack.
     if (needsAll && !plain.length && receivesOf(message) > 1) singly.push(...questionOf(message, true));
     if (message.found?.id === message.key?.id && !message.key?.isWeak) continue;
-    for (const key of require('../record/released-keys').formerKeys(message, invocation.settings.reading)) (isAscii(key) ? together : singly).push({ message, key });
+    for (const key of require('../record/released-keys').formerKeys(message, settings.reading))
+      (isAscii(key) ? together : singly).push({ message, key });
   }
   // No claim finds a former key.
-  if (isInStreak && !singly.length && together.every(({ message, key }) => key === message.key)) return;
-  await ask(invocation, together, skip);
-  for (const it of singly) if (isOpen(it.message)) await ask({ ...invocation, query: tolerant }, [it], skip);
+  if (areProbablyNew && !singly.length && together.every(({ message, key }) => key === message.key)) return;
+  await ask(invocation, together);
+  for (const it of singly) if (isOpen(it.message)) await ask({ ...invocation, form: { ...form, query: tolerant } }, [it]);
 }
 
 /** @type {(message: Message, wasStored: boolean) => Question[]} */
@@ -100,31 +78,32 @@ function questionOf(message, wasStored) {
 const isAscii = ({ source, id, deliveries = [] }) => !/[\x80-\uffff]/.test([source, id, ...deliveries].join(''));
 
 /**
- * Asks for all keys in one query. Calls `committed` for each message that has committed, and marks each mismatch.
- * @type {(invocation: Invocation, questions: Question[], committed: (message: Message) => void) => Promise<void>}
+ * Asks for all keys in one query. Notes each key that is found, and each mismatch.
+ * @type {(invocation: PostgresInvocation, questions: Question[]) => Promise<void>}
  */
-async function ask(invocation, questions, committed) {
+async function ask(invocation, questions) {
   if (!questions.length) return;
   const rows = questions.map((question, position) => `(${position}, ${answerSql(invocation, question)})`);
   const sql = `SELECT string_agg(left(answer, 1), '' ORDER BY position) FROM (VALUES ${rows.join(', ')}) AS message (position, answer)`;
   const answers = String(await insist(invocation, sql));
-  if (answers.length !== questions.length || /[^ndm]/.test(answers)) throw new TypeError("the function `query` must return the query's result");
+  if (answers.length !== questions.length || /[^ndm]/.test(answers))
+    throw new TypeError("the function `query` must return the query's result");
   questions.forEach(({ message }, position) => {
     // The first key that is known decides, and the message's own key is asked first.
-    if (message.done || message.outcome === 'mismatch') return;
-    if (answers[position] === 'd') committed(message);
-    if (answers[position] === 'm') mismatched(invocation, message);
+    if (message.state.isDone || message.state.isMismatch) return;
+    if (answers[position] === 'd') message.state.noteKeyFound();
+    if (answers[position] === 'm') noteMismatch(invocation, message);
   });
 }
 
 /**
  * SQL that answers "new", "duplicate" or "mismatch". A former key can lead to the row of today's key, so it compares bodies too.
- * @type {(invocation: Invocation, question: Question) => string}
+ * @type {(invocation: PostgresInvocation, question: Question) => string}
  */
-function answerSql({ consumer, comparesBodies }, { message, key }) {
+function answerSql({ consumer, form }, { message, key }) {
   const { source, id, deliveries } = key;
   const values = [consumer, id, source].map(literal).join(', ');
-  if (comparesBodies && !deliveries) return `${schema()}.look_up(${values}, ${fromHex(message.fingerprint)})`;
+  if (!form.hasOldTables?.() && !deliveries) return `${schema()}.look_up(${values}, ${fromHex(message.fingerprint)})`;
   // The sub-select keeps the planner on the primary key, also if its statistics lack this consumer.
   const hasCommitted = deliveries
     ? `EXISTS (SELECT FROM ${schema()}.inbox WHERE consumer = (SELECT ${literal(consumer)}) AND source = ${literal(source)} ` +
@@ -134,43 +113,41 @@ function answerSql({ consumer, comparesBodies }, { message, key }) {
   return `CASE WHEN ${hasCommitted} THEN 'duplicate' ELSE 'new' END`;
 }
 
-/** @type {(invocation: Invocation) => Promise<boolean>} */
+/** @type {(invocation: PostgresInvocation) => Promise<boolean>} */
 async function canCompareBodies(invocation) {
+  /** @param {string} name */
   const mayRun = (name) => `has_function_privilege(to_regproc(${literal(`${schema()}.${name}`)}), 'EXECUTE')`;
   return (await insist(invocation, `SELECT CAST(${mayRun('look_up')} AND ${mayRun('claim_message')} AS text)`)) === 'true';
 }
 
 /**
  * The first value of a query. Asks twice, because the connection may have died.
- * @type {(invocation: Invocation, sql: string, fix?: string) => Promise<unknown>}
+ * @type {(invocation: PostgresInvocation, sql: string, fix?: string) => Promise<unknown>}
  */
-async function insist(invocation, sql, fix) {
+async function insist({ consumer, form }, sql, fix) {
   try {
-    return first(await invocation.query(sql));
-  } catch (error) {
-    // With exactlyOnce, the question has had all the time that was left.
-    if (error instanceof Late && !invocation.runsTransactions) giveUp(invocation, error);
-    await invocation.rollBack();
     try {
-      return first(await invocation.query(sql));
+      return first(await form.query(sql));
     } catch (error) {
-      giveUp(invocation, withFix(error, fix));
+      if (form.isFinal?.(error)) throw error;
+      await form.rollBack?.();
+      return first(await form.query(sql));
     }
+  } catch (error) {
+    count(consumer, ['outages']);
+    return form.giveUp(withFix(error, fix));
   }
 }
 
 /**
- * The messages come back, and what has committed is skipped. On Lambda the process ends if we cannot replace a connection: with
- * exactlyOnce, and if stopped handlers may have used up the pool.
- * @type {(invocation: Invocation, error: unknown) => never}
+ * For a form that cannot replace its connections: Lambda starts a new process. The messages are retried, and what has committed is
+ * skipped. Outside of Lambda it does nothing.
+ * @type {(invocation: PostgresInvocation, error: unknown) => void}
  */
-function giveUp({ consumer, log, runsTransactions, lacksConnections }, error) {
-  count(consumer, ['outages']);
-  const isUsedUp = error instanceof Late && lacksConnections?.() && process.env.AWS_LAMBDA_FUNCTION_NAME;
-  if (runsTransactions && !isUsedUp) throw new Error(`consumer ${consumer} cannot use its database: ${reason(error, 0)}`, { cause: error });
-  if (!process.env.AWS_LAMBDA_FUNCTION_NAME) throw error;
+function endProcess({ log }, error) {
+  if (!process.env.AWS_LAMBDA_FUNCTION_NAME) return;
   log('error', 'cannot ask the database what has committed, and ends', { reason: reason(error) });
   process.exit(1);
 }
 
-module.exports = { canCompareBodies, findDuplicates, insist, settle };
+module.exports = { canCompareBodies, endProcess, findDuplicates, insist, settle };

@@ -5,21 +5,25 @@
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
 const { idempotencyKey } = require('../key/key');
 const { RESERVE_MS } = require('../record/messages');
-const { withFix } = require('../ground/errors');
+const { Duplicate, withFix } = require('../ground/errors');
 const { claimMessageSql, claimSql } = require('./claim-sql');
 const { WHICH_DATABASE, first } = require('../ground/sql');
-const { Duplicate } = require('../batch/verdict');
+const { isPastClaim } = require('../record/state');
 
 /** @import { ClaimOfMessage, Run } from '../../index.js' */
-/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Key } from '../key/key.js' */
 /** @import { Message } from '../record/messages.js' */
+/** @import { Attempt } from '../record/state.js' */
 
 /** @typedef {(record: any, claim: ClaimOfMessage) => unknown} Handler */
+/** @typedef {InstanceType<typeof import('./stopped-handlers.js').Guard>} Guard */
 
-/** @type {(invocation: Invocation, guard: NonNullable<Invocation['guard']>, message: Message, handler: Handler, limit: number) => Promise<void>} */
-async function attempt(invocation, guard, message, handler, limit) {
-  const { consumer, settings, context, comparesBodies } = invocation;
+/** @type {(invocation: PostgresInvocation, guard: Guard, message: Message, handler: Handler, limit: number) => Promise<Attempt>} */
+async function runHandler(invocation, guard, message, handler, limit) {
+  const { consumer, settings, context, form } = invocation;
+  /** @type {Attempt} */
+  const attempt = { stage: 'unclaimed' };
   const { record } = message;
   const turnEnds = Date.now() + limit;
   const outside = new AsyncResource('lambda-inbox');
@@ -39,24 +43,23 @@ async function attempt(invocation, guard, message, handler, limit) {
     // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
     const leftMs = (guard.isUnsafe ? invocation.ends : turnEnds) + RESERVE_MS - Date.now();
     // Its record may be parked by now, and its group may have gone on.
-    if (message.item && message.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
-    message.claimed = 'asked';
+    if (message.item && attempt.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
+    attempt.stage = 'claiming';
     const how = { leftMs, waitMs: settings.claimWaitMs, callerCommits };
     let answer;
     try {
-      const sql = `${(comparesBodies ? claimMessageSql : claimSql)(consumer, message, how)} || ' ' || ${WHICH_DATABASE}`;
-      [answer, message.database] = String(first(guard.notice(await run(sql)))).split(/ (.*)/s);
+      const sql = `${(form.hasOldTables?.() ? claimSql : claimMessageSql)(consumer, message, how)} || ' ' || ${WHICH_DATABASE}`;
+      [answer, attempt.database] = String(first(guard.notice(await run(sql)))).split(/ (.*)/s);
     } catch (error) {
-      message.claimError = error;
+      attempt.claimError = error;
       throw error;
     } finally {
       // The claim goes first. If the handler forgets to await it, a question would put the claim behind the COMMIT.
-      if (guard.mustCompare(settings.concurrency > 1 || Boolean(message.wasStopped))) await guard.compare(run, outside);
+      if (guard.mustCompare(settings.concurrency > 1 || Boolean(attempt.wasStopped))) await guard.compare(run, outside);
       refuseIfCrowded();
     }
-    message.claimed = 'yes';
-    message.isDuplicate = answer === 'duplicate';
-    if (message.isDuplicate) throw new Duplicate('this message was processed before, so its transaction is rolled back');
+    attempt.stage = answer === 'duplicate' ? 'known' : 'claimed';
+    if (attempt.stage === 'known') throw new Duplicate('this message was processed before, so its transaction is rolled back');
     if (!/^(true|\d+)$/.test(String(answer))) throw new TypeError("what you give to claim must return the query's result");
   };
   /** @param {Run} run */
@@ -67,32 +70,54 @@ async function attempt(invocation, guard, message, handler, limit) {
     return asked;
   };
   claim.nothing = () => {
-    message.outcome = 'ignored';
+    if (attempt.stage === 'unclaimed') attempt.stage = 'declined';
   };
   claim.context = context;
   // Few handlers read it, and nothing else may need the module crypto.
-  Object.defineProperty(claim, 'idempotencyKey', { enumerable: true, get: () => idempotencyKey(consumer, /** @type {Key} */ (message.key)) });
-  message.claimed = 'no';
+  Object.defineProperty(claim, 'idempotencyKey', {
+    enumerable: true,
+    get: () => idempotencyKey(consumer, /** @type {Key} */ (message.key)),
+  });
   let timer;
   const late = new Promise((_, reject) => {
     timer = setTimeout(() => {
-      message.wasStopped = true;
+      attempt.wasStopped = true;
       reject(new Error(`it was stopped after ${Math.round(limit)} ms`));
     }, limit);
   });
   const handle = async () => {
     await (message.isIgnored ? claim.nothing() : handler(record, claim));
     // A handler that was stopped may still succeed.
-    if (message.claimed === 'yes') message.error = undefined;
+    if (isPastClaim(attempt)) attempt.error = undefined;
   };
   try {
-    await Promise.race([guard.watch(message, handle), late]);
+    await Promise.race([guard.watch(attempt, record.messageId, handle), late]);
   } catch (error) {
-    message.error = error ?? new Error('it was rejected without a reason');
+    attempt.error = error ?? new Error('it was rejected without a reason');
   }
   clearTimeout(timer);
-  if (isRefused) Object.assign(message, { outcome: 'not_started', error: undefined });
-  await guard.makeWay(invocation.ends, message);
+  if (isRefused) [attempt.obstacle, attempt.error] = [{ kind: 'unserved' }, undefined];
+  await guard.makeWay(invocation.ends, attempt);
+  // Some handlers end their transaction only if all goes well, and the next one gets their connection.
+  if (attempt.error) await guard.rollBack(invocation.ends);
+  return attempt;
 }
 
-module.exports = { attempt };
+/**
+ * If a key is missing although nothing has failed, the handler has rolled back, or has claimed in another database.
+ * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<void>}
+ */
+async function findStrays({ form }, messages) {
+  /** @type {Attempt[]} */
+  const unproven = messages.flatMap(({ state }) => (state.isUnproven && state.attempt) || []);
+  const missing = unproven.filter(({ database, stage, error }) => database && (stage === 'known' || !error));
+  if (!missing.length) return;
+  try {
+    const ours = first(await form.query(`SELECT ${WHICH_DATABASE}`));
+    for (const attempt of missing) attempt.isElsewhere = attempt.database !== ours;
+  } catch {
+    // Only the text of the log depends on it.
+  }
+}
+
+module.exports = { findStrays, runHandler };

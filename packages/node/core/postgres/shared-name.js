@@ -11,12 +11,12 @@ const due = new Map();
 
 /**
  * Warns if another function uses this consumer's name, because each then skips the events that the other has processed.
- * @param {import('../batch/invocation.js').Invocation} invocation
+ * @param {import('../batch/invocation.js').PostgresInvocation} invocation
  * @param {string | undefined} queue
  */
-async function checkName({ consumer, query, log }, queue) {
+async function checkName({ consumer, form, log }, queue) {
   /** @param {string} sql */
-  const ask = async (sql) => first(await query(sql));
+  const ask = async (sql) => first(await form.query(sql));
   const name = process.env.AWS_LAMBDA_FUNCTION_NAME;
   if (!name || !queue || Date.now() < (due.get(`${consumer} ${queue}`) ?? 0)) return;
   due.set(`${consumer} ${queue}`, Date.now() + EVERY_MS);

@@ -4,13 +4,14 @@
 // would commit without the key. Our ROLLBACK, the next handler's ROLLBACK and the server's timeouts can all end it.
 
 const { RESERVE_MS } = require('../record/messages');
+const { isBeforeClaim } = require('../record/state');
 const { hasState, printable } = require('../ground/errors');
 const { first } = require('../ground/sql');
 const { endsWithin, within } = require('../ground/deadline');
 
 /** @import { Run } from '../../index.js' */
 /** @import { Log } from '../ground/log.js' */
-/** @import { Message } from '../record/messages.js' */
+/** @import { Attempt } from '../record/state.js' */
 
 const SHARED =
   'all messages share one connection, so they run one at a time, and a handler that hangs ends the process: write new Pool(...) in ' +
@@ -29,7 +30,7 @@ const HAS_WRITTEN = 'SELECT CAST(pg_current_xact_id_if_assigned() IS NOT NULL AS
 /**
  * The handlers of this process that have not ended. `isApart` if the handler was stopped, and `query` has answered from outside of its
  * transaction.
- * @type {Map<Message, { guard: Guard, ended: Promise<unknown>, isApart?: boolean }>}
+ * @type {Map<Attempt, { messageId: string, guard: Guard, ended: Promise<unknown>, isApart?: boolean }>}
  */
 const running = new Map();
 
@@ -82,24 +83,24 @@ class Guard {
 
   /** Ends what a handler has left open on the connection of `query`, unless a handler may be at work there. @param {number} ends */
   async rollBack(ends) {
-    if (this.isShared !== false && this.#running.some(([{ claimed }, { isApart }]) => claimed !== 'no' && !isApart)) return;
+    if (this.isShared !== false && this.#running.some(([attempt, { isApart }]) => !isBeforeClaim(attempt) && !isApart)) return;
     // If it fails, the next query on this connection fails too, and that one is reported.
     await this.query('ROLLBACK', ends).catch(() => {});
   }
 
   /**
    * Runs a handler, and knows of it until it has ended.
-   * @type {(message: Message, handle: () => unknown) => Promise<void>}
+   * @type {(attempt: Attempt, messageId: string, handle: () => unknown) => Promise<void>}
    */
-  async watch(message, handle) {
+  async watch(attempt, messageId, handle) {
     let end = () => {};
-    running.set(message, { guard: this, ended: new Promise((resolve) => (end = () => resolve(undefined))) });
-    message.isRunning = true;
+    running.set(attempt, { messageId, guard: this, ended: new Promise((resolve) => (end = () => resolve(undefined))) });
+    attempt.isRunning = true;
     try {
       await handle();
     } finally {
-      message.isRunning = false;
-      running.delete(message);
+      attempt.isRunning = false;
+      running.delete(attempt);
       end();
     }
   }
@@ -146,7 +147,7 @@ class Guard {
   /**
    * Waits until `query` and the next handler can work without harm to a handler that still runs. `last` has just had its turn. If the
    * time is up first, the process ends on Lambda, because nothing else stops a handler and frees its connection.
-   * @type {(ends: number, last?: Message) => Promise<void>}
+   * @type {(ends: number, last?: Attempt) => Promise<void>}
    */
   async makeWay(ends, last) {
     const stopped = last && running.get(last);
@@ -157,7 +158,7 @@ class Guard {
       if (this.isShared) await Promise.all(this.#running.map(([, { ended }]) => ended));
     };
     if ((await endsWithin(ends - RESERVE_MS / 2 - Date.now(), wait())) || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
-    const ids = this.#running.map(([{ record }]) => printable(record.messageId));
+    const ids = this.#running.map(([, { messageId }]) => printable(messageId));
     this.#log('error', `${STUCK}. Still running: ${ids.join(', ')}`);
     process.exit(1);
   }
@@ -165,7 +166,9 @@ class Guard {
   /** Whether `query` answers from outside of any claim's transaction. It asks twice, because a connection of a pool may have died. */
   async #isOutside() {
     const ask = async () => first(await this.#query(HAS_WRITTEN));
-    const answer = await ask().catch(ask).catch(() => undefined);
+    const answer = await ask()
+      .catch(ask)
+      .catch(() => undefined);
     if (answer === 'true' && this.isShared === undefined) this.#noteShared();
     return answer === 'false' || this.isShared === false;
   }

@@ -5,6 +5,7 @@
 const { fingerprintOf, fingerprintOfBytes } = require('../key/fingerprint');
 const { decode, textOf } = require('../source/item');
 const { byMessageId, idOf, keyOf } = require('../key/key');
+const { State } = require('./state');
 
 /** @import { SqsRecord } from '../../index.js' */
 /** @import { Item } from '../source/item.js' */
@@ -33,7 +34,7 @@ function identify(raw, reading, item) {
   /** @type {Subject} */
   const subject = { raw, record: raw, item, text };
   /** @type {Message} */
-  const message = { raw, record: raw, item, outcome: 'not_started' };
+  const message = { raw, record: raw, item, state: new State() };
   try {
     // S3's test message lacks the key's field. Each queue may get a copy, so its key is the MessageId.
     message.isIgnored = reading.ignoresS3TestEvents && Boolean(text?.includes('s3:TestEvent')) && require('../source/envelope').isS3TestEvent(text);
@@ -52,7 +53,7 @@ function identify(raw, reading, item) {
     if (length > HUGE && POSITIONS.test(message.key.source)) message.fingerprint = fingerprintOfBytes(subject.record.bytes ?? '');
     else if (!message.needsNoHash) message.fingerprint = fingerprint(subject, message.found, reading);
   } catch (/** @type {any} */ error) {
-    Object.assign(message, { outcome: 'poison', error: new Error(require('../source/body').withAdvice(error.message, subject.record)) });
+    message.state.noteDefect(require('../source/body').withAdvice(error.message, subject.record));
   }
   return message;
 }

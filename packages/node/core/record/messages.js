@@ -1,10 +1,11 @@
 'use strict';
 
-// The messages of a batch, and what we note about each. It is the same for each engine.
+// Reads an event into messages. It is the same for each engine.
 
 const { hasDecodedBody, identify } = require('./identify');
 const { recordOf } = require('../source/item');
 const { READING_OPTIONS, readingOf } = require('./reading');
+const { isBeforeClaim } = require('./state');
 
 /** @import { SqsRecord } from '../../index.js' */
 /** @import { Item } from '../source/item.js' */
@@ -23,35 +24,26 @@ const { READING_OPTIONS, readingOf } = require('./reading');
  * @property {string} [fingerprint] In hexadecimal. A message with a key lacks it if it needs none, or if a middleware has decoded the body.
  * @property {boolean} [needsNoHash] Whether we skip the fingerprint, because the body is large and no other can have its key.
  * @property {boolean} [isIgnored] Whether it is S3's test message, which has a key, and for which no handler runs.
- * @property {string} outcome
- * @property {string} [reason] Why it is not done, if the engine has decided its outcome.
  * @property {Key} [key]
  * @property {string} [group] Messages that share it run in order.
- * @property {'no' | 'asked' | 'yes'} [claimed]
- * @property {string} [database] Where a handler of exactlyOnce has claimed it.
- * @property {boolean} [isElsewhere] Whether that is another database than the one that we ask.
- * @property {boolean} [isDuplicate]
- * @property {boolean} [isHeld] Whether it must not start, so that finished messages are acknowledged first.
- * @property {boolean} [wasStopped]
- * @property {boolean} [isRunning] Whether its handler has begun and not ended. One that was stopped goes on.
- * @property {any} [error] Whatever was thrown.
- * @property {boolean} [done]
- * @property {string} [transactionId] That of its claim, if createInbox runs the transaction.
- * @property {boolean} [hasReturned] Whether its handler has returned in time, so that createInbox has tried to commit.
- * @property {boolean} [isInDoubt] Whether the database could not say if it has committed.
+ * @property {Item} [item] Only sources other than SQS have it.
+ * @property {InstanceType<typeof import('./state.js').State>} state
+ * @property {ParkingState} [parking]
  * @property {Message[]} [members] For a bulk handler: the set that it stands for.
  * @property {(leftMs: number, waitMs: number) => string} [claimSql] The call that claims that set.
- * @property {Item} [item] This and the following are for sources other than SQS.
- * @property {any} [claimError] Why the database refused its claim.
- * @property {boolean} [hadLittleTime]
- * @property {boolean} [wasCutShort] Whether it ran from the table, and was stopped before it had most of the time.
- * @property {string} [row] The id of its row among the parked records, unless nothing tells it from another with the same body.
+ */
+
+/**
+ * What the table of parked records knows of a record that is not from SQS. Only postgres/parking/ writes it.
+ * @typedef {object} ParkingState
+ * @property {string} [row] The id of its row, unless nothing tells it from another record with the same body.
  * @property {boolean} [hadRow] Whether that row was there before this batch.
  * @property {number} [starts] How often it has started before and has not ended.
+ * @property {'parked' | 'stored'} [place] How the table keeps it. One that an earlier delivery has stored counts as parked.
  * @property {boolean} [isNoted] Whether this invocation has noted a failure.
  * @property {boolean} [isBehind] Whether it is stored without running: its group waits in the table, or its batch keeps ending the process.
- * @property {boolean} [isInTable] Whether it is parked or stored, so that the source may forget it.
- * @property {boolean} [isStored] Whether this invocation has stored it.
+ * @property {boolean} [hadLittleTime] Whether its turn was too short to blame it for a stop.
+ * @property {boolean} [wasCutShort] Whether it ran from the table, and was stopped before it had most of the time.
  */
 
 /** What is left of the function's time for the last question to the database, and for the answer to SQS. */
@@ -72,13 +64,15 @@ function read(event, reading) {
     require('../source/middleware').checkItems(items, reading);
     return { messages: items.map((item, position) => readItem(item, position, reading)), isWhole: true };
   }
-  if (!Array.isArray(event?.Records) || !event.Records.every((record) => record?.messageId)) {
+  /** @type {SqsRecord[]} */
+  const records = event?.Records;
+  if (!Array.isArray(records) || !records.every((record) => record?.messageId)) {
     throw new TypeError(
       'this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or Amazon MQ',
     );
   }
-  if (reading.needsText && event.Records.some(hasDecodedBody)) require('../source/middleware').refuseDecoded();
-  const messages = event.Records.map((record) => identify(record, reading));
+  if (reading.needsText && records.some(hasDecodedBody)) require('../source/middleware').refuseDecoded();
+  const messages = records.map((record) => identify(record, reading));
   if (messages.some(({ record }) => String(record.eventSourceARN).endsWith('.fifo'))) {
     // If one record does not name its group, all are one group, because it might belong to any.
     const areKnown = messages.every(({ record }) => record.attributes?.MessageGroupId != null);
@@ -98,15 +92,21 @@ function readItem(item, position, reading) {
  * @type {(message: Message) => boolean}
  */
 function isOpen(message) {
-  return (!message.done && !message.isInTable) || mayStillCommit(message);
+  return (!message.state.isDone && !placeOf(message)) || mayStillCommit(message);
 }
+
+/**
+ * How the table of parked records keeps it, so that its source may forget it. A stopped handler can still commit after that.
+ * @type {(message: Message) => ParkingState['place']}
+ */
+const placeOf = ({ state, parking }) => (state.isDone ? undefined : parking?.place);
 
 /**
  * Whether its handler was stopped after it called claim, and has not ended.
  * @type {(message: Message) => boolean}
  */
-function mayStillCommit({ done, isRunning, claimed }) {
-  return !done && Boolean(isRunning) && claimed !== 'no';
+function mayStillCommit({ state: { isDone, attempt } }) {
+  return !isDone && Boolean(attempt?.isRunning) && !isBeforeClaim(attempt);
 }
 
 /**
@@ -118,4 +118,16 @@ const isSuspect = (receives) => receives >= 3;
 /** @type {(message: Message) => number} */
 const receivesOf = ({ record }) => Math.floor(Number(record.attributes?.ApproximateReceiveCount)) || 1;
 
-module.exports = { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, RESERVE_MS, isOpen, isSuspect, mayStillCommit, read, readItem, readingOf, receivesOf };
+module.exports = {
+  OUTSIDE_OF_LAMBDA_MS,
+  READING_OPTIONS,
+  RESERVE_MS,
+  isOpen,
+  isSuspect,
+  mayStillCommit,
+  placeOf,
+  read,
+  readItem,
+  readingOf,
+  receivesOf,
+};

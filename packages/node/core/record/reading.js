@@ -24,7 +24,7 @@ const { byAttribute } = require('../key/key');
 const READING_OPTIONS = ['key', 'attribute', 'unwrap', 'mayDiffer', 'handlesS3TestEvents', 'partitionOrder'];
 
 /**
- * Throws if an option is wrong. The short form sets `needsText`.
+ * Throws if an option is wrong. A function that decodes the bodies sets `needsText`.
  * @type {(options?: ReadingOptions & { mismatch?: string }, form?: { needsText?: boolean }) => Reading}
  */
 function readingOf({ key, attribute, unwrap = [], mayDiffer = [], handlesS3TestEvents, partitionOrder = true, mismatch } = {}, { needsText = false } = {}) {

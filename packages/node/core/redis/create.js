@@ -2,7 +2,7 @@
 
 // The inbox on Redis. We claim a message's key, run its handler, and then mark the key as done or release it.
 
-const { causeOfMismatch, checkConsumer } = require('../key/key');
+const { checkConsumer } = require('../key/key');
 const { textLog } = require('../ground/log');
 const { keptMs } = require('../key/expiring');
 const { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, read, readingOf } = require('../record/messages');
@@ -10,14 +10,12 @@ const { mismatchOf, warnOfVariables } = require('../settings');
 const { RedisBatch } = require('./engine');
 const { count, warnOfLastingId, warnOfNil } = require('../batch/report');
 const { responseOf } = require('../batch/response');
-const { printable, reason } = require('../ground/errors');
-const { HELD } = require('../batch/turns');
+const { metricsOf } = require('../outcome/outcomes');
+const { HELD, ifInboxCommits, judge } = require('../outcome/verdict');
 
+/** @import { Level } from '../ground/log.js' */
+/** @import { Verdict } from '../outcome/outcomes.js' */
 /** @import { Message } from '../record/messages.js' */
-/** @import { Claim } from './engine.js' */
-
-/** The other metrics have the names of their outcomes. */
-const METRICS = { mismatch: 'mismatches' };
 
 const OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'retention'];
 
@@ -35,31 +33,32 @@ function onceOnRedis(consumer, client, handler, options = {}) {
     throw new TypeError('concurrency (or LAMBDA_INBOX_CONCURRENCY) must be a whole number, at least 1');
   }
   const [mismatch, kept] = [mismatchOf(options.mismatch), keptMs(options.retention)];
-  const [reading, reports] = [readingOf({ ...options, mismatch }), mismatch === 'report'];
+  const [reading, log] = [readingOf({ ...options, mismatch }), textLog(consumer)];
   // The user's own code makes the client from REDIS_URL.
-  warnOfVariables(['CONCURRENCY', 'RETENTION', 'MISMATCH_POLICY', 'REDIS_URL'], textLog(consumer));
+  warnOfVariables(['CONCURRENCY', 'RETENTION', 'MISMATCH_POLICY', 'REDIS_URL'], log);
 
   return async (event, context) => {
     const { messages, isWhole } = read(event, reading);
     if (isWhole) throw new TypeError('the inbox on Redis takes only events of SQS; other sources need exactlyOnce and Postgres');
     const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
-    const batch = new RedisBatch({ consumer, client, handler, concurrency, kept, reports, log: textLog(consumer) }, messages, time);
+    const batch = new RedisBatch({ consumer, client, handler, concurrency, kept, mismatch: mismatch ?? 'skip', log }, messages, time);
     warnOfNil(consumer, messages);
     await batch.run();
     const { claimOf, problem } = batch;
 
     // The command `invoke` has it.
     const printOutcome = /** @type {any} */ (context)?.printOutcome;
-    for (const message of messages) {
-      explain(consumer, message, claimOf.get(message), !printOutcome);
-      if (message.outcome === 'duplicates') warnOfLastingId(message, textLog(consumer));
-      printOutcome?.(message.record.messageId, message.outcome);
+    const judged = messages.map((message) => ({ message, verdict: judge(message, ifInboxCommits) }));
+    for (const { message, verdict } of judged) {
+      const isDuplicate = verdict.outcome === 'duplicate';
+      if (!(isDuplicate && printOutcome)) log(...sentence(message, verdict), { message_id: message.record.messageId });
+      if (isDuplicate) warnOfLastingId(message, log);
+      printOutcome?.(message.record.messageId, verdict.outcome);
     }
     if (problem) console.error(`lambda-inbox: ${consumer} cannot use Redis: ${problem}`);
-    const outcomes = messages.flatMap(({ outcome, key }) => [METRICS[outcome] ?? outcome, ...(key?.isWeak ? ['weak_ids'] : [])]);
-    count(consumer, problem ? [...outcomes, 'outages'] : outcomes);
+    count(consumer, [...judged.flatMap(metricsOf), ...(problem ? ['outages'] : [])]);
     // A new process has a new connection. But only a response acknowledges the messages that are done.
-    const isUnusable = problem && !messages.some(({ done }) => done);
+    const isUnusable = problem && !messages.some(({ state }) => state.isDone);
     // Lambda would freeze that handler, and thaw it after a later delivery has gone on with its group.
     const breaksOrder = messages.some((message) => message.group !== undefined && claimOf.get(message)?.state === 'running');
     if (process.env.AWS_LAMBDA_FUNCTION_NAME && (isUnusable || breaksOrder)) {
@@ -67,33 +66,22 @@ function onceOnRedis(consumer, client, handler, options = {}) {
       console.error(`lambda-inbox: ${consumer} ends, and the whole batch comes again${why}`);
       process.exit(1);
     }
-    return responseOf(messages, ({ done }) => !done);
+    return responseOf(judged);
   };
 }
 
 /**
- * Names the outcome of a message, and logs what a person should know.
- * @type {(consumer: string, message: Message, claim: Claim | undefined, logsDuplicates: boolean) => void}
+ * What we log behind the message's id.
+ * @type {(message: Message, verdict: Verdict) => [Level, string]}
  */
-function explain(consumer, message, claim, logsDuplicates) {
-  const say = (outcome, text, log = console.error) => {
-    message.outcome = outcome;
-    if (text) log(`lambda-inbox: ${consumer}, message ${printable(message.record.messageId)} ${text}`);
-  };
-  if (!claim) say('poison', `can never be processed: ${message.error.message}`);
-  else if (claim.runner === message) {
-    if (message.done) say(message.isIgnored ? 'ignored' : 'processed');
-    else if (message.error) say('failed', `failed and comes back: ${reason(message.error)}`);
-    else if (claim.state === 'running') say('failed', 'comes back, because its handler has not ended in time; it keeps its claim');
-    else say('unknown', 'has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN');
-  } else if (message.outcome === 'mismatch') {
-    const why = `the same key was marked for another body: ${causeOfMismatch(message.key)}`;
-    if (message.done) say('mismatch', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${why}`, console.warn);
-    else say('mismatch', `is a mismatch and comes back: ${why}`);
-  } else if (message.done) say('duplicates', logsDuplicates && 'was processed before, and is skipped', console.info);
-  else if (claim.state === 'foreign') say('failed', 'comes back, because its key in Redis has a value that is not from the inbox');
-  else if (claim.state === 'busy' || claim.runner) say('busy', 'comes back, because another delivery has claimed it', console.info);
-  else say('not_started', `was not started, and comes back${message.isHeld ? `, ${HELD}` : ''}`, console.info);
+function sentence({ state }, { outcome, reason = '' }) {
+  if (outcome === 'duplicate') return ['info', 'was processed before, and is skipped'];
+  if (outcome === 'mismatch' && !state.isDone) return ['error', `is a mismatch and comes back: ${reason}`];
+  if (outcome === 'mismatch') return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${reason}`];
+  if (outcome === 'poison') return ['error', `can never be processed: ${reason}`];
+  if (outcome === 'not_started') return ['info', `was not started, and comes back${state.isHeld ? `, ${HELD}` : ''}`];
+  if (outcome === 'busy') return ['info', reason];
+  return state.isDone ? ['debug', outcome] : ['error', reason];
 }
 
 module.exports = { onceOnRedis };

@@ -4,8 +4,10 @@
 
 const { randomUUID } = require('../ground/builtin').crypto;
 const { agrees } = require('../key/fingerprint');
-const { idempotencyKey } = require('../key/key');
+const { reason } = require('../ground/errors');
+const { causeOfMismatch, idempotencyKey } = require('../key/key');
 const { RESERVE_MS, receivesOf } = require('../record/messages');
+const { hindered } = require('../record/state');
 const { Places } = require('./limiter');
 const { nameOf } = require('../key/expiring');
 const { ask } = require('./store');
@@ -15,6 +17,7 @@ const { endsWithin } = require('../ground/deadline');
 /** @import { RedisClient } from '../../index.js' */
 /** @import { Log } from '../ground/log.js' */
 /** @import { Message } from '../record/messages.js' */
+/** @import { Attempt } from '../record/state.js' */
 
 /**
  * One key of the batch. Messages with the same key share it, and only one of them runs.
@@ -25,11 +28,19 @@ const { endsWithin } = require('../ground/deadline');
  * @property {'asked'|'ours'|'running'|'abandoned'|'ending'|'unconfirmed'|'released'|'done'|'busy'|'foreign'} state
  * @property {Promise<unknown>} [step] What is under way for this key: a claim, or a handler and its mark.
  * @property {Message} [runner] The message whose handler was started.
+ * @property {unknown} [error] What that handler has thrown.
  * @property {string} [fingerprint] That of the body for which the key is done, or will be. Earlier releases have stored none.
  */
 
 /**
- * @typedef {{ consumer: string, client: RedisClient, handler: Function, concurrency: number, kept: number, reports: boolean, log: Log }} Settings
+ * @typedef {object} Settings
+ * @property {string} consumer
+ * @property {RedisClient} client
+ * @property {Function} handler
+ * @property {number} concurrency
+ * @property {number} kept
+ * @property {'report' | 'skip'} mismatch
+ * @property {Log} log
  */
 
 /** After this time without an answer about one key, the messages with other keys go on. */
@@ -66,7 +77,7 @@ class RedisBatch {
     const claims = this.#claimAll(lanes.flat());
     if (mayHold(this.messages)) {
       await endsWithin(Math.min(SLOW_MS, this.#left() / 4), Promise.all(claims.map(({ step }) => step)));
-      for (const message of this.messages) this.#judge(message);
+      for (const message of this.messages) this.#noteMark(message);
       hold(this.messages, this.settings.log);
     }
     await Promise.all(lanes.map((lane) => this.#runLane(lane).finally(() => this.places.leave(lane))));
@@ -75,7 +86,11 @@ class RedisBatch {
     for (const claim of claims) if (claim.state === 'asked') this.#ask(claim, '');
     await Promise.all(claims.filter(({ state }) => state === 'ours').map((claim) => this.#ask(claim, '')));
     await Promise.all(claims.filter(({ state }) => state === 'ending').map(({ step }) => step));
-    for (const message of this.messages) this.#judge(message);
+    for (const [message, claim] of this.claimOf) {
+      this.#noteMark(message);
+      const attempt = attemptOf(message, claim);
+      if (attempt) message.state.noteAttempt(attempt);
+    }
   }
 
   /** @type {(messages: Message[]) => Claim[]} */
@@ -103,14 +118,14 @@ class RedisBatch {
       await this.#awaitStep(lane, claim);
       // A message that has waited claims again, because a failover may have lost its claim.
       for (let isFresh = !hasWaited; claim.state === 'ours'; isFresh = true) {
-        if (message.isHeld || !this.#turn(message)) return;
+        if (message.state.isHeld || !this.#turn(message)) return;
         hasWaited = true;
         if (isFresh && this.places.take(lane)) await this.#takeTurn(lane, message, claim);
         else await this.places.wait(lane, lane.length - position);
         if (claim.state === 'ours' && this.#turn(message)) this.#claim(claim);
         await this.#awaitStep(lane, claim);
       }
-      if (!this.#judge(message)) return;
+      if (!this.#noteMark(message)) return;
     }
   }
 
@@ -119,7 +134,7 @@ class RedisBatch {
    * @type {(lane: Message[], claim: Claim) => Promise<void>}
    */
   async #awaitStep(lane, claim) {
-    for (let step; step !== claim.step; ) {
+    for (let step; step !== claim.step;) {
       step = claim.step;
       if (this.places.has(lane) && !(await endsWithin(SLOW_MS, step))) {
         // The node may be silent. All lanes that wait now claim at once, so that we do not wait for it once for each.
@@ -151,14 +166,14 @@ class RedisBatch {
     try {
       const result = message.isIgnored ? Promise.resolve() : this.settings.handler(message.record, claim.idempotencyKey);
       if (typeof result?.then !== 'function') {
-        message.error = new TypeError('the handler returned no promise, so we cannot tell when its work has ended: make it async');
+        claim.error = new TypeError('the handler returned no promise, so we cannot tell when its work has ended: make it async');
         claim.state = 'abandoned';
         return;
       }
       await result;
       if (!message.isIgnored) this.#progress.longestSuccess = Math.max(this.#progress.longestSuccess ?? 0, Date.now() - began);
     } catch (error) {
-      message.error = error || new Error('it was rejected without a reason');
+      claim.error = error || new Error('it was rejected without a reason');
     }
     claim.state = 'ending';
   }
@@ -167,7 +182,7 @@ class RedisBatch {
   async #mark(message, claim) {
     if (claim.state === 'abandoned') return;
     const hasExpired = Date.now() > this.ends;
-    if (message.error) {
+    if (claim.error) {
       if (!hasExpired) await this.#ask(claim, '');
       claim.state = 'released';
     } else {
@@ -192,26 +207,50 @@ class RedisBatch {
     return answer;
   }
 
-  /** Notes whether a message is a mismatch, and whether it is done. Returns the latter. @param {Message} message */
-  #judge(message) {
+  /** Notes what the mark of its key says about a message. Returns whether it is done. @param {Message} message */
+  #noteMark(message) {
     const claim = this.claimOf.get(message);
     if (claim?.state !== 'done') return false;
-    const isMismatch = claim.runner !== message && !agrees(message.fingerprint ?? '', claim.fingerprint ?? '');
-    if (isMismatch) message.outcome = 'mismatch';
-    message.done = !(isMismatch && this.settings.reports);
-    return message.done;
+    const { state, key, fingerprint = '' } = message;
+    if (claim.runner === message || agrees(fingerprint, claim.fingerprint ?? '')) state.noteKeyFound();
+    else state.noteMismatch(`the same key was marked for another body: ${causeOfMismatch(key)}`, this.settings.mismatch);
+    return state.isDone;
   }
 
   /** @param {Message} message */
   #turn(message) {
     const { time, isPatient, places } = this;
     const elapsed = time - (this.ends - Date.now());
-    return turnOf({ ...this.#progress, time, elapsed, isPatient, waiting: places.waiting, workers: places.size, receives: receivesOf(message) });
+    return turnOf({
+      ...this.#progress,
+      time,
+      elapsed,
+      isPatient,
+      waiting: places.waiting,
+      workers: places.size,
+      receives: receivesOf(message),
+    });
   }
 
   #left() {
     return this.ends - RESERVE_MS - Date.now();
   }
+}
+
+/**
+ * What has happened to a message by the end of its batch. Each reason follows the message's id in the log.
+ * @type {(message: Message, claim: Claim) => Attempt | undefined}
+ */
+function attemptOf(message, { state, runner, error }) {
+  if (runner === message) {
+    if (state === 'done') return { stage: 'committed' };
+    if (error) return hindered('aborted', `failed and comes back: ${reason(error)}`);
+    if (state === 'running') return hindered('aborted', 'comes back, because its handler has not ended in time; it keeps its claim');
+    return hindered('unconfirmed', 'has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN');
+  }
+  if (state === 'done') return { stage: 'known' };
+  if (state === 'foreign') return hindered('aborted', 'comes back, because its key in Redis has a value that is not from the inbox');
+  return state === 'busy' || runner ? hindered('contended', 'comes back, because another delivery has claimed it') : undefined;
 }
 
 /** @type {(claim: Claim, answer: string | undefined, ifOk: Claim['state'], ifNone: Claim['state']) => void} */

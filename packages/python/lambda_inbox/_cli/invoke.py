@@ -17,7 +17,7 @@ from ..testing import LambdaContext
 EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'
 
 # These outcomes read better in other words.
-WORDS = {"duplicate": "duplicate skipped", "duplicates": "duplicate skipped", "boundary_violations": "failed"}
+WORDS = {"duplicate": "duplicate skipped"}
 
 
 class Context(LambdaContext):
@@ -34,9 +34,7 @@ def invoke(file: Path, name: str) -> int:
         print("note: DATABASE_URL is not set; for the sandbox: export DATABASE_URL=$(python -m lambda_inbox sandbox)", file=sys.stderr)
     response = _load(name)(event, Context())
     if not isinstance(response, dict) or "batchItemFailures" not in response:
-        raise RuntimeError(
-            f"{name} returned no batchItemFailures, so SQS would delete failed messages: return what the inbox answers"
-        )
+        raise RuntimeError(f"{name} returned no batchItemFailures, so SQS would delete failed messages: return what the inbox answers")
     if failed := len(response["batchItemFailures"]):
         print(f"error: SQS would deliver {failed} of these messages again", file=sys.stderr)
     return 1 if failed else 0

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Sequence
+from typing import Any, Literal, NamedTuple
 
 from .ground.log import Log, log_of
 from .key.key import check_consumer
 from .record.reading import reading_of
 
 READING_OPTIONS = ("key", "attribute", "unwrap", "may_differ", "handles_s3_test_events", "partition_order")
-OPTIONS = ("mismatch", "concurrency", "failure_log", "retry_pause_max_seconds", "sqs", "logger")
+# The options that each function on Postgres has.
+POSTGRES_OPTIONS = (*READING_OPTIONS, "mismatch", "concurrency", "failure_log", "retry_pause_max_seconds", "sqs", "logger")
 
 PREFIX = "LAMBDA_INBOX_"
 VARIABLES = ("SCHEMA", "PARK_AFTER_S", "OVERTAKE", "MISMATCH_POLICY", "FAILURE_LOG", "CLAIM_WAIT_MS")
@@ -26,18 +27,18 @@ SWITCH = {"on": True, "true": True, "yes": True, "1": True, "off": False, "false
 _named = {"NODE_MODULES"}
 
 
-class Settings:
-    """`is_short` for create_inbox, which runs the transaction itself."""
+class Offer(NamedTuple):
+    """The options and defaults of one kind of function."""
 
-    def __init__(self, consumer: str, options: dict[str, Any], is_short: bool):
-        known = [*READING_OPTIONS, *(["schema", "json", "sns"] if is_short else []), *OPTIONS]
-        self._read_shared("create_inbox" if is_short else "exactly_once", consumer, options, known)
-        # exactly_once has always started with any value of these.
-        if is_short:
-            _check_schema_name()
-            _whole(f"{PREFIX}PARK_AFTER_S", _variable("PARK_AFTER_S") or 0, 0, 10**18 - 1)
-            _switch("OVERTAKE")
-            _whole(f"{PREFIX}RETRY_PAUSE_MAX_S", _variable("RETRY_PAUSE_MAX_S") or 0, 0, PAUSE_MAX)
+    name: str
+    known: Sequence[str]
+    default_mismatch: Literal["report", "skip"] = "report"
+    default_log: Literal["json", "text"] = "json"
+
+
+class Settings:
+    def __init__(self, offer: Offer, consumer: str, options: dict[str, Any]):
+        self._read_shared(offer, consumer, options)
         self.concurrency = _whole("concurrency", options.get("concurrency", 1), 1, 10_000)
         self.has_failure_log = bool(_switch("FAILURE_LOG") if options.get("failure_log") is None else options["failure_log"])
         self.claim_wait_ms = _whole(f"{PREFIX}CLAIM_WAIT_MS", _variable("CLAIM_WAIT_MS") or 250, 0, 900_000)
@@ -46,24 +47,25 @@ class Settings:
         self.senders = {name: options[name] for name in ("sqs", "sns") if options.get(name) is not None}
         may_work = {
             "RETRY_PAUSE_MAX_S": self.sqs is not None,
-            "SEND_OUTBOX": not sends or (is_short and bool(self.senders)),
+            "SEND_OUTBOX": not sends or ("sns" in offer.known and bool(self.senders)),
             "LAYOUT": _variable("LAYOUT").lower() == "keyed",
             "OUTBOX_IDS": _variable("OUTBOX_IDS").lower() == "lasting",
         }
         warn_of_variables([*VARIABLES, *(name for name, works in may_work.items() if works)], self.log)
 
-    def _read_shared(self, form: str, consumer: str, options: dict[str, Any], known: list[str]) -> None:
-        """The settings that Postgres and DynamoDB share. `known` names the options of this form."""
+    def _read_shared(self, offer: Offer, consumer: str, options: dict[str, Any]) -> None:
+        """The settings that Postgres and DynamoDB share."""
         check_consumer(consumer)
-        for name in options.keys() - known:
-            raise TypeError(f'{form} has no option "{name}"; it has {", ".join(known)}')
-        is_short = form != "exactly_once"
-        self.consumer, self.is_short, self.mismatch = consumer, is_short, mismatch_of(options.get("mismatch"))
+        for name in options.keys() - offer.known:
+            raise TypeError(f'{offer.name} has no option "{name}"; it has {", ".join(offer.known)}')
+        self.consumer, self.default_mismatch, self.mismatch = consumer, offer.default_mismatch, mismatch_of(options.get("mismatch"))
         reading = {name: options[name] for name in READING_OPTIONS if name in options}
-        self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text=is_short)
-        self.log = log_of(consumer, options.get("logger"), is_json=is_short)
+        self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text="schema" in offer.known)
+        self.log = log_of(consumer, options.get("logger"), is_json=offer.default_log == "json")
         self.has_logger = options.get("logger") is not None
-        self.logs_text = not is_short and options.get("logger") is None
+        self.logs_text = offer.default_log == "text" and not self.has_logger
+        # Whether failures are also logged if the command `invoke` or the test helper shows the outcomes.
+        self.logs_in_tests = offer.default_log == "text"
         self.sqs = options.get("sqs")
         self.retry_pause_max_seconds = _pause_of(options.get("retry_pause_max_seconds"), self.sqs)
 
@@ -98,7 +100,11 @@ def warn_of_variables(working: Iterable[str], log: Log) -> None:
         )
 
 
-def _check_schema_name() -> None:
+def check_variables() -> None:
+    """Raises at the start for a wrong variable that is otherwise read only when it is needed."""
+    _whole(f"{PREFIX}PARK_AFTER_S", _variable("PARK_AFTER_S") or 0, 0, 10**18 - 1)
+    _switch("OVERTAKE")
+    _whole(f"{PREFIX}RETRY_PAUSE_MAX_S", _variable("RETRY_PAUSE_MAX_S") or 0, 0, PAUSE_MAX)
     if not re.fullmatch(r"(?!pg_)[A-Za-z_][A-Za-z0-9_$]{0,62}|", os.environ.get(f"{PREFIX}SCHEMA", "")):
         raise ValueError(f"{PREFIX}SCHEMA must be up to 63 letters, digits, _ and $, and begin with neither a digit nor pg_")
 

@@ -13,7 +13,8 @@ from .._core.ground.function import function_of, is_async_def
 from .._core.ground.json import refuse_constant
 from .._core.key.expiring import kept_ms
 from .._core.record.inbox_message import InboxMessage, message_for
-from .._core.settings import READING_OPTIONS, Settings, _variable, _whole, warn_of_variables
+from .._core.record.messages import Message
+from .._core.settings import READING_OPTIONS, Offer, Settings, _variable, _whole, warn_of_variables
 from .._core.source.body import DECODER, check_schema, decode
 from ._batch import Batch
 from ._table import Table
@@ -74,19 +75,24 @@ class DynamoDBInbox(Generic[T]):
         try:
             inspect.signature(handler, follow_wrapped=False).bind("message")
         except TypeError:
-            raise TypeError("on DynamoDB a handler takes one message, and returns its writes; Lambda's context is message.context") from None
+            raise TypeError(
+                "on DynamoDB a handler takes one message, and returns its writes; Lambda's context is message.context"
+            ) from None
         is_async = is_async_def(handler)
         if self._settings.concurrency > 1 and not is_async:
             raise TypeError("concurrency (or LAMBDA_INBOX_CONCURRENCY) above 1 needs an `async def` handler")
         # Each of our threads would reset the resource's one builder of conditions, while a handler uses it for a read.
         if self._settings.concurrency > 1 and self._table.is_plain:
-            raise TypeError('concurrency (or LAMBDA_INBOX_CONCURRENCY) above 1 needs boto3.client("dynamodb"), because a resource is not thread safe')
+            raise TypeError(
+                'concurrency (or LAMBDA_INBOX_CONCURRENCY) above 1 needs boto3.client("dynamodb"), because a resource is not thread safe'
+            )
         decoder = WITH_DECIMALS if self._table.is_plain else DECODER
 
+        def handle(message: Message, invocation: Invocation) -> Any:
+            return handler(message_for(message, decode(message, self._schema, self._is_json, decoder), invocation))
+
         async def run_async(event: Any, context: Any = None) -> dict[str, Any]:
-            invocation, schema, json = Invocation(self._settings, context, is_async), self._schema, self._is_json
-            batch = Batch(invocation, self._table, lambda it: handler(message_for(it, decode(it, schema, json, decoder), invocation)))
-            return await batch.run(event)
+            return await Batch(self._settings, context, is_async, self._table, handle).run(event)
 
         function: InboxFunction = function_of(handler, run_async)
         return function
@@ -94,7 +100,7 @@ class DynamoDBInbox(Generic[T]):
 
 class _Settings(Settings):
     def __init__(self, consumer: str, options: dict[str, Any]):
-        self._read_shared("create_dynamodb_inbox", consumer, options, OPTIONS)
+        self._read_shared(Offer("create_dynamodb_inbox", OPTIONS), consumer, options)
         concurrency = options.get("concurrency", _variable("CONCURRENCY") or 1)
         self.concurrency = min(_whole("concurrency (or LAMBDA_INBOX_CONCURRENCY)", concurrency, 1, 10_000), AT_ONCE_MAX)
         self.has_failure_log = False

@@ -5,20 +5,20 @@
 const { isPlain } = require('../../key/key');
 const { isOpen } = require('../../record/messages');
 const { findDuplicates, insist } = require('../look-up');
-const { mismatched } = require('../../batch/verdict');
+const { noteMismatch } = require('../../batch/invocation');
 const { lookUpSql } = require('./sql');
 
-/** @import { Invocation } from '../../batch/invocation.js' */
+/** @import { PostgresInvocation } from '../../batch/invocation.js' */
 /** @import { Message } from '../../record/messages.js' */
 
 /**
- * Finds the messages that have committed before this batch. In a streak, their claim does that.
- * @type {(invocation: Invocation, messages: Message[], isInStreak: boolean) => Promise<void>}
+ * Finds the messages that have committed before this batch. If all are probably new, their claim does that.
+ * @type {(invocation: PostgresInvocation, messages: Message[], areProbablyNew: boolean) => Promise<void>}
  */
-async function skipKnown(invocation, messages, isInStreak) {
+async function skipKnown(invocation, messages, areProbablyNew) {
   const open = messages.filter(isOpen);
   const keyed = open.filter(({ key }) => key);
-  const areNew = isInStreak && keyed.length > 1;
+  const areNew = areProbablyNew && keyed.length > 1;
   const mayHaveFormerKeys = open.some(({ found, key }) => found?.id !== key?.id || key?.isWeak);
   if (mayHaveFormerKeys || !(areNew || keyed.every(hasAPlainKey))) await findDuplicates(invocation, messages);
   else if (keyed.length && !areNew) await lookUp(invocation, keyed);
@@ -26,14 +26,15 @@ async function skipKnown(invocation, messages, isInStreak) {
 
 /**
  * Marks each mismatch, and each message that has committed.
- * @type {(invocation: Invocation, members: Message[]) => Promise<void>}
+ * @type {(invocation: PostgresInvocation, members: Message[]) => Promise<void>}
  */
 async function lookUp(invocation, members) {
   const answers = String((await insist(invocation, lookUpSql(invocation.consumer, members))) ?? '');
-  if (answers.length !== members.length || /[^ndm]/.test(answers)) throw new TypeError("the function `query` must return the query's result");
+  if (answers.length !== members.length || /[^ndm]/.test(answers))
+    throw new TypeError("the function `query` must return the query's result");
   members.forEach((message, place) => {
-    message.done = answers[place] === 'd';
-    if (answers[place] === 'm') mismatched(invocation, message);
+    if (answers[place] === 'd') message.state.noteKeyFound();
+    if (answers[place] === 'm') noteMismatch(invocation, message);
   });
 }
 

@@ -5,18 +5,21 @@
 // A set goes through the usual transaction as one message, its stand-in. A message that ends up alone is left to the lanes, with all that
 // must wait for it. So only the lanes decide about a single message's time, and about parking.
 
-const { runLanes } = require('../../batch/lanes');
+const { Lanes } = require('../../batch/lanes');
 const { RESERVE_MS, isOpen, receivesOf } = require('../../record/messages');
-const { hasState, reason } = require('../../ground/errors');
+const { State, hasTriedToCommit, hindered, isPastClaim } = require('../../record/state');
+const { isBusy } = require('../../outcome/verdict');
+const { reason } = require('../../ground/errors');
 const { TURNS_MAX, mostReceives } = require('../../batch/turns');
 const { SomeFailed } = require('./handler');
 const { hasAPlainKey, lookUp } = require('./look-up');
 const { setsOf, tiesOf, wavesOf } = require('./plan');
 const { claimOf } = require('./sql');
 
-/** @import { Invocation } from '../../batch/invocation.js' */
-/** @import { OfPostgres } from '../../batch/lanes.js' */
+/** @import { PostgresInvocation } from '../../batch/invocation.js' */
+/** @import { Watch } from '../../batch/lanes.js' */
 /** @import { Message } from '../../record/messages.js' */
+/** @import { Attempt } from '../../record/state.js' */
 
 /**
  * @typedef {object} Part
@@ -40,23 +43,27 @@ class Sets {
   #hasStarted = false;
   #hasClaimed = false;
   #busyClaims = 0;
-  /** The stand-in of the last set that has failed with a message. @type {Map<Message, Message>} */
+  /** The last set that has failed with a message. @type {Map<Message, { size: number, attempt: Attempt }>} */
   #failedIn = new Map();
 
   /**
-   * @param {Invocation} invocation
+   * @param {PostgresInvocation} invocation
    * @param {Message[]} messages
+   * @param {{ parking?: InstanceType<typeof import('../parking/table.js').Parking>, watch?: Watch }} options
    */
-  constructor(invocation, messages) {
+  constructor(invocation, messages, { parking, watch }) {
     this.invocation = invocation;
-    this.messages = messages.filter((it) => isOpen(it) && !it.isBehind);
+    this.parking = parking;
+    this.watch = watch;
+    this.messages = messages.filter((it) => isOpen(it) && !it.parking?.isBehind);
   }
 
-  /** Runs each message that is open, and finds out which have committed. @param {OfPostgres} ofPostgres */
-  async run(ofPostgres) {
+  /** Runs each message that is open, and finds out which have committed. */
+  async run() {
+    const { parking, watch } = this;
     const { consumer, settings, log } = this.invocation;
     try {
-      if (!ofPostgres.wereDue && !ofPostgres.starts?.isWatched) await this.#runWaves();
+      if (!parking?.runsDue && !watch) await this.#runWaves();
     } catch (error) {
       if (!this.#hasClaimed) throw error;
       // What is proven stays done.
@@ -64,17 +71,21 @@ class Sets {
     }
     const rest = this.messages.filter(isOpen);
     for (const message of rest.filter(canShare)) message.claimSql ??= claimOf(consumer, [message], settings.claimWaitMs);
-    await runLanes(this.invocation, rest, { ...ofPostgres, followsSets: this.#hasStarted });
-    await this.#reportUnfinishedSearch(rest, ofPostgres);
+    await new Lanes(this.invocation, rest, { parking, watch, followsSets: this.#hasStarted }).run();
+    await this.#reportUnfinishedSearch(rest);
   }
 
   async #runWaves() {
     const blocked = new Set();
     for (const wave of wavesOf(this.messages)) {
       const ready = wave.filter((it) => canShare(it) && !(blocked.size && tiesOf(it).some((tie) => blocked.has(tie))));
-      const parts = setsOf(ready).map((members) => ({ members, waitMs: this.invocation.settings.claimWaitMs, isNew: mostReceives(members) === 1 }));
+      const parts = setsOf(ready).map((members) => ({
+        members,
+        waitMs: this.invocation.settings.claimWaitMs,
+        isNew: mostReceives(members) === 1,
+      }));
       await this.#search(parts);
-      for (const tie of wave.filter(({ done }) => !done).flatMap(tiesOf)) blocked.add(tie);
+      for (const tie of wave.filter(({ state }) => !state.isDone).flatMap(tiesOf)) blocked.add(tie);
     }
   }
 
@@ -86,10 +97,10 @@ class Sets {
    */
   async #search(sets) {
     const stack = [sets];
-    for (let siblings; (siblings = stack.pop()); ) {
-      for (let part; (part = siblings.shift()); ) {
+    for (let siblings; (siblings = stack.pop());) {
+      for (let part; (part = siblings.shift());) {
         const smaller = await this.#attempt(part);
-        if (this.#failedIn.get(part.members[0])?.wasStopped) stack.unshift(smaller);
+        if (this.#failedIn.get(part.members[0])?.attempt.wasStopped) stack.unshift(smaller);
         else if (smaller.length === 1) siblings.unshift(...smaller);
         else stack.push(smaller);
       }
@@ -111,86 +122,96 @@ class Sets {
     const hasAll = part.isNew && this.messages.filter(canShare).length === members.length;
     const { record, raw, key } = members[0];
     /** @type {Message} */
-    const standIn = { record, raw, key, outcome: 'processed', members, claimSql };
-    const worker = this.invocation.worker();
+    const standIn = { record, raw, key, state: new State(), members, claimSql };
+    const worker = this.invocation.form.worker();
     this.#hasStarted = progress.hasAnyStarted = true;
-    await worker.attempt(standIn, hasAll ? left : left / 2, () => undefined).finally(worker.close);
-    this.#hasClaimed ||= standIn.claimed === 'yes';
-    await this.#settle(standIn, members);
+    const attempt = await worker.attempt(standIn, hasAll ? left : left / 2, () => undefined).finally(worker.close);
+    this.#hasClaimed ||= isPastClaim(attempt);
+    await this.#settle(attempt, members);
     const rest = members.filter(canShare);
-    if (rest.length === members.length) return this.#halve(part, standIn);
-    const smaller = { ...part, members: rest, namings: (part.namings ?? 0) + Number(standIn.error instanceof SomeFailed) };
-    return smaller.namings >= NAMINGS_MAX && rest.length > 1 ? this.#halve(smaller, standIn) : [smaller];
+    if (rest.length === members.length) return this.#halve(part, attempt);
+    const smaller = { ...part, members: rest, namings: (part.namings ?? 0) + Number(attempt.error instanceof SomeFailed) };
+    return smaller.namings >= NAMINGS_MAX && rest.length > 1 ? this.#halve(smaller, attempt) : [smaller];
   }
 
   /**
    * Notes what the attempt has shown about each member.
-   * @type {(standIn: Message, members: Message[]) => Promise<void>}
+   * @type {(attempt: Attempt, members: Message[]) => Promise<void>}
    */
-  async #settle(standIn, members) {
-    if (standIn.hasReturned) return this.#settleCommit(standIn, members);
-    if (standIn.isDuplicate) return lookUp(this.invocation, members);
+  async #settle(attempt, members) {
+    if (hasTriedToCommit(attempt)) return this.#settleCommit(attempt, members);
+    if (attempt.stage === 'known') return lookUp(this.invocation, members);
     // This also tells an outage from a claim that one message spoils.
-    if (standIn.claimed !== 'yes') return lookUp(this.invocation, members.filter(hasAPlainKey));
-    if (standIn.error instanceof SomeFailed) for (const [message, error] of standIn.error.failed) fail(message, standIn, error);
+    if (attempt.stage === 'opening') return lookUp(this.invocation, members.filter(hasAPlainKey));
+    if (attempt.error instanceof SomeFailed) for (const [message, error] of attempt.error.failed) fail(message, attempt, error);
   }
 
-  /** @type {(standIn: Message, members: Message[]) => Promise<void>} */
-  async #settleCommit(standIn, members) {
-    try {
-      // One key would prove nothing about the others, because another delivery may have stored it.
-      if (!standIn.done) await lookUp(this.invocation, members);
-    } catch (error) {
-      for (const message of members) Object.assign(fail(message, standIn), { hasReturned: true, isInDoubt: true });
-      throw error;
+  /** @type {(attempt: Attempt, members: Message[]) => Promise<void>} */
+  async #settleCommit(attempt, members) {
+    if (attempt.stage !== 'committed') {
+      try {
+        // One key would prove nothing about the others, because another delivery may have stored it.
+        await lookUp(this.invocation, members);
+      } catch (error) {
+        for (const message of members) {
+          fail(message, attempt);
+          message.state.noteDoubt();
+        }
+        throw error;
+      }
+      if (!members.every(({ state }) => state.isDone && !state.isMismatch)) return;
     }
-    if (!standIn.done && !members.every(({ done, outcome }) => done && outcome !== 'mismatch')) return;
-    for (const message of members) Object.assign(message, { done: true, hasReturned: true, outcome: 'processed' });
+    for (const { state } of members) state.noteAttempt({ stage: 'committed' });
   }
 
-  /** @type {(part: Part, standIn: Message) => Part[]} */
-  #halve({ members, waitMs }, standIn) {
-    const isBusy = hasState(standIn.claimError, /^55P03$/);
-    if (isBusy) this.#busyClaims += 1;
-    if ((isBusy && this.#busyClaims >= SEARCH_MAX) || this.invocation.context?.lambdaInbox?.failsBeforeCommit) {
-      for (const message of members) fail(message, standIn);
+  /** @type {(part: Part, attempt: Attempt) => Part[]} */
+  #halve({ members, waitMs }, attempt) {
+    const wasBusy = isBusy(attempt);
+    if (wasBusy) this.#busyClaims += 1;
+    if ((wasBusy && this.#busyClaims >= SEARCH_MAX) || this.invocation.context?.lambdaInbox?.failsBeforeCommit) {
+      for (const message of members) fail(message, attempt);
       return [];
     }
-    if (!isBusy) {
+    if (!wasBusy) {
       // If each part succeeds, nothing else tells of it.
-      if (!this.#failedIn.size) this.invocation.log('warn', 'a set has failed, and is halved', { count: members.length, reason: why(standIn) });
-      for (const message of members) this.#failedIn.set(message, standIn);
+      if (!this.#failedIn.size)
+        this.invocation.log('warn', 'a set has failed, and is halved', { count: members.length, reason: why(attempt) });
+      for (const message of members) this.#failedIn.set(message, { size: members.length, attempt });
     }
     const middle = Math.floor(members.length / 2);
-    return [members.slice(0, middle), members.slice(middle)].map((half) => ({ members: half, waitMs: isBusy ? PART_WAIT_MS : waitMs, isNew: false }));
+    return [members.slice(0, middle), members.slice(middle)].map((half) => ({
+      members: half,
+      waitMs: wasBusy ? PART_WAIT_MS : waitMs,
+      isNew: false,
+    }));
   }
 
   /**
    * If the time has ended before we knew who spoils a set, one member reports the failure. Other sources than SQS count no receives, so
    * we count a try of the record that has the most, which makes the next sets smaller and blames nobody.
-   * @type {(rest: Message[], ofPostgres: OfPostgres) => Promise<void>}
+   * @param {Message[]} rest
    */
-  async #reportUnfinishedSearch(rest, { parking }) {
-    const unjudged = rest.filter((it) => isOpen(it) && !it.isNoted).sort((a, b) => receivesOf(b) - receivesOf(a));
+  async #reportUnfinishedSearch(rest) {
+    const unjudged = rest.filter((it) => isOpen(it) && !it.parking?.isNoted).sort((a, b) => receivesOf(b) - receivesOf(a));
     const [message] = unjudged.filter((it) => this.#failedIn.has(it));
-    const standIn = this.#failedIn.get(message);
-    if (!standIn) return;
-    const text = `its set of ${standIn.members?.length} has failed, and too little time was left to find the cause: ${why(standIn)}`;
-    if (canShare(message)) Object.assign(message, { outcome: 'failed', reason: text });
+    const set = this.#failedIn.get(message);
+    if (!set) return;
+    const text = `its set of ${set.size} has failed, and too little time was left to find the cause: ${why(set.attempt)}`;
+    if (canShare(message)) message.state.noteAttempt(hindered('aborted', text));
     const counted = receivesOf(unjudged[0]) > receivesOf(message) ? unjudged[0] : message;
-    if (counted.row) await parking?.noteTry(counted, text);
+    if (counted.parking?.row) await this.parking?.noteTry(counted, text);
   }
 }
 
 /** @param {Message} message */
-const canShare = ({ done, isIgnored, isHeld, outcome }) => !done && !isIgnored && !isHeld && outcome === 'not_started';
+const canShare = ({ state, isIgnored }) => state.canRun && !isIgnored;
 
-/** @type {(message: Message, standIn: Message, error?: unknown) => Message} */
-function fail(message, standIn, error = standIn.error) {
-  return Object.assign(message, { outcome: 'failed', error, claimed: standIn.claimed, claimError: standIn.claimError });
+/** @type {(message: Message, ofSet: Attempt, error?: unknown) => void} */
+function fail({ state }, ofSet, error = ofSet.error) {
+  state.noteAttempt({ stage: ofSet.stage, claimError: ofSet.claimError, error });
 }
 
-/** @param {Message} standIn */
+/** @param {Attempt} attempt */
 const why = ({ error }) => (error ? reason(error, 0) : 'it has not committed');
 
 module.exports = { Sets };

@@ -6,8 +6,9 @@
 // batch ends. If we find such a note, the batch is watched: its records run one at a time, each with a note that is deleted when it ends.
 // A note may also stay because of an outage, so a record's count grows only in such a first batch.
 
-const { isGivenUpSoon } = require('./note');
-const { isOpen } = require('../../record/messages');
+const { isGivenUpSoon, parkingOf } = require('./note');
+const { isOpen, placeOf } = require('../../record/messages');
+const { hindered } = require('../../record/state');
 
 /** @import { Message } from '../../record/messages.js' */
 
@@ -19,7 +20,8 @@ const { isOpen } = require('../../record/messages');
  */
 
 const BATCH_BEGAN = 'its batch has begun in a new process, and has not ended';
-const NEVER_ENDED = 'it has started alone and has not ended: it may hang, block the thread, or kill the process as by running out of memory';
+const NEVER_ENDED =
+  'it has started alone and has not ended: it may hang, block the thread, or kill the process as by running out of memory';
 
 /** After so many starts that have not ended, a record has failed. A broker that gives up soon leaves time for one less. */
 const STARTS_MAX = 3;
@@ -49,45 +51,49 @@ class Starts {
 
   /** Call it before the first record starts. @type {(consumer: string, messages: Message[]) => Promise<void>} */
   async open(consumer, messages) {
-    const first = messages.find((it) => it.row && it.outcome === 'not_started' && isOpen(it) && !it.isBehind);
-    if (!first?.item || !first.row) return;
-    const batch = seen.size < FIRST_BATCHES ? first.row : '';
+    const first = messages.find((it) => it.parking?.row && it.state.canRun && isOpen(it) && !it.parking.isBehind);
+    const row = first?.parking?.row;
+    if (!first?.item || !row) return;
+    const batch = seen.size < FIRST_BATCHES ? row : '';
     const shard = `${consumer} ${first.item.queue} ${/^(kinesis|kafka):/.test(first.item.source) ? first.item.id?.split(':')[0] : batch}`;
     this.#counts = !seen.has(shard);
     seen.add(shard);
-    this.isWatched = messages.some(({ starts, isInTable }) => starts && !isInTable);
-    const deaths = messages.reduce((sum, { done, starts = 0 }) => sum + (done ? 0 : starts), 0);
+    this.isWatched = messages.some(({ parking }) => parking?.starts && !parking.place);
+    const deaths = messages.reduce((sum, { state, parking }) => sum + (state.isDone ? 0 : (parking?.starts ?? 0)), 0);
     if (this.isWatched && isGivenUpSoon(first) && deaths >= STARTS_MAX) {
       // No deliveries are left to find each record that kills, so the search goes on in the table.
-      for (const message of messages) message.isBehind = Boolean(message.row) && isOpen(message);
+      for (const message of messages) parkingOf(message).isBehind = Boolean(message.parking?.row) && isOpen(message);
     }
     if (this.isWatched || !this.#counts) return;
     this.#noted.add(first);
-    await this.#table.noteStart(first, startRow(first.row), BATCH_BEGAN, 0);
+    await this.#table.noteStart(first, startRow(row), BATCH_BEGAN, 0);
   }
 
   /** In a watched batch: returns whether the record may run. If not, it is parked or stored. @param {Message} message */
   async begin(message) {
-    if (!message.row) return true;
+    const { row, starts = 0 } = parkingOf(message);
+    if (!row) return true;
     this.#noted.add(message);
-    if (message.starts && !this.#counts) return true;
-    if (!(await this.#table.noteStart(message, startRow(message.row), NEVER_ENDED, message.starts ?? 0))) return true;
-    Object.assign(message, { outcome: 'failed', error: new Error(NEVER_ENDED) });
+    if (starts && !this.#counts) return true;
+    if (!(await this.#table.noteStart(message, startRow(row), NEVER_ENDED, starts))) return true;
+    message.state.noteAttempt(hindered('aborted', NEVER_ENDED));
     return false;
   }
 
   /** Deletes the record's note, so that it is not blamed if the next one ends the process. @param {Message} message */
   async end(message) {
-    if (!this.isWatched || !message.row || !this.#noted.has(message) || message.isInTable) return;
-    if (await this.#table.deleteUnlessParked([startRow(message.row)])) this.#noted.delete(message);
+    const { row } = parkingOf(message);
+    if (!row || !this.#noted.has(message) || placeOf(message)) return;
+    if (await this.#table.deleteUnlessParked([startRow(row)])) this.#noted.delete(message);
   }
 
   /** Deletes the notes that are left. A record that is done or parked needs neither of its rows. @param {Message[]} messages */
   async close(messages) {
     const rows = messages.flatMap((message) => {
-      if (!message.row) return [];
-      if (message.starts && !isOpen(message)) return [message.row, startRow(message.row)];
-      return this.#noted.has(message) ? [startRow(message.row)] : [];
+      const { row, starts } = parkingOf(message);
+      if (!row) return [];
+      if (starts && !isOpen(message)) return [row, startRow(row)];
+      return this.#noted.has(message) ? [startRow(row)] : [];
     });
     if (rows.length) await this.#table.deleteUnlessParked(rows);
   }

@@ -3,18 +3,19 @@
 // Sources other than SQS take no single record back. So we note a record's failures in a table, and a function in SQL decides whether
 // its batch comes again, or whether the record is stored or parked there. The rule is in migrations/0017_blame.sql, for all languages.
 
-const { expiring, isAtFault, isExpiring, isGivenUpSoon, isHopeless } = require('./note');
+const { blameOf, expiring, isExpiring, isGivenUpSoon, parkingOf, weighStop } = require('./note');
 const { recordOf } = require('../../source/item');
 const { uuid5 } = require('../../key/key');
-const { isOpen } = require('../../record/messages');
+const { isOpen, placeOf, readItem } = require('../../record/messages');
+const { State } = require('../../record/state');
+const { insist } = require('../look-up');
 const { patience } = require('../../settings');
 const { reason, sqlstate, withFix } = require('../../ground/errors');
 const { bytes, first, literal, schema } = require('../../ground/sql');
 const { STARTS_MAX, startRow } = require('./crashes');
-const { judge, whyBehind } = require('../../batch/verdict');
+const { judge, whyBehind } = require('../../outcome/verdict');
 
-/** @import { Invocation } from '../../batch/invocation.js' */
-/** @import { Item } from '../../source/item.js' */
+/** @import { PostgresInvocation } from '../../batch/invocation.js' */
 /** @import { Message } from '../../record/messages.js' */
 
 /** @typedef {'failed' | 'cut_short' | 'hopeless' | 'not_run' | 'behind' | 'started'} Cause */
@@ -32,24 +33,28 @@ const MANAGED_TIMEOUT_MAX_SECONDS = 5400;
 /** If the clock is behind by no more than this, a function with the longest timeout still keeps its records. */
 const CLOCK_TOLERANCE_SECONDS = 60;
 
+/** The statuses of a row that keeps its record. @type {Record<string, 'parked' | 'stored' | undefined>} */
+const PLACES = { parked: 'parked', stored: 'stored', due: 'stored' };
+
 const FIX =
   'this source needs the table inbox_parked; run the migrations (`npx lambda-inbox migrate`), and grant the role SELECT, INSERT, ' +
   'UPDATE and DELETE on it';
 
 /** The table of parked records, for one invocation. */
 class Parking {
+  /** Whether the records that run now are from the table. */
+  runsDue = false;
   /** The records that run now: those of the event, or the last that were taken. @type {Message[]} */
   #batch = [];
   /** Whether an earlier delivery had finished all records of the event. @type {boolean | undefined} */
   #isRepeat;
 
-  /** @param {Invocation} invocation */
-  constructor({ consumer, query, rollBack, log, runsTransactions }) {
-    this.consumer = consumer;
-    this.query = query;
-    this.rollBack = rollBack;
-    this.log = log;
-    this.runsTransactions = runsTransactions;
+  /** @param {PostgresInvocation} invocation */
+  constructor(invocation) {
+    this.invocation = invocation;
+    this.consumer = invocation.consumer;
+    this.form = invocation.form;
+    this.log = invocation.log;
     const { seconds, mayOvertake } = patience();
     this.patience = `${seconds}, ${mayOvertake}`;
   }
@@ -57,49 +62,47 @@ class Parking {
   /**
    * Finds out which records have failed before, and which are in the table or must wait behind one. Returns whether any are stored or due.
    * @param {Message[]} messages
-   * @param {(sql: string, fix: string) => Promise<unknown>} ask Returns the first value of a query, and tries twice.
    */
-  async lookUp(messages, ask) {
+  async lookUp(messages) {
     this.#batch = messages;
-    for (const message of messages) message.row = rowId(this.consumer, message);
-    const asked = messages.flatMap(({ row }) => (row ? [row, startRow(row)] : []));
+    for (const message of messages) message.parking = { row: rowId(this.consumer, message) };
+    const asked = messages.map(parkingOf).flatMap(({ row }) => (row ? [row, startRow(row)] : []));
     const sql =
       "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) " +
       `FROM ${schema()}.failed_before(${literal(this.consumer)}, '{${asked}}')`;
-    const answer = String(await ask(sql, FIX));
+    const answer = String(await insist(this.invocation, sql, FIX));
     if (!answer.startsWith('.')) throw new TypeError("the function `query` must return the query's result");
     const rows = new Map(answer.split(',').map((row) => [row.split(' ')[0], row.split(' ')]));
     for (const message of messages) {
-      if (!message.row) continue;
-      const [row, started] = [rows.get(message.row), rows.get(startRow(message.row))];
+      const parking = parkingOf(message);
+      if (!parking.row) continue;
+      const [row, started] = [rows.get(parking.row), rows.get(startRow(parking.row))];
       if (row) message.record.attributes.ApproximateReceiveCount = String(Number(row[1]) + 1);
-      Object.assign(message, { hadRow: Boolean(row), starts: Number(started?.[1] ?? 0) });
-      if (row?.[2] === 't' || started?.[2] === 't') Object.assign(message, { isInTable: true, outcome: 'not_started', error: undefined });
+      parking.hadRow = Boolean(row);
+      parking.starts = Number(started?.[1] ?? 0);
+      if (row?.[2] === 't' || started?.[2] === 't') parking.place = 'parked';
     }
-    if (rows.has('')) await this.#holdGroups(ask);
+    if (rows.has('')) await this.#holdGroups();
     return rows.has('');
   }
 
-  /** @param {(sql: string, fix: string) => Promise<unknown>} ask */
-  async #holdGroups(ask) {
+  async #holdGroups() {
     const grouped = this.#batch.filter((it) => it.group !== undefined && isOpen(it));
     if (!grouped.length) return;
     /** @param {Message} message */
     const callFor = ({ item, group }) => `${schema()}.is_group_waiting(${literal(this.consumer)}, ${bytes(item?.source)}, ${bytes(group)})`;
     const calls = [...new Set(grouped.map(callFor))];
-    const answer = String(await ask(`SELECT array_to_string(ARRAY[${calls}], '')`, FIX));
+    const answer = String(await insist(this.invocation, `SELECT array_to_string(ARRAY[${calls}], '')`, FIX));
     const waiting = new Set(calls.filter((_, position) => answer[position] === 't'));
-    for (const message of grouped) message.isBehind = waiting.has(callFor(message));
+    for (const message of grouped) parkingOf(message).isBehind = waiting.has(callFor(message));
   }
 
-  /**
-   * The next stored or due records.
-   * @param {number} ends When the invocation ends.
-   * @param {(item: Item, position: number) => Message} read
-   * @returns {Promise<Message[]>}
-   */
-  async takeDue(ends, read) {
-    this.#isRepeat ??= this.#batch.length > 0 && this.#neighbours() !== 'processed' && !this.#batch.some((it) => it.row && it.isNoted);
+  /** The next stored or due records. */
+  async takeDue() {
+    const { ends, settings } = this.invocation;
+    const hasNotedAny = this.#batch.some(({ parking }) => parking?.row && parking.isNoted);
+    this.#isRepeat ??= this.#batch.length > 0 && this.#neighbours() !== 'processed' && !hasNotedAny;
+    this.runsDue = true;
     const left = Math.ceil((ends - Date.now()) / 1000);
     // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
     const seconds = left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS ? TIMEOUT_MAX_SECONDS : left;
@@ -108,16 +111,23 @@ class Parking {
     const answer = await this.#change(`SELECT ${rows} FROM ${due} WITH ORDINALITY`, 'parked records are due, and could not be read');
     this.#batch = (answer ? answer.split(',') : []).map((line, position) => {
       const [row, record] = line.split(' ');
+      const parking = { row, hadRow: true };
       try {
-        return { ...read(JSON.parse(Buffer.from(record, 'hex').toString()), position), row, hadRow: true };
+        return { ...readItem(JSON.parse(Buffer.from(record, 'hex').toString()), position, settings.reading), parking };
       } catch {
         const item = { source: '', id: row, queue: '', arn: null, group: null, sentAt: null, data: null, headers: {} };
-        const error = new Error('its stored record cannot be read');
+        const state = new State();
+        state.noteDefect('its stored record cannot be read');
         const record = recordOf(item, position);
-        return { record, raw: record, item, error, outcome: 'poison', row, hadRow: true };
+        return { record, raw: record, item, state, parking };
       }
     });
     return this.#batch;
+  }
+
+  /** @type {import('../../batch/lanes.js').Parking['noteStop']} */
+  noteStop(message, limit, isHurried) {
+    weighStop(message, { limit, time: this.invocation.time, isHurried, wasDue: this.runsDue });
   }
 
   /**
@@ -125,8 +135,9 @@ class Parking {
    * @param {Message[]} messages
    */
   async noteFailures(messages) {
-    if (!messages.every((it) => isHopeless(it) || isAtFault(it))) return;
-    await this.#note(messages, (it) => [causeOf(it), why(it, 'the handler returned, but no claim has committed')]);
+    const causes = messages.map((it) => blameOf(it, this.#outcomeOf(it)));
+    if (!causes.every((it) => it !== undefined)) return;
+    await this.#note(messages, (it, position) => [causes[position], why(it, 'the handler returned, but no claim has committed')]);
   }
 
   /**
@@ -140,72 +151,85 @@ class Parking {
   /** @type {import('./crashes.js').Table['noteStart']} */
   async noteStart(message, row, text, before) {
     const cause = before < STARTS_MAX - Number(isGivenUpSoon(message)) ? 'started' : 'failed';
-    await this.rollBack();
+    await this.form.rollBack?.();
     const status = await this.#change(`SELECT ${this.#call(message, row, cause, text, this.#neighbours())}`, 'a start could not be noted');
     if (status && status !== 'failing') setStatus(message, status);
-    return Boolean(message.isInTable);
+    return Boolean(placeOf(message));
   }
 
   /** @type {import('./crashes.js').Table['deleteUnlessParked']} */
   async deleteUnlessParked(rows) {
     // The lock keeps another delivery from parking a row between our look and our DELETE.
     const failing = `SELECT id FROM ${schema()}.inbox_parked WHERE id = ANY ('{${rows}}') AND status = 'failing' FOR UPDATE`;
-    await this.rollBack();
+    await this.form.rollBack?.();
     const sql = `SELECT 1 FROM ${schema()}.release_records(ARRAY(${failing}), '{}')`;
     return Boolean(await this.#change(sql, '`inboxctl parked` may list a start that has ended'));
   }
 
-  /**
-   * After a batch: deletes the rows of records that have committed after all, and gives back or notes those that did not run.
-   * @param {boolean} wereDue
-   */
-  async close(wereDue) {
+  /** After a batch: deletes the rows of records that have committed after all, and gives back or notes those that did not run. */
+  async close() {
     const messages = this.#batch;
-    const committed = messages.filter(({ hadRow, isNoted, done }) => (hadRow || isNoted) && done);
-    const notRun = messages.filter(({ done, isNoted }) => wereDue && !done && !isNoted);
+    const committed = messages.filter(({ state, parking }) => state.isDone && (parking?.hadRow || parking?.isNoted));
+    const notRun = messages.filter(({ state, parking }) => this.runsDue && !state.isDone && !parking?.isNoted);
     if (committed.length || notRun.length) {
       const sql = `SELECT 1 FROM ${schema()}.release_records(${ids(committed)}, ${ids(notRun)})`;
       await this.#change(sql, '`inboxctl parked` may list records that have committed');
     }
-    if (wereDue) return;
+    if (this.runsDue) return;
     await this.#note(expiring(messages), (it) => ['not_run', why(it, 'too little time was left to start it')]);
-    const waiting = new Set(messages.filter((it) => it.isBehind || it.isStored).flatMap(({ group }) => group ?? []));
-    const behind = messages.filter((it) => (it.isBehind || (it.group !== undefined && waiting.has(it.group))) && !it.done && !it.isInTable);
-    for (const message of behind) Object.assign(message, { isBehind: true, outcome: 'not_started' });
-    for (let at = 0; at < behind.length && (!at || behind[at - 1].isInTable); at += STORED_AT_ONCE) {
-      await this.#note(behind.slice(at, at + STORED_AT_ONCE), (it) => ['behind', whyBehind(it)]);
-    }
+    await this.#storeBehind();
     // A record without a row's id gets a new row each time. So it is noted only if the batch then does not come again.
     const open = messages.filter(isOpen);
-    if (open.every(({ row }) => !row)) await this.noteFailures(open);
-    const count = messages.filter(({ isStored }) => isStored).length;
+    if (open.every(({ parking }) => !parking?.row)) await this.noteFailures(open);
+    const count = messages.filter((it) => placeOf(it) === 'stored').length;
     if (count) this.log('warn', 'records are stored, and run again by themselves: see `inboxctl parked`', { count });
   }
 
-  /** @type {(messages: Message[], explain: (message: Message) => [Cause, string]) => Promise<void>} */
+  /** Stores the records whose group waits in the table. */
+  async #storeBehind() {
+    const waiting = new Set(
+      this.#batch.filter((it) => it.parking?.isBehind || placeOf(it) === 'stored').flatMap(({ group }) => group ?? []),
+    );
+    const left = this.#batch.filter((it) => !it.state.isDone && !placeOf(it));
+    const behind = left.filter(({ parking, group }) => parking?.isBehind || (group !== undefined && waiting.has(group)));
+    for (const message of behind) parkingOf(message).isBehind = true;
+    for (let at = 0; at < behind.length && (!at || placeOf(behind[at - 1])); at += STORED_AT_ONCE) {
+      await this.#note(behind.slice(at, at + STORED_AT_ONCE), (it) => ['behind', whyBehind(it)]);
+    }
+  }
+
+  /** @type {(messages: Message[], explain: (message: Message, position: number) => [Cause, string]) => Promise<void>} */
   async #note(messages, explain) {
     if (!messages.length) return;
     const neighbours = this.#neighbours();
-    const calls = messages.map((it) => this.#call(it, it.row, ...explain(it), neighbours));
+    const calls = messages.map((it, position) => this.#call(it, it.parking?.row, ...explain(it, position), neighbours));
     // A handler may have left its transaction open.
-    await this.rollBack();
-    const answer = await this.#change(`SELECT array_to_string(ARRAY[${calls}], ',')`, 'a failure could not be noted, so its record is not parked yet');
+    await this.form.rollBack?.();
+    const answer = await this.#change(
+      `SELECT array_to_string(ARRAY[${calls}], ',')`,
+      'a failure could not be noted, so its record is not parked yet',
+    );
     if (answer) answer.split(',').forEach((status, position) => setStatus(messages[position], status));
   }
 
   /** @type {(message: Message, row: string | undefined, cause: Cause, text: string, neighbours?: string) => string} */
   #call(message, row, cause, text, neighbours) {
-    const { item, key, group, error } = message;
+    const { item, key, group, state } = message;
     /** @param {(string | undefined)[]} words */
     const literals = (...words) => words.map((it) => (it ? literal(it) : 'NULL'));
     const texts = [item?.source, item?.id, key?.id, group, text, JSON.stringify(item)].map(bytes);
-    const values = [...literals(this.consumer, row), ...texts, ...literals(cause, sqlstate(error), neighbours), isExpiring(message)];
+    const values = [...literals(this.consumer, row), ...texts, ...literals(cause, sqlstate(state.error), neighbours), isExpiring(message)];
     return `${schema()}.note_record(${values.join(', ')}, ${this.patience})`;
   }
 
   /** What has committed of the batch. */
   #neighbours() {
-    return ['processed', 'duplicate'].find((outcome) => this.#batch.some((it) => it.done && judge(it, this.runsTransactions).outcome === outcome));
+    return ['processed', 'duplicate'].find((outcome) => this.#batch.some((it) => it.state.isDone && this.#outcomeOf(it) === outcome));
+  }
+
+  /** @param {Message} message */
+  #outcomeOf(message) {
+    return judge(message, this.form.judgeAttempt).outcome;
   }
 
   /**
@@ -216,13 +240,13 @@ class Parking {
    */
   async #change(sql, warning) {
     try {
-      const [transaction, value] = String(first(await this.query(`SELECT concat(pg_current_xact_id(), '/', (${sql}))`))).split('/');
-      if (first(await this.query(`SELECT pg_xact_status(${literal(transaction)})`)) === 'committed') return value;
+      const [transaction, value] = String(first(await this.form.query(`SELECT concat(pg_current_xact_id(), '/', (${sql}))`))).split('/');
+      if (first(await this.form.query(`SELECT pg_xact_status(${literal(transaction)})`)) === 'committed') return value;
       throw new Error('`query` must run outside of any transaction');
     } catch (error) {
       // Knex quotes the statement, which has the record with its body.
       this.log('warn', warning, { reason: reason(withFix(error, FIX), 0).replace(sql, '...') });
-      await this.rollBack();
+      await this.form.rollBack?.();
       return '';
     }
   }
@@ -242,24 +266,19 @@ function rowId(consumer, { item, key }) {
   return uuid5(ROWS, [`${consumer}\n${item.source}\n${id}\n${data}`]);
 }
 
-/** @type {(message: Message) => Cause} */
-function causeOf(message) {
-  if (isHopeless(message)) return 'hopeless';
-  return message.wasCutShort ? 'cut_short' : 'failed';
-}
-
 /** @type {(message: Message, status: string) => void} */
 function setStatus(message, status) {
-  const isStored = status === 'stored' || status === 'due';
-  Object.assign(message, { isNoted: true, isStored, isInTable: isStored || status === 'parked' });
+  const parking = parkingOf(message);
+  parking.isNoted = true;
+  parking.place = PLACES[status];
 }
 
 /** @type {(message: Message, withoutError: string) => string} */
-const why = ({ error }, withoutError) => (error ? reason(error, 0) : withoutError);
+const why = ({ state: { error } }, withoutError) => (error ? reason(error, 0) : withoutError);
 
 /** @type {(messages: Message[]) => string} */
 function ids(messages) {
-  return `'{${messages.flatMap(({ row }) => row ?? [])}}'`;
+  return `'{${messages.map(parkingOf).flatMap(({ row }) => row ?? [])}}'`;
 }
 
 module.exports = { Parking, rowId };

@@ -1,1 +1,1 @@
-"""Who may run when, each message's outcome, and the response."""
+"""Who may run when, what is reported, and the response."""

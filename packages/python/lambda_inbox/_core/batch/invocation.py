@@ -1,15 +1,21 @@
-"""What the steps of one invocation share, and what a batch needs of each form."""
+"""One invocation, and `Form`: the seam behind which create_inbox and exactly_once differ. No shared code asks which of them runs."""
 
 from __future__ import annotations
 
 import logging
 import os
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, Optional, Protocol
+from typing import Any, NoReturn, Optional, Protocol
 
+from ..ground.errors import Outage, first_line
 from ..ground.log import Log
+from ..key.key import cause_of_mismatch
+from ..outcome.outcomes import Verdict
+from ..outcome.verdict import if_inbox_commits
 from ..record.messages import Message
+from ..record.state import Attempt
 from ..settings import Settings
 
 # What is left of the function's time for the last question to the database, and for the answer to SQS, in seconds.
@@ -25,26 +31,44 @@ Next = Callable[[], Optional[tuple[Message, float]]]
 class Worker(Protocol):
     """Runs one message after the other."""
 
-    async def attempt(self, message: Message, limit: float, next: Next) -> None:
-        """Notes in the message what has happened."""
-
+    async def attempt(self, message: Message, limit: float, next: Next) -> Attempt: ...
     async def close(self) -> None: ...
 
 
-class Invocation:
-    # Runs SQL outside of any transaction. Only Postgres has it.
-    query: Any = None
-    new_worker: Callable[[], Worker]
-    # Whether the handler takes many messages at once.
-    is_bulk = False
+class Form(ABC):
+    """How one kind of function runs its handlers. The inbox on DynamoDB is a third kind."""
 
-    def __init__(self, settings: Settings, context: Any, is_async: bool):
+    # Whether `settle` must follow a stop at once, because the only connection may be closed afterwards.
+    settles_after_stop = False
+    # Whether the tables in Postgres cannot compare bodies, because they were not migrated.
+    has_old_tables = False
+
+    @abstractmethod
+    def new_worker(self, invocation: Invocation) -> Worker: ...
+
+    def judge_attempt(self, message: Message, attempt: Attempt) -> Verdict:
+        return if_inbox_commits(message, attempt)
+
+    async def prepare(self, invocation: Invocation) -> None:
+        """Runs before the first question about a key."""
+
+    async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
+        """Asks the store about the attempts that do not prove their commit."""
+
+    async def query(self, invocation: Invocation, sql: str) -> Any:
+        """Runs SQL outside of any transaction."""
+        raise NotImplementedError("only a form on Postgres runs SQL")
+
+    def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
+        """The database does not answer. The messages are retried, and what has committed is skipped."""
+        # The driver's error may quote the query.
+        raise Outage(f"consumer {invocation.consumer} cannot use its database: {first_line(error)}") from None
+
+
+class Invocation:
+    def __init__(self, settings: Settings, context: Any, is_async: bool, form: Form):
         self.settings, self.consumer, self.log, self.context = settings, settings.consumer, settings.log, context
-        self.is_async = is_async
-        # Whether the package begins and commits them, and not the handler.
-        self.runs_transactions = settings.is_short
-        # False on tables that were not migrated.
-        self.compares_bodies = settings.is_short
+        self.is_async, self.form = is_async, form
         remaining = getattr(context, "get_remaining_time_in_millis", None)
         # How long it may take, in seconds.
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA
@@ -63,6 +87,17 @@ class Invocation:
     @property
     def acknowledges(self) -> bool:
         return any(not message.is_open for message in self.answers_for)
+
+    async def query(self, sql: str) -> Any:
+        return await self.form.query(self, sql)
+
+
+def note_mismatch(invocation: Invocation, message: Message) -> None:
+    """Unless the user has chosen a policy, we skip no record of another source than SQS, and no message that its handler has rejected."""
+    settings, attempt = invocation.settings, message.state.attempt
+    was_rejected = attempt and attempt.is_before_claim and attempt.error is not None
+    policy = settings.mismatch or ("report" if message.item or was_rejected else settings.default_mismatch)
+    message.state.note_mismatch(f"the same key was committed for another body: {cause_of_mismatch(message.key)}", policy)
 
 
 def end_process(log: Log, why: str, fields: dict[str, Any] | None = None) -> None:

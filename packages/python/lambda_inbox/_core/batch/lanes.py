@@ -4,62 +4,49 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Protocol
 
-from ..ground.errors import is_unstorable, real_error
 from ..record.messages import Message
-from ..source.item import Permanent
-from .invocation import RESERVE, Invocation, Worker
+from ..record.state import Attempt
+from .invocation import Invocation, Worker
 from .turns import Turns, Waiting, at_once, in_order, is_patient, lanes_of
-
-# A handler that is stopped has failed only if it had the function's time divided by this. Otherwise no record is parked for it.
-TURNS_FAIR = 10
-
-# The same for a record that is due, which one failure parks again. The first to start gets more, unless it starts late.
-TURNS_FAIR_IF_DUE = 3
-
-# A stored record that is stopped has failed only if it had this part of the handlers' time.
-MOST = 0.8
 
 # We ask the table after this many messages, so that the last question fits into the reserve.
 UNSETTLED_MAX = 500
 
 
 class Parking(Protocol):
+    """What the lanes tell the table of parked records."""
+
+    # Whether the messages are from that table.
+    runs_due: bool
+
+    def note_stop(self, message: Message, limit: float, is_hurried: bool) -> None:
+        """`is_hurried` if a later delivery has more time."""
+
     async def note_failures(self, messages: list[Message]) -> None: ...
 
 
-class Starts(Protocol):
-    is_watched: bool
+class Watch(Protocol):
+    """Looks for a record that ends the process. The records then run one at a time."""
 
     async def begin(self, message: Message) -> bool: ...
     async def end(self, message: Message) -> None: ...
 
 
 class Lanes:
-    """The messages of a lane run one after the other. `were_due` if they are from the table of parked records."""
+    """The messages of a lane run one after the other."""
 
-    def __init__(
-        self,
-        invocation: Invocation,
-        messages: list[Message],
-        parking: Parking | None,
-        starts: Starts | None,
-        were_due: bool,
-        settle: Callable[[Invocation, list[Message]], Awaitable[None]] | None,
-    ):
-        self._ask_table = settle
-        self._invocation, self._messages, self._parking, self._were_due = invocation, messages, parking, were_due
-        self._watch = starts if starts and starts.is_watched else None
+    def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None):
+        self._invocation, self._form, self._messages, self._parking, self._watch = invocation, invocation.form, messages, parking, watch
         # An ordered source needs each outcome at once, because a group waits for it. So does one whose failures we must note.
         self._settles_each = parking is not None or any(message.group is not None for message in messages)
         self._unsettled: list[Message] = []
         unfinished = [message for message in messages if message.is_open and not message.is_behind]
         workers = 1 if self._watch else at_once(unfinished, invocation.settings.concurrency)
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
-        self._waiting = Waiting(unfinished, _can_run)
+        self._waiting = Waiting(unfinished, lambda it: it.state.can_run)
         self._turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
         self._follows_sets = False
 
@@ -79,18 +66,13 @@ class Lanes:
         if not self._settles_each:
             # A handler that was stopped may have committed since we asked.
             last = {id(it) for it in self._unsettled}
-            await self._settle([it for it in self._messages if it.was_stopped or id(it) in last])
-
-    async def _settle(self, messages: list[Message]) -> None:
-        # On DynamoDB, the answer to a write says all that we can know.
-        if self._ask_table:
-            await self._ask_table(self._invocation, messages)
+            await self._form.settle(self._invocation, [it for it in self._messages if _was_stopped(it) or id(it) in last])
 
     async def _work(self, lane: deque[Message]) -> None:
-        worker = self._invocation.new_worker()
+        worker = self._form.new_worker(self._invocation)
         try:
             while message := self._peek(lane):
-                if self._watch and _can_run(message) and self._turn_of(message) and not await self._watch.begin(message):
+                if self._watch and message.state.can_run and self._turn_of(message) and not await self._watch.begin(message):
                     self._waiting.remove(lane.popleft())
                     self._stop_group_if_failed(message, lane)
                     continue
@@ -104,10 +86,11 @@ class Lanes:
     async def _run_first(self, worker: Worker, lane: deque[Message], limit: float) -> None:
         message, began = lane.popleft(), time.monotonic()
         self._waiting.remove(message)
-        if _can_run(message):
+        if message.state.can_run:
             self._turns.has_any_started |= not message.is_ignored
-            await worker.attempt(message, limit, partial(self._next, lane, message, began))
-            self._note_time(message, limit, began)
+            attempt = await worker.attempt(message, limit, partial(self._next, lane, message, began))
+            message.state.note_attempt(attempt)
+            self._note_time(message, attempt, limit, began)
         await self._conclude(message)
         if self._watch:
             await self._watch.end(message)
@@ -115,7 +98,8 @@ class Lanes:
 
     def _stop_group_if_failed(self, message: Message, lane: deque[Message]) -> None:
         """What is behind it in its group must wait for it. In a retry it also waits for one that is parked again."""
-        if message.group is not None and not message.done and (self._were_due or not message.is_parked):
+        is_overtaken = self._parking and not self._parking.runs_due and message.place == "parked"
+        if message.group is not None and not message.state.is_done and not is_overtaken:
             self._waiting.remove_lane(message)
             others = [it for it in lane if it.group != message.group]
             lane.clear()
@@ -136,48 +120,35 @@ class Lanes:
     def _next(self, lane: deque[Message], succeeded: Message, began: float) -> tuple[Message, float] | None:
         self._note_success(succeeded, began)
         message = self._peek(lane)
-        return (message, limit) if message and _can_run(message) and not self._watch and (limit := self._turn_of(message)) else None
+        return (message, limit) if message and message.state.can_run and not self._watch and (limit := self._turn_of(message)) else None
 
     def _turn_of(self, message: Message) -> float | None:
         return self._turns.turn(self._invocation.left, self._waiting.besides(message), message.receives)
 
-    def _note_time(self, message: Message, limit: float, began: float) -> None:
-        total = self._invocation.total
-        if message.was_stopped:
-            self._turns.was_any_stopped = True
-            message.had_little_time = limit < ((total - RESERVE) / TURNS_FAIR_IF_DUE if self._were_due else total / TURNS_FAIR)
-            message.was_cut_short = self._were_due and limit < (total - RESERVE) * MOST
-            # It may be merely slow, and a later delivery gives it all the time.
-            message.had_little_time |= self._follows_sets or (self._turns.is_patient and self._turns.longest_success is not None)
-        elif message.error is None:
+    def _note_time(self, message: Message, attempt: Attempt, limit: float, began: float) -> None:
+        turns = self._turns
+        if attempt.was_stopped:
+            turns.was_any_stopped = True
+            if self._parking:
+                self._parking.note_stop(message, limit, self._follows_sets or (turns.is_patient and turns.longest_success is not None))
+        # claim.nothing() is no success, because it stores no key and so happens again at each delivery.
+        elif attempt.error is None and attempt.stage not in ("known", "declined"):
             self._note_success(message, began)
 
     def _note_success(self, message: Message, began: float) -> None:
-        # claim.nothing() is no success, because it stores no key and so happens again at each delivery.
-        if not message.is_duplicate and not message.is_ignored and message.outcome != "ignored":
+        if not message.is_ignored:
             self._turns.note_success(time.monotonic() - began)
 
     async def _conclude(self, message: Message) -> None:
-        if not message.done:
-            self._unsettled.append(message)
-        # After a stop, exactly_once may have to close the only connection. So we first ask what has committed.
-        is_urgent = self._settles_each or (message.was_stopped and not self._invocation.runs_transactions)
-        if len(self._unsettled) >= (1 if is_urgent else UNSETTLED_MAX):
-            unsettled, self._unsettled = self._unsettled, []
-            await self._settle(unsettled)
-        if message.done:
+        if message.state.is_done:
             return
-        if (self._parking or self._invocation.runs_transactions) and message.outcome != "mismatch" and is_hopeless(message):
-            message.outcome = "poison"
-        if self._parking and message.row:
+        self._unsettled.append(message)
+        if self._settles_each or (self._form.settles_after_stop and _was_stopped(message)) or len(self._unsettled) >= UNSETTLED_MAX:
+            unsettled, self._unsettled = self._unsettled, []
+            await self._form.settle(self._invocation, unsettled)
+        if self._parking and message.row and not message.state.is_done:
             await self._parking.note_failures([message])
 
 
-def _can_run(message: Message) -> bool:
-    """Poison, mismatches and held messages never reach a handler."""
-    return message.outcome == "not_started" and not message.is_held
-
-
-def is_hopeless(message: Message) -> bool:
-    """Whether a record that has run can never succeed: its handler says so, or the database cannot store its key."""
-    return message.error is not None and (isinstance(real_error(message.error), Permanent) or is_unstorable(message.claim_error))
+def _was_stopped(message: Message) -> bool:
+    return message.state.attempt is not None and message.state.attempt.was_stopped

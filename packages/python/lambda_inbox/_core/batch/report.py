@@ -1,29 +1,21 @@
-"""Tells people about each message: in the log, in the failure log, and by counts for CloudWatch."""
+"""Tells people about each message: in the log, and by counts for CloudWatch."""
 
 from __future__ import annotations
 
 import json
 import os
-import re
 import time
 import traceback
 from itertools import groupby
 
-from ..ground.driver import _execute, _roll_back
-from ..ground.errors import first_line, name_the_fix, real_error, sqlstate
+from ..ground.errors import first_line, real_error
 from ..ground.log import Log, is_written, log_of
-from ..ground.sql import _literal, _schema, utf8
-from ..key.key import system_attribute
+from ..outcome.outcomes import Judged, Verdict, metrics_of
+from ..outcome.verdict import PROCESSED, judge
 from ..record.messages import Message
 from .invocation import Invocation
-from .verdict import PROCESSED, Verdict, judge
-
-# The other metrics have the names of their outcomes.
-METRICS = {"duplicate": "duplicates", "mismatch": "mismatches"}
 
 REPORTED = "record reported to SQS"
-
-FAILURE_LOG_FIX = "run the migrations (`python -m lambda_inbox migrate`), grant the role INSERT on inbox_failure, or switch the log off"
 
 # If a large batch does not fit, a line for each message that has not started would use up the reserve. The metric counts all.
 NOT_STARTED_LINES_MAX = 100
@@ -32,13 +24,14 @@ FRAMES_PER_PACKAGE = 3
 FRAMES_MAX = 20
 
 
-async def report(invocation: Invocation, messages: list[Message]) -> None:
-    judged = [(message, judge(message, invocation.runs_transactions)) for message in messages]
-    metrics, not_started = [], 0
+def report(invocation: Invocation, messages: list[Message]) -> Judged:
+    """Reports each message's verdict, and returns them."""
+    judged = [(message, judge(message, invocation.form.judge_attempt)) for message in messages]
+    metrics, not_started = metrics_of(judged), 0
     shows_all = hasattr(invocation.context, "print_outcome")
     explains_success = shows_all or invocation.settings.has_logger or is_written("debug")
     for message, verdict in judged:
-        if verdict.outcome == "not_started" and not message.is_parked:
+        if verdict.outcome == "not_started" and message.place != "parked":
             not_started += 1
             if not_started <= NOT_STARTED_LINES_MAX or shows_all:
                 _explain(invocation, message, verdict)
@@ -46,24 +39,16 @@ async def report(invocation: Invocation, messages: list[Message]) -> None:
             _explain(invocation, message, verdict)
         if verdict.outcome == "duplicate":
             warn_of_lasting_id(message, invocation.log)
-        message.outcome = verdict.outcome
-        if invocation.runs_transactions or not verdict.is_violation:
-            metrics.append(METRICS.get(verdict.outcome, verdict.outcome))
-        if verdict.is_violation:
-            metrics.append("boundary_violations")
-        if message.key and message.key.is_weak:
-            metrics.append("weak_ids")
-        if message.is_noted and message.is_parked:
+        if message.is_noted and message.place == "parked":
             metrics.append("parked")
     _count(invocation.consumer, metrics)
-    if invocation.settings.has_failure_log:
-        await _write_failure_log(invocation, judged)
+    return judged
 
 
 def _explain(invocation: Invocation, message: Message, verdict: Verdict) -> None:
     id, reason = message.record["messageId"], verdict.reason
-    if verdict.has_frames and message.error is not None:
-        reason = f"{reason}\n{_frames(message.error)}".rstrip()
+    if verdict.has_frames and message.state.error is not None:
+        reason = f"{reason}\n{_frames(message.state.error)}".rstrip()
     fields = {"message_id": id}
     if invocation.settings.logs_text:
         level, text = _sentence(message, verdict._replace(reason=reason))
@@ -72,21 +57,21 @@ def _explain(invocation: Invocation, message: Message, verdict: Verdict) -> None
         fields.update(key=message.key and message.key.id, outcome=verdict.outcome, reason=reason)
     # The command `invoke` and the test helper have it, and show the outcomes themselves.
     print_outcome = getattr(invocation.context, "print_outcome", None)
-    if not (print_outcome and (level == "info" or invocation.runs_transactions)):
+    if not (print_outcome and (level == "info" or not invocation.settings.logs_in_tests)):
         invocation.log(level, text, fields)
-        if message.is_parked and message.is_noted:
+        if message.place == "parked" and message.is_noted:
             invocation.log("error", "record parked: see `inboxctl parked`", fields)
     if print_outcome:
-        print_outcome(id, "parked" if message.is_parked else verdict.outcome, verdict.reason, not invocation.runs_transactions)
+        print_outcome(id, "parked" if message.place == "parked" else verdict.outcome, verdict.reason, invocation.settings.logs_in_tests)
 
 
 def _line(message: Message, verdict: Verdict) -> tuple[str, str]:
     """The level and text that Rust logs. Outcome and reason are fields."""
     if verdict.is_bug:
         return "error", "the handler has a bug"
-    if (message.done and verdict.outcome == "mismatch") or (message.is_parked and not message.is_noted):
+    if (message.state.is_done and verdict.outcome == "mismatch") or (message.place == "parked" and not message.is_noted):
         return "warn", "record skipped"
-    if message.done:
+    if message.state.is_done:
         return ("info", "duplicate skipped") if verdict.outcome == "duplicate" else ("debug", "record done")
     if verdict.outcome in ("busy", "not_started"):
         return "info", "record waits" if message.item else REPORTED
@@ -95,56 +80,33 @@ def _line(message: Message, verdict: Verdict) -> tuple[str, str]:
 
 def _sentence(message: Message, verdict: Verdict) -> tuple[str, str]:
     """What exactly_once logs behind the message's id, if it has no logger."""
-    outcome, why, and_then = verdict.outcome, verdict.reason or "", "" if message.is_in_table else " and comes back"
+    outcome, why, and_then = verdict.outcome, verdict.reason or "", "" if message.place else " and comes back"
     if outcome == "duplicate":
         skipped = "was processed before, and is skipped"
         return ("error", f"{skipped}, but {why}") if verdict.is_bug else ("info", skipped)
     if verdict.is_bug:
         return "error", why
-    if outcome == "mismatch" and message.done:
+    if outcome == "mismatch" and message.state.is_done:
         return "warn", f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
     return {
         "mismatch": ("error", f"is a mismatch{and_then}: {why}"),
         "busy": ("info", f"is busy{and_then}: {why}"),
         "poison": ("error", f"can never be processed: {why}"),
-        "failed": ("error", f"failed{and_then}{'' if message.claimed == 'yes' else ' before it was claimed'}: {why}"),
-    }.get(outcome, ("error", f"is skipped, because {why}") if message.is_parked else ("debug", outcome))
-
-
-async def _write_failure_log(invocation: Invocation, judged: list[tuple[Message, Verdict]]) -> None:
-    """Nothing depends on it: if it cannot be written, the response stays the same."""
-    failed = [it for it in judged if it[1].outcome in ("failed", "poison", "mismatch", "unknown")]
-    if not failed:
-        return
-    calls = ", ".join(_log_failure_sql(invocation.consumer, *it) for it in failed)
-    try:
-        await _execute(invocation.query, f"SELECT array_to_string(ARRAY[{calls}], '')")
-    except Exception as error:  # noqa: BLE001 - each driver has its own errors
-        name_the_fix(error, FAILURE_LOG_FIX)
-        invocation.log("warn", "the failure log was not written", {"count": len(failed), "reason": first_line(error)})
-        # If `query` has left a transaction open, the next question would fail in it.
-        await _roll_back(invocation.query)
-
-
-def _log_failure_sql(consumer: str, message: Message, verdict: Verdict) -> str:
-    key, state, receives = message.key, sqlstate(message.error), system_attribute(message.record, "ApproximateReceiveCount")
-    ids = map(utf8, [key.source if key else None, key.id if key else None, str(message.record["messageId"])])
-    values = [_literal(consumer), *ids, _literal(verdict.outcome), _literal(state) if state else "NULL"]
-    values += [utf8((verdict.reason or "").replace("\0", "")[:2000]), receives if re.fullmatch("[0-9]{1,9}", receives) else "1"]
-    return f"CAST({_schema()}.log_failure({', '.join(values)}) AS text)"
+        "failed": ("error", f"failed{and_then}{'' if message.state.is_past_claim else ' before it was claimed'}: {why}"),
+    }.get(outcome, ("error", f"is skipped, because {why}") if message.place == "parked" else ("debug", outcome))
 
 
 def warn_of_lasting_id(message: Message, log: Log) -> None:
     """For a duplicate. Its sender cannot tell a new event from a second run if both have the same key and body."""
     if message.key and message.key.source == "outbox" and message.key.id.startswith("ffff"):
         text = (
-            "a message from an outbox is skipped, because its id is known. That is right after a retry or a restore. If the sender is a clone, or "
-            'its producer uses keys again, it may be a new event: see "Copies and restores" in the guide "The outbox"'
+            "a message from an outbox is skipped, because its id is known. That is right after a retry or a restore. If the sender is a "
+            'clone, or its producer uses keys again, it may be a new event: see "Copies and restores" in the guide "The outbox"'
         )
         log("warn", text, {"message_id": message.record["messageId"], "key": message.key.id})
 
 
-def _warn_of_nil(consumer: str, messages: list[Message], log: Log | None = None) -> None:
+def warn_of_nil(consumer: str, messages: list[Message], log: Log | None = None) -> None:
     for advice in dict.fromkeys(message.key.advice for message in messages if message.key and message.key.advice):
         (log or log_of(consumer))("warn", advice)
 

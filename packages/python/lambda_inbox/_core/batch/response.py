@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from ..record.messages import Message
+from ..outcome.outcomes import Judged
 from .invocation import Invocation
 
 Function = Callable[[dict[str, Any], Any], dict[str, Any]]
 
 
-async def respond(invocation: Invocation, messages: list[Message]) -> dict[str, Any]:
+async def respond(invocation: Invocation, judged: Judged) -> dict[str, Any]:
     """Tells SQS which messages to deliver again, and when."""
     settings = invocation.settings
-    if failed := dict.fromkeys(message.record["messageId"] for message in messages if message.is_open):
+    if failed := dict.fromkeys(message.record["messageId"] for message, _ in judged if message.is_open):
         from ..pause.retry import pause_failed
 
         max_seconds, is_async = settings.retry_pause_max_seconds, invocation.is_async
-        await pause_failed(messages, invocation.ends, sqs=settings.sqs, max_seconds=max_seconds, log=invocation.log, is_async=is_async)
+        await pause_failed(judged, invocation.ends, sqs=settings.sqs, max_seconds=max_seconds, log=invocation.log, is_async=is_async)
     return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}

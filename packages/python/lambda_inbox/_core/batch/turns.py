@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from ..ground.log import Log
+from ..outcome.verdict import WHY_HELD
 from ..record.messages import Message
 from .invocation import RESERVE
 
@@ -26,9 +27,6 @@ OVERDUE_PER_WORKER = 10
 
 # A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
 TURNS_MAX = 100
-
-WHY_HELD = "so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed"
-HELD = f"it was not started, {WHY_HELD}"
 
 
 @dataclass
@@ -113,12 +111,12 @@ def hold(messages: list[Message], log: Log) -> None:
 
     Even receives hold nobody, because a program that fails its invocation for any open message would otherwise never run them.
     """
-    highest = max((it.receives for it in _beginnings(messages, lambda it: it.done) if it.outcome != "mismatch"), default=0)
+    highest = max((it.receives for it in _beginnings(messages, lambda it: it.state.is_done) if not it.state.is_mismatch), default=0)
     if highest < SUSPECT or highest % 2 == 0:
         return
-    held = [it for it in messages if not it.done and it.outcome == "not_started" and it.receives > 1]
+    held = [it for it in messages if it.state.can_run and it.receives > 1]
     for message in held:
-        message.is_held = True
+        message.state.hold()
     if held:
         log("warn", f"holds back {len(held)} redelivered message(s), {WHY_HELD}")
 

@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
-from ..batch.invocation import RESERVE, Invocation
+from ..batch.invocation import RESERVE, Form, Invocation, Worker
 from ..clients import client_of
 from ..clients.base import is_asynchronous
 from ..ground.driver import _finish
@@ -17,18 +17,22 @@ from ..ground.errors import Unusable
 from ..ground.function import function_of, is_async_def
 from ..key.key import system_attribute
 from ..outbox.outbox import Outbox
-from ..postgres.engine import _run
+from ..postgres.engine import Engine
 from ..postgres.lease import Lease
+from ..postgres.look_up import settle
+from ..postgres.skip_look_up import Streak
 from ..postgres.transaction import Handling, TransactionWorker
 from ..record.inbox_message import InboxMessage, message_for
 from ..record.messages import Message
-from ..settings import Settings
+from ..settings import POSTGRES_OPTIONS, Offer, Settings, check_variables
 from ..source.body import check_schema, decode
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from .types import InboxFunction, PublishOptions
+
+OFFER = Offer("create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns"])
 
 # The longest that we wait for the answer to one of our own questions, in seconds. A connection may have died without a sign.
 ANSWER_MAX = 10.0
@@ -50,8 +54,9 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
     def __init__(self, consumer: str, db: Any, *, schema: Any = None, json: bool = True, **options: Any):
         check_schema(schema)
-        self._settings, self._client = Settings(consumer, options, is_short=True), client_of(db)
-        self._schema, self._is_json = schema, json
+        check_variables()
+        self._settings, self._client = Settings(OFFER, consumer, options), client_of(db)
+        self._schema, self._is_json, self._streak = schema, json, Streak()
         self._outbox = Outbox(**self._settings.senders, log=self._settings.log)
         if self._client.is_async is False:
             self._settings.check_concurrency(is_async=False)
@@ -59,9 +64,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
     @overload
     def handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[InboxMessage[Body], Tx], None]) -> InboxFunction: ...
     @overload
-    def handler(
-        self: Inbox[Body, Tx, Literal[True]], handler: Callable[[InboxMessage[Body], Tx], Awaitable[object]]
-    ) -> InboxFunction: ...
+    def handler(self: Inbox[Body, Tx, Literal[True]], handler: Callable[[InboxMessage[Body], Tx], Awaitable[object]]) -> InboxFunction: ...
     def handler(self, handler: Any) -> Any:
         """Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
 
@@ -101,17 +104,14 @@ class Inbox(Generic[Body, Tx, IsAsync]):
             raise Unusable.by_mode(not is_async)
         self._settings.check_concurrency(is_async)
         self._client.is_async = is_async
-        handling = Handling(run, self._lease, is_async)
+        form = _InboxCommits(Handling(run, self._lease, is_async))
 
         async def run_async(event: Any, context: Any = None) -> Any:
             # A worker that waited for a connection would use up its message's time.
             self._settings.concurrency = min(self._settings.concurrency, self._client.size or self._settings.concurrency)
-            invocation = Invocation(self._settings, context, is_async)
-            invocation.is_bulk = is_bulk
-            invocation.query = lambda sql: self._query(sql, invocation.ends)
-            invocation.new_worker = lambda: TransactionWorker(invocation, handling)
+            invocation = Invocation(self._settings, context, is_async, form)
             try:
-                return await _run(invocation, event)
+                return await Engine(invocation, self._streak, is_bulk).answer(event)
             finally:
                 _trace.set(None)
                 if not invocation.is_a_test:
@@ -162,14 +162,25 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         if self._settings.sends_outbox:
             await self._outbox.send(transaction, ends, is_async=bool(self._client.is_async))
 
-    async def _query(self, sql: str, ends: float) -> Any:
+    def _lease(self) -> Lease:
+        return Lease(self._client, bool(self._client.is_async))
+
+
+class _InboxCommits(Form):
+    def __init__(self, handling: Handling):
+        self._handling = handling
+
+    def new_worker(self, invocation: Invocation) -> Worker:
+        return TransactionWorker(invocation, self._handling)
+
+    async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
+        await settle(invocation, messages)
+
+    async def query(self, invocation: Invocation, sql: str) -> Any:
         # Each query has a connection and a transaction of its own, so there is nothing to roll back.
         if sql.startswith("ROLLBACK"):
             return None
-        return await self._lease().query(sql, min(ANSWER_MAX, (ends - time.monotonic()) / 2))
-
-    def _lease(self) -> Lease:
-        return Lease(self._client, bool(self._client.is_async))
+        return await self._handling.new_lease().query(sql, min(ANSWER_MAX, (invocation.ends - time.monotonic()) / 2))
 
 
 def _check(handler: Any, is_bulk: bool) -> bool:

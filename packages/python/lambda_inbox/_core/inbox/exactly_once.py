@@ -5,21 +5,29 @@ from __future__ import annotations
 import inspect
 import time
 from collections.abc import Callable
-from functools import partial, wraps
-from typing import TYPE_CHECKING, Any
+from functools import wraps
+from typing import TYPE_CHECKING, Any, NoReturn
 
-from ..batch.invocation import Invocation, end_process
+from ..batch.invocation import Form, Invocation, Worker, end_process
+from ..batch.report import _text
 from ..batch.response import Function
 from ..ground.driver import _check, _finish
-from ..postgres.engine import _run
-from ..postgres.look_up import can_compare_bodies
-from ..postgres.own_transaction import Handler, HandlerWorker, Shared
-from ..settings import Settings
+from ..outcome.outcomes import Verdict
+from ..outcome.verdict import if_handler_commits
+from ..postgres.engine import Engine
+from ..postgres.look_up import can_compare_bodies, settle
+from ..postgres.own_transaction import Handler, HandlerWorker, Shared, find_strays
+from ..record.messages import Message
+from ..record.state import Attempt
+from ..settings import POSTGRES_OPTIONS, Offer, Settings
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from .types import Options
+
+# It skips a mismatch by default, so that an upgrade makes no dead letters.
+OFFER = Offer("exactly_once", POSTGRES_OPTIONS, default_mismatch="skip", default_log="text")
 
 # How often we ask whether old tables have been migrated, in seconds.
 ASK_EVERY = 600
@@ -57,7 +65,7 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
     If the handler is an `async def`, what `run` and `query` return is awaited, and so must be `claim`. inbox/types.py explains the other
     options.
     """
-    settings, tables = Settings(consumer, dict(options), is_short=False), _Tables(is_required=options.get("mismatch") == "report")
+    settings, tables = Settings(OFFER, consumer, dict(options)), _Tables(is_required=options.get("mismatch") == "report")
     _check(query, "query")
 
     def decorate(handler: Handler) -> Function:
@@ -65,11 +73,10 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
         settings.check_concurrency(is_async)
 
         async def run(event: dict[str, Any], context: Any) -> dict[str, Any]:
-            invocation = Invocation(settings, context, is_async)
-            invocation.query, invocation.new_worker = partial(shared.query, invocation), partial(HandlerWorker, invocation, shared)
+            invocation = Invocation(settings, context, is_async, _HandlerCommits(shared, tables))
             was_in_doubt, shared.has_failed = shared.is_in_doubt, False
             try:
-                return await _run(invocation, event, tables.prepare)
+                return await Engine(invocation).answer(event)
             finally:
                 if was_in_doubt and shared.is_in_doubt and shared.has_failed and not invocation.acknowledges:
                     end_process(invocation.log, BROKEN)
@@ -92,6 +99,38 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
     return decorate
 
 
+class _HandlerCommits(Form):
+    settles_after_stop = True
+
+    def __init__(self, shared: Shared, tables: _Tables):
+        self._shared, self._tables = shared, tables
+        # Until `prepare` has asked, we use only what all tables have.
+        self.has_old_tables = True
+
+    def new_worker(self, invocation: Invocation) -> Worker:
+        return HandlerWorker(invocation, self._shared)
+
+    def judge_attempt(self, message: Message, attempt: Attempt) -> Verdict:
+        return if_handler_commits(message, attempt)
+
+    async def prepare(self, invocation: Invocation) -> None:
+        self.has_old_tables = await self._tables.are_old(invocation)
+
+    async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
+        await settle(invocation, messages)
+        await find_strays(invocation, messages)
+
+    async def query(self, invocation: Invocation, sql: str) -> Any:
+        return await self._shared.query(invocation, sql)
+
+    def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
+        """We cannot replace a connection, so on Lambda the process ends. If we have messages to acknowledge, the next invocation does that."""
+        if invocation.acknowledges:
+            super().give_up(invocation, error)
+        end_process(invocation.log, "cannot ask the database what has committed, and ends", {"reason": _text(error)})
+        raise error
+
+
 class _Tables:
     """The function must go on working if the package is upgraded before the tables. A variable may be meant for other functions,
     so only the option makes new tables required."""
@@ -99,7 +138,7 @@ class _Tables:
     def __init__(self, is_required: bool):
         self._is_required, self._compare_bodies, self._ask_at = is_required, False, 0.0
 
-    async def prepare(self, invocation: Invocation) -> None:
+    async def are_old(self, invocation: Invocation) -> bool:
         # The wall clock goes on while the environment is frozen.
         if not self._compare_bodies and time.time() >= self._ask_at:
             self._compare_bodies = await can_compare_bodies(invocation)
@@ -109,4 +148,4 @@ class _Tables:
                 if not self._ask_at:
                     invocation.log("warn", f"{OLD_TABLES}. Until then, a known key with another body is skipped without a warning")
                 self._ask_at = time.time() + ASK_EVERY
-        invocation.compares_bodies = self._compare_bodies
+        return not self._compare_bodies

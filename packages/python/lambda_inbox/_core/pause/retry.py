@@ -5,14 +5,13 @@ We hide the message for longer before the response is sent. If that fails, the q
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from ..ground.errors import _chain
 
 if TYPE_CHECKING:
     from ..outbox.relay import Log
-    from ..record.messages import Message
+    from ..outcome.outcomes import Judged, Outcome
     from .length import Wish
 
 _has_said_that_it_is_off = False
@@ -37,23 +36,23 @@ class RetryAfter(Exception):
 
 
 async def pause_failed(
-    messages: Iterable[Message], ends: float | None, *, sqs: Any, max_seconds: float | None, log: Log, is_async: bool = False
+    judged: Judged, ends: float | None, *, sqs: Any, max_seconds: float | None, log: Log, is_async: bool = False
 ) -> None:
     """Hides the failed messages of a batch from SQS for as long as each should wait. It never raises."""
     global _has_said_that_it_is_off
     try:
-        going_back = [it for it in messages if not it.done and it.record.get("receiptHandle")]
+        going_back = [(it, verdict) for it, verdict in judged if not it.state.is_done and it.record.get("receiptHandle")]
         if not going_back:
             return
         from .length import failed_of
 
-        failed = [failed_of(it.record, it.group, _wish_of(it)) for it in going_back]
+        failed = [failed_of(it.record, it.group, _wish_of(verdict.outcome, it.state.error)) for it, verdict in going_back]
         if not any(it.needs_pause for it in failed):
             return
         if sqs is not None and max_seconds:
             from .hide import hide
 
-            await hide(sqs, going_back[0].record.get("eventSourceARN"), failed, max_seconds, ends, is_async)
+            await hide(sqs, going_back[0][0].record.get("eventSourceARN"), failed, max_seconds, ends, is_async)
         elif not _has_said_that_it_is_off:
             _has_said_that_it_is_off = True
             fix = "pauses need the options sqs and retry_pause_max_seconds"
@@ -63,10 +62,10 @@ async def pause_failed(
         log("warn", "some failed messages come back after the queue's visibility timeout, not when they should", {"reason": reason})
 
 
-def _wish_of(message: Message) -> Wish:
-    for error in _chain(message.error):
+def _wish_of(outcome: Outcome, raised: BaseException | None) -> Wish:
+    for error in _chain(raised):
         if isinstance(error, RetryAfter):
             return error.seconds
     # A message that has an error and did not start has met an outage. Poison and mismatches need not stay longer in the queue, nor
     # hold up their group. The others did not fail themselves.
-    return "later" if message.outcome == "failed" or (message.outcome == "not_started" and message.error) else None
+    return "later" if outcome == "failed" or (outcome == "not_started" and raised) else None

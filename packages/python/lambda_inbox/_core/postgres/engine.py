@@ -2,91 +2,123 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from ..batch.invocation import RESERVE, Invocation
-from ..batch.lanes import Lanes
-from ..batch.report import _warn_of_nil, report
+from ..batch.invocation import Invocation
+from ..batch.lanes import Lanes, Watch
+from ..batch.report import report, warn_of_nil
 from ..batch.response import respond
 from ..batch.turns import hold
 from ..ground.errors import printable
-from ..record.messages import Message, read_event, read_item
-from .look_up import _insist, _settle, find_duplicates
-from .parking.crashes import Starts
-from .parking.table import Parking
+from ..outcome.outcomes import Judged
+from ..record.messages import Message, read_event
+from .look_up import find_duplicates, insist
 from .shared_name import check_name
-from .skip_look_up import continues_streak, note_batch
+
+if TYPE_CHECKING:
+    from .parking.table import Parking
+    from .skip_look_up import Streak
 
 
 class Incomplete(Exception):
     """Fails the invocation, because some records are not done and their source takes no single record back."""
 
 
-async def _run(invocation: Invocation, event: object, prepare: Callable[[Invocation], Awaitable[None]] | None = None) -> dict[str, Any]:
-    """`prepare` runs before the first question about a key."""
-    settings = invocation.settings
-    messages, is_whole = read_event(event, settings.reading)
-    if invocation.is_a_test:
-        await invocation.context.check_database(lambda: _insist(invocation, "SELECT CAST(current_database() AS text)"))
-    if prepare and (is_whole or any(message.key for message in messages)):
-        await prepare(invocation)
-    if is_whole:
-        await _run_whole(invocation, messages)
-        # This means success to every mapping, with or without ReportBatchItemFailures.
+class Engine:
+    """`is_bulk` if the handler takes many messages at once."""
+
+    def __init__(self, invocation: Invocation, streak: Streak | None = None, is_bulk: bool = False):
+        self._invocation, self._streak, self._is_bulk = invocation, streak, is_bulk
+
+    async def answer(self, event: object) -> dict[str, Any]:
+        invocation, streak = self._invocation, self._streak
+
+        messages, is_whole = read_event(event, invocation.settings.reading)
+        if invocation.is_a_test:
+            await invocation.context.check_database(lambda: insist(invocation, "SELECT CAST(current_database() AS text)"))
+        if is_whole or any(message.key for message in messages):
+            await invocation.form.prepare(invocation)
+        are_probably_new = streak is not None and streak.continues(messages)
+        if is_whole:
+            return await self._answer_whole(messages)
+
+        await self._skip_known(messages, are_probably_new)
+        invocation.answers_for = messages
+        hold(messages, invocation.log)
+        await self._run_handlers(messages)
+        if streak and are_probably_new:
+            await streak.check_for_outage(invocation, messages)
+        judged = await self._report(messages)
+        if streak:
+            streak.note_batch(messages)
+        return await respond(invocation, judged)
+
+    async def _answer_whole(self, messages: list[Message]) -> dict[str, Any]:
+        """The other sources take no single record back, so this raises unless each has committed or is parked. An empty list of
+        failures means success to every mapping, with or without ReportBatchItemFailures."""
+        from .parking.crashes import Starts
+        from .parking.table import Parking
+
+        parking = Parking(self._invocation)
+        starts = Starts(parking)
+
+        are_due = await parking.look_up(messages)
+        await self._skip_known(messages)
+        await starts.open(self._invocation.consumer, messages)
+        await self._run_handlers(messages, parking, starts if starts.is_watched else None)
+        await parking.close()
+        await starts.close(messages)
+        await self._report(messages)
+        _check_whole(self._invocation.consumer, messages)
+        self._invocation.answers_for = messages
+        if are_due:
+            await self._run_due(parking)
         return {"batchItemFailures": []}
-    await _run_batch(invocation, messages)
-    note_batch(invocation, messages)
-    return await respond(invocation, messages)
+
+    async def _run_due(self, parking: Parking) -> None:
+        """Runs the stored records, and those that a person has retried. The table itself counts how often they end the process."""
+        while self._invocation.left > 0 and (due := await parking.take_due()):
+            await self._skip_known(due)
+            await self._run_handlers(due, parking)
+            await parking.close()
+            await self._report(due)
+            # If none is done or parked, the next round would get the same records.
+            if not any(message.state.is_done or message.place == "parked" for message in due):
+                return
+
+    async def _skip_known(self, messages: list[Message], are_probably_new: bool = False) -> None:
+        """What has committed before needs no handler. If the connection has died while the function was frozen, this notices it."""
+        invocation = self._invocation
+        warn_of_nil(invocation.consumer, messages, invocation.log)
+        if self._is_bulk:
+            from .bulk.look_up import skip_known
+
+            await skip_known(invocation, messages, are_probably_new)
+        else:
+            await find_duplicates(invocation, messages, are_probably_new)
+        if messages:
+            await check_name(invocation, messages[0].record.get("eventSourceARN"))
+
+    async def _run_handlers(self, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None) -> None:
+        if self._is_bulk:
+            from .bulk.sets import Sets
+
+            await Sets(self._invocation, messages, parking, watch).run()
+        else:
+            await Lanes(self._invocation, messages, parking, watch).run()
+
+    async def _report(self, messages: list[Message]) -> Judged:
+        judged = report(self._invocation, messages)
+        if self._invocation.settings.has_failure_log:
+            from .failure_log import write_failure_log
+
+            await write_failure_log(self._invocation, judged)
+        return judged
 
 
-async def _run_whole(invocation: Invocation, messages: list[Message]) -> None:
-    """For a source that takes no single record back: raises unless each has committed or is parked."""
-    consumer, reading = invocation.consumer, invocation.settings.reading
-    parking = Parking(invocation)
-    are_due = await parking.look_up(messages, lambda sql, fix: _insist(invocation, sql, fix))
-    await _run_batch(invocation, messages, parking)
+def _check_whole(consumer: str, messages: list[Message]) -> None:
     if left := [message.record["messageId"] for message in messages if message.is_open]:
         raise Incomplete(
             f"consumer {consumer}: {len(left)} record(s) are not done, so the whole batch comes again; the others will be skipped as "
             f"duplicates, and one that goes on failing will be parked; the first is {printable(left[0])}, and the log says why"
         )
-    invocation.answers_for = messages
-    # They come last and change no response.
-    while are_due and (seconds := invocation.ends - time.monotonic()) > RESERVE:
-        due = await parking.take_due(seconds, lambda item, position: read_item(item, position, reading))
-        if due:
-            await _run_batch(invocation, due, parking, were_due=True)
-        # If none is done or parked, the next round would get the same records.
-        are_due = any(message.done or message.is_parked for message in due)
-
-
-async def _run_batch(invocation: Invocation, messages: list[Message], parking: Parking | None = None, were_due: bool = False) -> None:
-    """Runs each message that is not done, and reports the outcomes. `were_due` if they are from the table of parked records."""
-    if invocation.is_bulk:
-        from .bulk.look_up import skip_known
-        from .bulk.sets import Sets
-    _warn_of_nil(invocation.consumer, messages, invocation.log)
-    is_in_streak = continues_streak(invocation, messages)
-    # What has committed before needs no handler. If the connection has died while the function was frozen, this notices it.
-    await (skip_known if invocation.is_bulk else find_duplicates)(invocation, messages, is_in_streak)
-    if messages:
-        await check_name(invocation, messages[0].record.get("eventSourceARN"))
-    if not parking:
-        invocation.answers_for = messages
-        hold(messages, invocation.log)
-    # The table itself counts the deaths of records that are due.
-    starts = Starts(parking) if parking and not were_due else None
-    if starts:
-        await starts.open(invocation.consumer, messages)
-    arguments = invocation, messages, parking, starts, were_due
-    await (Sets(*arguments) if invocation.is_bulk else Lanes(*arguments, _settle)).run()
-    # Without the look-up, nothing else would fail the invocation in an outage.
-    if is_in_streak and any(it.claim_error for it in messages) and not any(it.done or it.claimed == "yes" for it in messages):
-        await _insist(invocation, "SELECT 'up'")
-    if parking:
-        await parking.close(were_due)
-    if starts:
-        await starts.close(messages)
-    await report(invocation, messages)

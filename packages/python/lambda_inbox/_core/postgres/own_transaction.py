@@ -16,6 +16,7 @@ from ..ground.errors import Duplicate, name_the_fix
 from ..ground.sql import WHICH_DATABASE
 from ..key.key import idempotency_key
 from ..record.messages import Message
+from ..record.state import Attempt
 from .claim_sql import claim_message_sql, claim_sql
 from .stopped_handlers import Connections
 
@@ -32,6 +33,7 @@ class Claim:
 
     def __init__(self, invocation: Invocation, message: Message, until: float, connections: Connections):
         self._invocation, self._message, self._until, self._connections = invocation, message, until, connections
+        self._attempt = Attempt("unclaimed")
         self._run: Any = None
         # With asyncio: the handler's own task, and then each that has called us. `asyncio.shield` lets those outlive it.
         self._tasks: list[Any] = []
@@ -44,7 +46,8 @@ class Claim:
 
     def nothing(self) -> None:
         """Says that there is nothing to do for this message."""
-        self._message.outcome = "ignored"
+        if self._attempt.stage == "unclaimed":
+            self._attempt.stage = "declined"
 
     @property
     def idempotency_key(self) -> str:
@@ -57,24 +60,23 @@ class Claim:
             self._tasks.append(sys.modules["asyncio"].current_task())
 
     async def _claim(self, run: Any) -> None:
-        message = self._message
+        attempt = self._attempt
         _check(run, "claim")
-        if message.was_stopped:
+        if attempt.was_stopped:
             raise TimeoutError("the handler was stopped, so it cannot claim its message any more")
-        message.claimed, self._run = "asked", run
+        attempt.stage, self._run = "claiming", run
         try:
             run = await _below_session(run)
             self._connections.note("claim", run)
             result = await _execute(run, f"{self._sql()} || ' ' || {WHICH_DATABASE}")
             self._connections.note("claim", result)
-            is_new, _, message.database = str(await _first(result)).partition(" ")
+            is_new, _, attempt.database = str(await _first(result)).partition(" ")
         except Exception as error:
-            message.claim_error = error
+            attempt.claim_error = error
             name_the_fix(error)
             raise
-        message.claimed = "yes"
-        message.is_duplicate = is_new == "false"
-        if message.is_duplicate:
+        attempt.stage = "known" if is_new == "false" else "claimed"
+        if attempt.stage == "known":
             raise Duplicate("this message was processed before, so its transaction is rolled back")
         if is_new != "true":
             raise TypeError("what you give to claim must return the query's result")
@@ -82,7 +84,7 @@ class Claim:
     def _sql(self) -> str:
         invocation, message, left = self._invocation, self._message, self._until - time.monotonic()
         assert message.key, "no handler runs for a message without a key"
-        if not invocation.compares_bodies:
+        if invocation.form.has_old_tables:
             return claim_sql(invocation.consumer, message.key, str(message.record["messageId"]), left)
         # The test helper can have the server refuse the COMMIT.
         wait_ms, caller_commits = invocation.settings.claim_wait_ms, not invocation.fails_before_commit
@@ -122,41 +124,42 @@ class HandlerWorker:
     def __init__(self, invocation: Invocation, shared: Shared):
         self._invocation, self._shared, self._has_stopped = invocation, shared, False
 
-    async def attempt(self, message: Message, limit: float, next: Next) -> None:
+    async def attempt(self, message: Message, limit: float, next: Next) -> Attempt:
         await self.close()
-        message.outcome = "ignored" if message.is_ignored else "processed"
         if message.is_ignored:
-            return
+            return Attempt("declined")
         shared = self._shared
         shared.running += 1
         try:
-            await self._run(message, limit)
+            attempt = await self._run(message, limit)
         finally:
             shared.running -= 1
-        if message.was_stopped:
+        if attempt.was_stopped:
             shared.is_in_doubt = self._has_stopped = True
             if not shared.running:
                 await shared.connections.close_after_stop()
-        elif message.error is None:
-            shared.is_in_doubt &= message.claimed != "yes"
+        elif attempt.error is None:
+            shared.is_in_doubt &= not attempt.is_past_claim
         else:
-            shared.has_failed |= not message.is_duplicate
-        if message.error is not None:
+            shared.has_failed |= attempt.stage != "known"
+        if attempt.error is not None:
             # Some handlers do it only if all goes well, and the next one gets their connection.
             await _roll_back(self._invocation.query)
+        return attempt
 
     async def close(self) -> None:
         if self._has_stopped and not self._shared.running:
             self._shared.connections.close_miscounted()
         self._has_stopped = False
 
-    async def _run(self, message: Message, limit: float) -> None:
+    async def _run(self, message: Message, limit: float) -> Attempt:
         invocation = self._invocation
         deadline = Deadline(limit, invocation.is_async, time_to_clean_up(invocation.left + RESERVE - limit))
         # The server ends the transaction a little later than we do. No signal stops a query of psycopg2, so a suspect gets little
         # extra time: the others would lose it. So does a record of another source, whose failure we must still note.
         extra = min(limit, RESERVE) / 4 if message.receives >= SUSPECT or message.item else RESERVE
         claim = Claim(invocation, message, deadline.until + extra, self._shared.connections)
+        attempt = claim._attempt
         # The server's timeout begins anew with each query. So a query of psycopg2 that begins late would outlast the function, and its
         # record would never be parked. SQS counts the deliveries itself.
         cancels = message.item and "psycopg2" in sys.modules and not invocation.is_async
@@ -167,8 +170,10 @@ class HandlerWorker:
             # A person's Ctrl-C, or an exit.
             if type(error) in (KeyboardInterrupt, SystemExit):
                 raise
-            message.error, message.was_stopped = error, time.monotonic() >= deadline.until or deadline.has_stopped
-        await self._wait_for(claim._tasks, message)
+            attempt.error, attempt.was_stopped = error, time.monotonic() >= deadline.until or deadline.has_stopped
+        if attempt.was_stopped:
+            await self._wait_for(claim._tasks, message)
+        return attempt
 
     async def _call(self, message: Message, claim: Claim, deadline: Deadline) -> None:
         claim._note_task()
@@ -183,7 +188,7 @@ class HandlerWorker:
 
     async def _wait_for(self, tasks: list[Any], message: Message) -> None:
         """Waits for a stopped handler that goes on. The next handler might share its connection, and end its transaction."""
-        while message.was_stopped and (running := [task for task in tasks if not task.done()]):
+        while running := [task for task in tasks if not task.done()]:
             if self._invocation.left < -RESERVE / 2:
                 why = "ignores that it was cancelled, so the process ends and the whole batch comes again; let CancelledError through"
                 end_process(self._invocation.log, why, {"message_id": message.record["messageId"]})
@@ -192,3 +197,14 @@ class HandlerWorker:
                     return
             tasks[0].cancel()
             await sys.modules["asyncio"].wait(running, timeout=GRACE)
+
+
+async def find_strays(invocation: Invocation, messages: list[Message]) -> None:
+    """If a key is missing although nothing has failed, the handler has rolled back, or has claimed in another database."""
+    unproven = [it.state.attempt for it in messages if it.state.is_unproven and not it.state.is_in_doubt]
+    if missing := [it for it in unproven if it and it.database and (it.stage == "known" or it.error is None)]:
+        # Only the text of the log depends on it.
+        with suppress(Exception):
+            ours = await _first(await invocation.query(f"SELECT {WHICH_DATABASE}"))
+            for attempt in missing:
+                attempt.is_elsewhere = attempt.database != ours

@@ -3,29 +3,34 @@
 from __future__ import annotations
 
 import time
-from weakref import WeakKeyDictionary
 
 from ..batch.invocation import Invocation
 from ..record.messages import Message
-from ..settings import Settings
+from .look_up import insist
 
 # After a longer pause the look-up is needed, because it finds a dead connection before that costs a message its turn. In seconds.
 PAUSE_MAX = 5.0
 
-# For each inbox, when its last batch ended, if all of its messages were new and have committed.
-_ends: WeakKeyDictionary[Settings, float] = WeakKeyDictionary()
 
+class Streak:
+    """A run of batches whose messages were all new, and have committed. It is only for handlers that start after their claim."""
 
-def note_batch(invocation: Invocation, messages: list[Message]) -> None:
-    """A handler of exactly_once runs before its claim, so that form always looks up."""
-    were_new = all(it.done and it.is_committing and not it.is_duplicate and it.error is None for it in messages)
-    if invocation.runs_transactions and messages and were_new:
-        # The wall clock goes on while the environment is frozen.
-        _ends[invocation.settings] = time.time()
+    # By the wall clock, which goes on while the environment is frozen.
+    _last_ended = float("-inf")
 
+    def continues(self, messages: list[Message]) -> bool:
+        """Whether this batch is probably as new as the last. It ends the streak, until `note_batch`."""
+        is_recent, self._last_ended = time.time() - self._last_ended < PAUSE_MAX, float("-inf")
+        # In a group, a claim that gets no answer would hold up all messages behind it.
+        return is_recent and all(not it.item and it.group is None and it.state.can_run and it.receives == 1 for it in messages)
 
-def continues_streak(invocation: Invocation, messages: list[Message]) -> bool:
-    """Whether this batch is probably as new as the last. It ends the streak, until `note_batch`."""
-    is_recent = time.time() - _ends.pop(invocation.settings, float("-inf")) < PAUSE_MAX
-    # In a group, a claim that gets no answer would hold up all messages behind it.
-    return is_recent and all(not it.item and it.group is None and it.outcome == "not_started" and it.receives == 1 for it in messages)
+    async def check_for_outage(self, invocation: Invocation, messages: list[Message]) -> None:
+        """Without the look-up, nothing else would fail the invocation in an outage."""
+        has_answered = any(it.state.is_done or it.state.is_past_claim for it in messages)
+        if not has_answered and any(it.state.attempt and it.state.attempt.claim_error for it in messages):
+            await insist(invocation, "SELECT 'up'")
+
+    def note_batch(self, messages: list[Message]) -> None:
+        states = (it.state for it in messages)
+        if messages and all(it.is_done and it.attempt and it.attempt.has_tried_to_commit and it.error is None for it in states):
+            self._last_ended = time.time()

@@ -13,9 +13,10 @@ from ..batch.invocation import RESERVE, Invocation, Next
 from ..clients.base import Link, PlainLink
 from ..ground.deadline import Deadline
 from ..ground.driver import _value
-from ..ground.errors import BoundaryViolation, Unusable, name_the_fix, real_error, sqlstate
+from ..ground.errors import BoundaryViolation, Unusable, first_line, name_the_fix, real_error, sqlstate
 from ..key.key import is_plain
 from ..record.messages import Message
+from ..record.state import Attempt
 from .claim_sql import cancel_sql, claim_message_sql, prove_sql
 from .lease import Lease
 
@@ -55,13 +56,14 @@ class TransactionWorker:
 
     def __init__(self, invocation: Invocation, handling: Handling):
         self._invocation, self._handling = invocation, handling
-        self._carried: _Attempt | None = None
+        self._carried: _Transaction | None = None
 
-    async def attempt(self, message: Message, limit: float, next: Next) -> None:
+    async def attempt(self, message: Message, limit: float, next: Next) -> Attempt:
         if self._carried and self._carried.message is not message:
             await self.close()
-        attempt, self._carried = self._carried or _Attempt(self._invocation, self._handling, message), None
-        self._carried = await attempt.run(limit, next)
+        transaction, self._carried = self._carried or _Transaction(self._invocation, self._handling, message), None
+        self._carried = await transaction.run(limit, next)
+        return transaction.attempt
 
     async def close(self) -> None:
         carried, self._carried = self._carried, None
@@ -69,18 +71,18 @@ class TransactionWorker:
             await carried.lease.end()
 
 
-class _Attempt:
+class _Transaction:
     def __init__(self, invocation: Invocation, handling: Handling, message: Message):
         self._invocation, self._handling, self.message = invocation, handling, message
-        self.lease = handling.new_lease()
+        self.lease, self.attempt = handling.new_lease(), Attempt("opening")
         # SQL for the id of the claim's transaction. A duplicate has none.
         self._id: str | None = None
-        self._following: _Attempt | None = None
+        self._following: _Transaction | None = None
         self._begun: Begun | None = None
         self._has_returned = self._needs_cancel = False
 
-    async def run(self, limit: float, next: Next) -> _Attempt | None:
-        """Returns the attempt of the next message, if its claim went with this COMMIT."""
+    async def run(self, limit: float, next: Next) -> _Transaction | None:
+        """Returns the transaction of the next message, if its claim went with this COMMIT."""
         message, deadline = self.message, Deadline(limit, self._handling.is_async)
         try:
             with self.lease.watched(deadline, cancels=True):
@@ -89,8 +91,8 @@ class _Attempt:
             if not deadline.has_stopped or not isinstance(error, TimeoutError):
                 await self.lease.discard()
                 raise
-            message.was_stopped = True
-            if not message.done and message.error is None:
+            self.attempt.was_stopped = True
+            if self.attempt.stage != "committed" and self.attempt.error is None:
                 self._note(error)
             if self._following:
                 await self._following.lease.discard()
@@ -120,7 +122,7 @@ class _Attempt:
             # A person's Ctrl-C, or an exit.
             if deadline.has_stopped or type(error) in (KeyboardInterrupt, SystemExit):
                 raise
-            if isinstance(error, Unusable) and self.message.claimed != "yes":
+            if isinstance(error, Unusable) and not self.attempt.is_past_claim:
                 raise
             self._note(error)
         finally:
@@ -131,10 +133,8 @@ class _Attempt:
         message = self.message
         if not self.lease.link:
             claim = self._claim_sql(message, deadline.until - time.monotonic(), self._invocation.settings.claim_wait_ms)
-            message.claimed = "asked"
             self._id = await self.lease.start(lambda link: link.begin(claim))
-        message.claimed, message.is_duplicate = "yes", self._id is None
-        message.outcome = "ignored" if message.is_ignored else "processed"
+        self.attempt.stage = "known" if self._id is None else "claimed"
         assert self.lease.link
         self._needs_cancel = not self.lease.link.cancels_queries
         return self.lease.link
@@ -184,20 +184,20 @@ class _Attempt:
         if answer == "nothing" and handling.looks_for_writes:
             self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
         handling.looks_for_writes &= answer == "proven"
-        message.is_committing = True
+        self.attempt.stage = "committing"
         if not isinstance(link, PlainLink):
             # That this returns proves nothing, so the table is asked afterwards.
             return await link.commit()
         # If the query fails, we do not know which part did, so the table is asked.
-        message.is_chained = True
+        self.attempt.is_chained = True
         proof = f"{prove_sql(id, False)}; "
         if link.reset_sql is not None and not self._has_tasks() and (following := next()) and _is_chainable(following[0]):
-            attempt = _Attempt(self._invocation, handling, following[0])
-            attempt._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), before=f"{proof}COMMIT; {link.reset_sql}")
-            self._following, attempt.lease, self.lease = attempt, self.lease, attempt.lease
+            chained = _Transaction(self._invocation, handling, following[0])
+            chained._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), before=f"{proof}COMMIT; {link.reset_sql}")
+            self._following, chained.lease, self.lease = chained, self.lease, chained.lease
         else:
             await link.commit(before=proof)
-        message.done = True
+        self.attempt.stage = "committed"
 
     def _has_tasks(self) -> bool:
         """Then nobody else gets the connection. A task may have `tx` where we do not see it, as in a ContextVar."""
@@ -205,27 +205,26 @@ class _Attempt:
 
     async def _end(self, deadline: Deadline) -> None:
         link, had_tasks = self.lease.link, self._has_tasks()
-        if link and self._begun and not self.message.is_committing:
+        if link and self._begun and not self.attempt.has_tried_to_commit:
             await self._begun.stop(waits_for_all=not link.can_discard)
         # The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong.
         await (self.lease.discard() if deadline.has_stopped or had_tasks else self.lease.release())
 
     def _note(self, error: BaseException) -> None:
-        message, error = self.message, real_error(error)
+        attempt, error = self.attempt, real_error(error)
         state = sqlstate(error)
-        if message.claimed != "yes":
-            # The outcome stays not_started unless the database has refused this claim.
-            message.claim_error = error if isinstance(error, Exception) else None
+        if not attempt.is_past_claim:
+            attempt.claim_error = error if isinstance(error, Exception) else None
             name_the_fix(error)
             if state == "2D000":
                 error = Unusable("the client commits each query by itself: do not give create_inbox an engine or adapter with autocommit")
-            if state and not state.startswith(("08", "53300", "57P")):
-                message.outcome = "failed"
+            if not state or state.startswith(("08", "53300", "57P")):
+                attempt.obstacle, attempt.reason = "unserved", f"the database or its pool gave no claim: {first_line(error)}"
         elif state in ("2D000", "25P02"):
             error = BoundaryViolation.ended() if state == "2D000" else BoundaryViolation.swallowed()
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
-        message.error = error
+        attempt.error = error
 
 
 def _is_chainable(message: Message) -> bool:

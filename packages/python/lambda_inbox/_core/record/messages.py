@@ -1,10 +1,9 @@
-"""A record, with its key and with what has happened to it in this invocation."""
+"""Reads an event into messages. It is the same for each engine."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from typing import Literal
 
 from ..key.fingerprint import fingerprint_of_bytes
 from ..key.key import Found, Key, Subject, by_message_id, id_of, key_of, system_attribute
@@ -15,47 +14,34 @@ from ..source.item import Item, Permanent, Record, _get, record_of, text_of
 from ..source.middleware import as_sent, check_items, has_decoded_body, refuse_decoded
 from .identify import FIXED, HUGE, LARGE, POSITIONS, check_base64, fingerprint, unwrapped
 from .reading import Reading
+from .state import State
 
 
-@dataclass(init=False)
-class Message:
-    # If envelopes were removed, a copy with the inner body and with SNS's attributes.
-    record: Record
-    group: str | None = None
-    key: Key | None = None
-    outcome: str = "not_started"
-    claimed: str = "no"
-    is_duplicate: bool = False
-    error: BaseException | None = None
-    done: bool = False
-    was_stopped: bool = False
-    # Whether it must not start, so that finished messages of its batch are acknowledged first.
-    is_held: bool = False
-    # For create_inbox: whether it has sent the COMMIT, whether in one query with other statements, and whether it could not ask since.
-    is_committing: bool = False
-    is_chained: bool = False
-    is_in_doubt: bool = False
-    # The following are for sources other than SQS.
-    item: Item | None = None
-    # Why the database refused its claim.
-    claim_error: Exception | None = None
-    had_little_time: bool = False
-    # Whether it ran from the table, and was stopped before it had most of the time.
-    was_cut_short: bool = False
-    # The id of its row among the parked records, unless nothing tells it from another with the same body.
-    row: str | None = None
-    # Whether that row was there before this batch, and whether this invocation has noted a failure in it.
-    had_row: bool = False
+class ParkingState:
+    """What the table of parked records knows of a record that is not from SQS. Only postgres/parking/ writes it."""
+
     # How often it has started before and has not ended.
-    starts: int = 0
-    is_noted: bool = False
+    starts = 0
+    # How the table keeps it, so that its source may forget it. One that an earlier delivery has stored counts as parked.
+    place: Literal["parked", "stored"] | None = None
+    # Whether this invocation has noted a failure.
+    is_noted = False
     # Whether it is stored without running: its group waits in the table, or its batch keeps ending the process.
-    is_behind: bool = False
-    # Whether it is parked or stored, so that the source may forget it, and whether this invocation has stored it.
-    is_in_table: bool = False
-    is_stored: bool = False
-    # The record with its envelopes, and those that were removed.
-    raw: Record = field(default_factory=dict)
+    is_behind = False
+    # Whether its turn was too short to blame it for a stop.
+    had_little_time = False
+    # Whether it ran from the table, and was stopped before it had most of the time.
+    was_cut_short = False
+
+    def __init__(self, row: str | None, had_row: bool = False):
+        # The id of its row, unless nothing tells it from another record with the same body; and whether that was there before this batch.
+        self.row, self.had_row = row, had_row
+
+
+class Message:
+    """Most fields read their defaults from the class, which saves a large batch much time."""
+
+    # The envelopes that were removed.
     sns: SnsEnvelope | None = None
     event_bridge: EventBridgeEnvelope | None = None
     # The id as the message has it.
@@ -66,29 +52,37 @@ class Message:
     needs_no_hash: bool = False
     # Whether it is S3's test message, which has a key, and for which no handler runs.
     is_ignored: bool = False
-    # Why it is not done, if the engine has decided its outcome.
-    reason: str | None = None
-    # Where a handler of exactly_once has claimed it, and whether that is another database than the one that we ask.
-    database: str = ""
-    is_elsewhere: bool = False
+    parking: ParkingState | None = None
     # For a bulk handler: the set that it stands for, and the call that claims that set, given the seconds left and the wait in ms.
     members: Sequence[Message] = ()
     claim_sql: Callable[[float, int], str] | None = None
 
-    def __init__(self, record: Record, group: str | None = None, key: Key | None = None, **fields: Any):
-        # The other fields read their defaults from the class. To set them all would take a fifth of the time for reading a record.
-        self.record, self.group, self.key, self.raw = record, group, key, record
-        for name, value in fields.items():
-            setattr(self, name, value)
+    def __init__(self, record: Record, group: str | None = None, key: Key | None = None, *, item: Item | None = None):
+        # If envelopes are removed, `record` becomes a copy with the inner body and with SNS's attributes.
+        self.record = self.raw = record
+        # Only sources other than SQS have an item.
+        self.group, self.key, self.item, self.state = group, key, item, State()
 
     @property
     def is_open(self) -> bool:
         """Whether the source must deliver it again."""
-        return not self.done and not self.is_in_table
+        return not self.state.is_done and not (self.parking and self.parking.place)
 
     @property
-    def is_parked(self) -> bool:
-        return self.is_in_table and not self.is_stored
+    def place(self) -> Literal["parked", "stored"] | None:
+        return self.parking.place if self.parking else None
+
+    @property
+    def is_behind(self) -> bool:
+        return self.parking is not None and self.parking.is_behind
+
+    @property
+    def is_noted(self) -> bool:
+        return self.parking is not None and self.parking.is_noted
+
+    @property
+    def row(self) -> str | None:
+        return self.parking.row if self.parking else None
 
     @property
     def receives(self) -> int:
@@ -150,5 +144,5 @@ def _message(record: Record, reading: Reading, item: Item | None = None) -> Mess
         elif not message.needs_no_hash:
             message.fingerprint = fingerprint(subject, message.found, reading)
     except (ValueError, Permanent) as error:
-        message.outcome, message.error = "poison", ValueError(with_advice(str(error), subject.record))
+        message.state.note_defect(with_advice(str(error), subject.record))
     return message

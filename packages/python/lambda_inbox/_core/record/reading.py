@@ -43,7 +43,7 @@ def reading_of(
     mismatch: str | None = None,
     needs_text: bool = False,
 ) -> Reading:
-    """Raises if an option is wrong. The short form sets `needs_text`."""
+    """Raises if an option is wrong. A function that decodes the bodies sets `needs_text`."""
     if key is not None and attribute:
         raise ValueError("give either key or attribute")
     if not isinstance(unwrap, (list, tuple)) or not all(name in ("sns", "event_bridge") for name in unwrap):
@@ -69,4 +69,6 @@ def reading_of(
     reads_bodies = needs_text or key is not None or bool(unwrap)
     ignores = reads_bodies if handles_s3_test_events is None else not handles_s3_test_events
     refuses_decoded = reads_bodies or ignores or bool(may_differ) or mismatch == "report"
-    return Reading(find, attribute, envelopes, ignored, ignores, needs_text=refuses_decoded, hashes_all=needs_text, partition_order=partition_order)
+    return Reading(
+        find, attribute, envelopes, ignored, ignores, needs_text=refuses_decoded, hashes_all=needs_text, partition_order=partition_order
+    )

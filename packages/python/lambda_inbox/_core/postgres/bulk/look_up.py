@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from ...batch.invocation import Invocation
-from ...batch.verdict import note_mismatch
+from ...batch.invocation import Invocation, note_mismatch
 from ...key.key import is_plain
 from ...record.messages import Message
 from ...record.released_keys import former_keys
-from ..look_up import _insist, find_duplicates
+from ..look_up import find_duplicates, insist
 from .sql import look_up_sql
 
 
-async def skip_known(invocation: Invocation, messages: list[Message], is_in_streak: bool) -> None:
-    """Finds the messages that have committed before this batch. In a streak, their claim does that."""
+async def skip_known(invocation: Invocation, messages: list[Message], are_probably_new: bool) -> None:
+    """Finds the messages that have committed before this batch. If all are probably new, their claim does that."""
     unfinished = [it for it in messages if it.is_open]
     keyed = [it for it in unfinished if it.key]
-    are_new = is_in_streak and len(keyed) > 1
+    are_new = are_probably_new and len(keyed) > 1
     if any(former_keys(it, invocation.settings.reading) for it in unfinished) or not (are_new or all(map(has_a_plain_key, keyed))):
         await find_duplicates(invocation, messages)
     elif keyed and not are_new:
@@ -24,12 +23,13 @@ async def skip_known(invocation: Invocation, messages: list[Message], is_in_stre
 
 async def look_up(invocation: Invocation, members: list[Message]) -> None:
     """Marks each mismatch, and each message that has committed."""
-    answers = await _insist(invocation, look_up_sql(invocation.consumer, members)) or ""
+    answers = await insist(invocation, look_up_sql(invocation.consumer, members)) or ""
     if len(answers) != len(members) or answers.strip("ndm"):
         raise TypeError("`query` must return the query's result")
     for message, answer in zip(members, answers):
-        message.done = answer == "d"
-        if answer == "m":
+        if answer == "d":
+            message.state.note_key_found()
+        elif answer == "m":
             note_mismatch(invocation, message)
 
 

@@ -7,20 +7,22 @@ must wait for it. So only the lanes decide about a single message's time, and ab
 from __future__ import annotations
 
 from collections import deque
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...batch.invocation import Invocation
-from ...batch.lanes import Lanes, _can_run
+from ...batch.lanes import Lanes, Watch
 from ...batch.turns import TURNS_MAX
-from ...ground.errors import Outage, first_line, sqlstate
+from ...ground.errors import Outage, first_line
+from ...outcome.verdict import is_busy
 from ...record.messages import Message
-from ..look_up import _settle
-from ..parking.crashes import Starts
-from ..parking.table import Parking
+from ...record.state import Attempt, hindered
 from .handler import SomeFailed
 from .look_up import has_a_plain_key, look_up
 from .plan import sets_of, ties_of, waves_of
 from .sql import claim_of
+
+if TYPE_CHECKING:
+    from ..parking.table import Parking
 
 # How long the claim of a part waits while we search for the keys that another delivery holds.
 PART_WAIT_MS = 5
@@ -41,22 +43,27 @@ class _Set(NamedTuple):
     namings: int = 0
 
 
+class _Failed(NamedTuple):
+    size: int
+    attempt: Attempt
+
+
 class Sets:
     """One batch of a bulk handler."""
 
-    def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None, starts: Starts | None, were_due: bool):
-        self._invocation, self._parking, self._starts, self._were_due = invocation, parking, starts, were_due
+    def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None, watch: Watch | None):
+        self._invocation, self._parking, self._watch = invocation, parking, watch
         self._messages = [it for it in messages if it.is_open and not it.is_behind]
         self._has_started = self._has_claimed = False
         self._busy_claims = 0
-        # The stand-in of the last set that has failed with a message, by the message's id().
-        self._failed_in: dict[int, Message] = {}
+        # The last set that has failed with a message, by the message's id().
+        self._failed_in: dict[int, _Failed] = {}
 
     async def run(self) -> None:
         """Runs each message that is open, and finds out which have committed."""
         invocation = self._invocation
         try:
-            if not self._were_due and not (self._starts and self._starts.is_watched):
+            if not self._watch and not (self._parking and self._parking.runs_due):
                 await self._run_waves()
         except Outage as error:
             if not self._has_claimed:
@@ -67,7 +74,7 @@ class Sets:
         rest = [it for it in self._messages if it.is_open]
         for message in filter(_can_share, rest):
             message.claim_sql = message.claim_sql or claim_of(invocation.consumer, [message], invocation.settings.claim_wait_ms)
-        await Lanes(invocation, rest, self._parking, self._starts, self._were_due, _settle).run(follows_sets=self._has_started)
+        await Lanes(invocation, rest, self._parking, self._watch).run(follows_sets=self._has_started)
         await self._report_unfinished_search(rest)
 
     async def _run_waves(self) -> None:
@@ -77,7 +84,7 @@ class Sets:
             wait_ms = self._invocation.settings.claim_wait_ms
             # Only new messages make a set of their whole wave.
             await self._search([_Set(members, wait_ms, is_new=len(members) == len(ready)) for members in sets_of(ready)])
-            blocked.update(tie for it in wave if not it.done for tie in ties_of(it))
+            blocked.update(tie for it in wave if not it.state.is_done for tie in ties_of(it))
 
     async def _search(self, sets: list[_Set]) -> None:
         """Both halves run before either is halved, because one of them is often good. Then the newest parts come first, so that some
@@ -89,7 +96,7 @@ class Sets:
             while siblings:
                 part = siblings.popleft()
                 smaller = await self._attempt(part)
-                if smaller and (failed := self._failed_in.get(id(part.members[0]))) and failed.was_stopped:
+                if smaller and (failed := self._failed_in.get(id(part.members[0]))) and failed.attempt.was_stopped:
                     stack.appendleft(smaller)
                 elif len(smaller) == 1:
                     siblings.extendleft(smaller)
@@ -106,63 +113,66 @@ class Sets:
             return []
         # Half of the time stays for its parts, and for the others.
         has_all = part.is_new and sum(map(_can_share, self._messages)) == len(members)
-        stand_in = Message(members[0].record, key=members[0].key, members=members, claim_sql=claim_sql)
-        worker, self._has_started = invocation.new_worker(), True
+        stand_in = Message(members[0].record, key=members[0].key)
+        stand_in.members, stand_in.claim_sql = members, claim_sql
+        worker, self._has_started = invocation.form.new_worker(invocation), True
         try:
-            await worker.attempt(stand_in, invocation.left / (1 if has_all else 2), lambda: None)
+            attempt = await worker.attempt(stand_in, invocation.left / (1 if has_all else 2), lambda: None)
         finally:
             await worker.close()
-        self._has_claimed |= stand_in.claimed == "yes"
-        await self._settle(stand_in, members)
+        self._has_claimed |= attempt.is_past_claim
+        await self._settle(attempt, members)
         rest = [it for it in members if _can_share(it)]
         if len(rest) == len(members):
-            return self._halve(part, stand_in)
-        smaller = part._replace(members=rest, namings=part.namings + isinstance(stand_in.error, SomeFailed))
-        return self._halve(smaller, stand_in) if smaller.namings >= NAMINGS_MAX and len(rest) > 1 else [smaller]
+            return self._halve(part, attempt)
+        smaller = part._replace(members=rest, namings=part.namings + isinstance(attempt.error, SomeFailed))
+        return self._halve(smaller, attempt) if smaller.namings >= NAMINGS_MAX and len(rest) > 1 else [smaller]
 
-    async def _settle(self, stand_in: Message, members: list[Message]) -> None:
+    async def _settle(self, attempt: Attempt, members: list[Message]) -> None:
         """Notes what the attempt has shown about each member."""
-        if stand_in.is_committing:
-            await self._settle_commit(stand_in, members)
-        elif stand_in.is_duplicate:
+        if attempt.has_tried_to_commit:
+            await self._settle_commit(attempt, members)
+        elif attempt.stage == "known":
             await look_up(self._invocation, members)
-        elif stand_in.claimed != "yes":
+        elif attempt.stage == "opening":
             # This also tells an outage from a claim that one message spoils.
             await look_up(self._invocation, [it for it in members if has_a_plain_key(it)])
-        elif isinstance(stand_in.error, SomeFailed):
-            for message, error in stand_in.error.failed:
-                _fail(message, stand_in, error)
+        elif isinstance(attempt.error, SomeFailed):
+            for message, error in attempt.error.failed:
+                _fail(message, attempt, error)
 
-    async def _settle_commit(self, stand_in: Message, members: list[Message]) -> None:
-        try:
-            # One key would prove nothing about the others, because another delivery may have stored it.
-            if not stand_in.done:
+    async def _settle_commit(self, attempt: Attempt, members: list[Message]) -> None:
+        if attempt.stage != "committed":
+            try:
+                # One key would prove nothing about the others, because another delivery may have stored it.
                 await look_up(self._invocation, members)
-        except Outage:
-            for message in members:
-                _fail(message, stand_in, stand_in.error)
-                message.is_committing = message.is_in_doubt = True
-            raise
-        if stand_in.done or all(it.done and it.outcome != "mismatch" for it in members):
-            for message in members:
-                message.done, message.is_committing, message.outcome = True, True, "processed"
-            # A hook of the user's may have failed after the COMMIT.
-            members[0].error, members[0].is_chained = stand_in.error, stand_in.is_chained
+            except Outage:
+                for message in members:
+                    _fail(message, attempt, attempt.error)
+                    message.state.note_doubt()
+                raise
+            if not all(it.state.is_done and not it.state.is_mismatch for it in members):
+                return
+        # A hook of the user's may have failed after the COMMIT. Only the first member reports that.
+        members[0].state.note_attempt(attempt)
+        committed = Attempt("committed")
+        for message in members[1:]:
+            message.state.note_attempt(committed)
 
-    def _halve(self, part: _Set, stand_in: Message) -> list[_Set]:
-        members, is_busy = part.members, sqlstate(stand_in.claim_error) == "55P03"
-        self._busy_claims += is_busy
-        if (is_busy and self._busy_claims >= SEARCH_MAX) or self._invocation.fails_before_commit:
+    def _halve(self, part: _Set, attempt: Attempt) -> list[_Set]:
+        members, was_busy = part.members, is_busy(attempt)
+        self._busy_claims += was_busy
+        if (was_busy and self._busy_claims >= SEARCH_MAX) or self._invocation.fails_before_commit:
             for message in members:
-                _fail(message, stand_in, stand_in.error)
+                _fail(message, attempt, attempt.error)
             return []
-        if not is_busy:
+        if not was_busy:
             # If each part succeeds, nothing else tells of it.
             if not self._failed_in:
-                self._invocation.log("warn", "a set has failed, and is halved", {"count": len(members), "reason": _why(stand_in)})
-            self._failed_in.update(dict.fromkeys(map(id, members), stand_in))
+                self._invocation.log("warn", "a set has failed, and is halved", {"count": len(members), "reason": _why(attempt)})
+            self._failed_in.update(dict.fromkeys(map(id, members), _Failed(len(members), attempt)))
         middle = len(members) // 2
-        return [_Set(half, PART_WAIT_MS if is_busy else part.wait_ms, is_new=False) for half in (members[:middle], members[middle:])]
+        return [_Set(half, PART_WAIT_MS if was_busy else part.wait_ms, is_new=False) for half in (members[:middle], members[middle:])]
 
     async def _report_unfinished_search(self, rest: list[Message]) -> None:
         """If the time has ended before we knew who spoils a set, one member reports the failure. Other sources than SQS count no
@@ -170,23 +180,24 @@ class Sets:
         unjudged = [it for it in rest if it.is_open and not it.is_noted]
         if not (message := max((it for it in unjudged if id(it) in self._failed_in), key=lambda it: it.receives, default=None)):
             return
-        stand_in = self._failed_in[id(message)]
-        why = f"its set of {len(stand_in.members)} has failed, and too little time was left to find the cause: {_why(stand_in)}"
-        if _can_run(message):
-            message.outcome, message.reason = "failed", why
+        size, attempt = self._failed_in[id(message)]
+        why = f"its set of {size} has failed, and too little time was left to find the cause: {_why(attempt)}"
+        if message.state.can_run:
+            message.state.note_attempt(hindered("aborted", why))
         counted = max([message, *unjudged], key=lambda it: it.receives)
         if self._parking and counted.row:
             await self._parking.note_try(counted, why)
 
 
 def _can_share(message: Message) -> bool:
-    return not message.done and not message.is_ignored and _can_run(message)
+    return message.state.can_run and not message.is_ignored
 
 
-def _fail(message: Message, stand_in: Message, error: BaseException | None) -> None:
-    message.outcome, message.error = "failed", error
-    message.claimed, message.claim_error = stand_in.claimed, stand_in.claim_error
+def _fail(message: Message, of_set: Attempt, error: BaseException | None) -> None:
+    attempt = Attempt(of_set.stage, error)
+    attempt.claim_error = of_set.claim_error
+    message.state.note_attempt(attempt)
 
 
-def _why(stand_in: Message) -> str:
-    return "it has not committed" if stand_in.error is None else first_line(stand_in.error)
+def _why(attempt: Attempt) -> str:
+    return "it has not committed" if attempt.error is None else first_line(attempt.error)

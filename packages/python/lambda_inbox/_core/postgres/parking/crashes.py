@@ -10,7 +10,8 @@ from __future__ import annotations
 from typing import Protocol
 
 from ...record.messages import Message
-from .note import is_given_up_soon
+from ...record.state import hindered
+from .note import is_given_up_soon, parking_of
 
 BATCH_BEGAN = "its batch has begun in a new process, and has not ended"
 NEVER_ENDED = "it has started alone and has not ended: it may hang, block the thread, or kill the process as by running out of memory"
@@ -51,7 +52,7 @@ class Starts:
 
     async def open(self, consumer: str, messages: list[Message]) -> None:
         """Call it before the first record starts."""
-        first = next((it for it in messages if it.row and it.outcome == "not_started" and it.is_open and not it.is_behind), None)
+        first = next((it for it in messages if it.row and it.state.can_run and it.is_open and not it.is_behind), None)
         if not (first and first.item and first.row):
             return
         has_shards = first.item.source.startswith(("kinesis:", "kafka:"))
@@ -59,11 +60,12 @@ class Starts:
         shard = consumer, first.item.queue, (first.item.id or "").partition(":")[0] if has_shards else batch
         self._counts = shard not in _seen
         _seen.add(shard)
-        self.is_watched = any(it.starts and not it.is_in_table for it in messages)
-        if self.is_watched and is_given_up_soon(first.item) and sum(it.starts for it in messages if not it.done) >= STARTS_MAX:
+        self.is_watched = any(parking_of(it).starts and not it.place for it in messages)
+        deaths = sum(parking_of(it).starts for it in messages if not it.state.is_done)
+        if self.is_watched and is_given_up_soon(first.item) and deaths >= STARTS_MAX:
             # No deliveries are left to find each record that kills, so the search goes on in the table.
             for message in messages:
-                message.is_behind = bool(message.row) and message.is_open
+                parking_of(message).is_behind = bool(message.row) and message.is_open
         if self._counts and not self.is_watched:
             self._noted.add(start_row(first.row))
             await self._table.note_start(first, start_row(first.row), BATCH_BEGAN, 0)
@@ -73,19 +75,20 @@ class Starts:
         if not message.row:
             return True
         self._noted.add(row := start_row(message.row))
-        if (message.starts and not self._counts) or not await self._table.note_start(message, row, NEVER_ENDED, message.starts):
+        starts = parking_of(message).starts
+        if (starts and not self._counts) or not await self._table.note_start(message, row, NEVER_ENDED, starts):
             return True
-        message.outcome, message.error = "failed", RuntimeError(NEVER_ENDED)
+        message.state.note_attempt(hindered("aborted", NEVER_ENDED))
         return False
 
     async def end(self, message: Message) -> None:
         """Deletes the record's note, so that it is not blamed if the next one ends the process."""
         row = message.row and start_row(message.row)
-        if row and row in self._noted and not message.is_in_table and await self._table.delete_unless_parked([row]):
+        if row and row in self._noted and not message.place and await self._table.delete_unless_parked([row]):
             self._noted.remove(row)
 
     async def close(self, messages: list[Message]) -> None:
         """Deletes the notes that are left. A record that is done or parked needs neither of its rows."""
-        finished = [it.row for it in messages if it.row and it.starts and not it.is_open]
+        finished = [it.row for it in messages if it.row and parking_of(it).starts and not it.is_open]
         if rows := [*self._noted, *finished, *map(start_row, finished)]:
             await self._table.delete_unless_parked(rows)

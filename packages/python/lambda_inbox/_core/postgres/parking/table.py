@@ -5,20 +5,22 @@ from __future__ import annotations
 
 import math
 import re
+import time
 import uuid
-from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Literal
 
 from ...batch.invocation import Invocation
-from ...batch.verdict import judge, why_behind
 from ...ground.driver import _execute, _first, _roll_back
 from ...ground.errors import first_line, name_the_fix, sqlstate
 from ...ground.sql import _literal, _schema, utf8
-from ...record.messages import Message
+from ...outcome.outcomes import Outcome
+from ...outcome.verdict import judge, why_behind
+from ...record.messages import Message, ParkingState, read_item
 from ...settings import _switch, _variable
 from ...source.item import Item, record_of
+from ..look_up import insist
 from .crashes import STARTS_MAX, start_row
-from .note import expiring, is_at_fault, is_expiring, is_given_up_soon
+from .note import blame_of, expiring, is_expiring, is_given_up_soon, parking_of, weigh_stop
 
 # The namespace of the rows' ids. The Rust library has the same.
 ROWS = uuid.UUID("6c616d62-6461-5d69-8e62-6f7800000002")
@@ -33,7 +35,8 @@ MANAGED_TIMEOUT_MAX_SECONDS = 5400
 # If the clock is behind by no more than this, a function with the longest timeout still keeps its records.
 CLOCK_TOLERANCE_SECONDS = 60
 
-HOPELESS = ("poison", "mismatch")
+# The statuses of a row that keeps its record.
+PLACES: dict[str, Literal["parked", "stored"]] = {"parked": "parked", "stored": "stored", "due": "stored"}
 
 FIX = (
     "this source needs the table inbox_parked; run the migrations (`python -m lambda_inbox migrate`), and grant the role SELECT, "
@@ -46,7 +49,9 @@ class Parking:
 
     def __init__(self, invocation: Invocation):
         self._consumer, self._query, self._log = invocation.consumer, invocation.query, invocation.log
-        self._runs_transactions = invocation.runs_transactions
+        self._invocation = invocation
+        # Whether the records that run now are from the table.
+        self.runs_due = False
         if not re.fullmatch(r"[0-9]{1,18}", seconds := _variable("PARK_AFTER_S") or "300"):
             raise ValueError("LAMBDA_INBOX_PARK_AFTER_S must be a whole number of seconds")
         self._patience = f"{seconds}, {_switch('OVERTAKE') is not False}"
@@ -55,20 +60,18 @@ class Parking:
         # Whether an earlier delivery had finished all records of the event.
         self._is_repeat: bool | None = None
 
-    async def look_up(self, messages: list[Message], ask: Callable[[str, str], Awaitable[Any]]) -> bool:
+    async def look_up(self, messages: list[Message]) -> bool:
         """Finds out which records have failed before, and which are in the table or must wait behind one. Returns whether any are
-        stored or due.
-
-        `ask` returns the first value of a query, and tries twice."""
+        stored or due."""
         self._batch = messages
         for message in messages:
-            message.row = row_id(self._consumer, message)
+            message.parking = ParkingState(row_id(self._consumer, message))
         asked = ",".join(f"{it.row},{start_row(it.row)}" for it in messages if it.row)
         sql = (
             "SELECT concat('.', string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) "
             f"FROM {_schema()}.failed_before({_literal(self._consumer)}, '{{{asked}}}')"
         )
-        answer = str(await ask(sql, FIX))
+        answer = str(await insist(self._invocation, sql, FIX))
         if not answer.startswith("."):
             raise TypeError("`query` must return the query's result")
         rows = {id: (failures, is_parked) for id, failures, is_parked in (row.split(" ") for row in answer.split(",")[1:])}
@@ -78,14 +81,15 @@ class Parking:
             row, started = rows.get(message.row), rows.get(start_row(message.row))
             if row:
                 message.record["attributes"]["ApproximateReceiveCount"] = str(int(row[0]) + 1)
-            message.had_row, message.starts = bool(row), int(started[0]) if started else 0
+            parking = parking_of(message)
+            parking.had_row, parking.starts = bool(row), int(started[0]) if started else 0
             if any(it and it[1] == "t" for it in (row, started)):
-                message.is_in_table, message.outcome, message.error = True, "not_started", None
+                parking.place = "parked"
         if "" in rows:
-            await self._hold_groups(ask)
+            await self._hold_groups()
         return "" in rows
 
-    async def _hold_groups(self, ask: Callable[[str, str], Awaitable[Any]]) -> None:
+    async def _hold_groups(self) -> None:
         groups: dict[tuple[str, str], list[Message]] = {}
         for message in self._batch:
             if message.item and message.group is not None and message.is_open:
@@ -93,15 +97,17 @@ class Parking:
         if not groups:
             return
         calls = [f"{_schema()}.is_group_waiting({_literal(self._consumer)}, {utf8(source)}, {utf8(group)})" for source, group in groups]
-        for messages, answer in zip(groups.values(), await ask(f"SELECT array_to_string(ARRAY[{', '.join(calls)}], '')", FIX)):
+        answers = await insist(self._invocation, f"SELECT array_to_string(ARRAY[{', '.join(calls)}], '')", FIX)
+        for messages, answer in zip(groups.values(), answers):
             for message in messages:
-                message.is_behind = answer == "t"
+                parking_of(message).is_behind = answer == "t"
 
-    async def take_due(self, seconds_left: float, read: Callable[[Item, int], Message]) -> list[Message]:
+    async def take_due(self) -> list[Message]:
         """The next stored or due records."""
         if self._is_repeat is None:
             is_new = self._neighbours() == "processed" or any(it.row and it.is_noted for it in self._batch)
             self._is_repeat = bool(self._batch) and not is_new
+        self.runs_due, seconds_left = True, self._invocation.ends - time.monotonic()
         # More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
         seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS else math.ceil(seconds_left)
         sql = (
@@ -114,18 +120,22 @@ class Parking:
         for position, line in enumerate(answer.split(",") if answer else []):
             row, _, record = line.partition(" ")
             try:
-                message = read(Item.from_json(bytes.fromhex(record)), position)
+                message = read_item(Item.from_json(bytes.fromhex(record)), position, self._invocation.settings.reading)
             except (ValueError, TypeError, AttributeError):
-                item, error = Item("", row), ValueError("its stored record cannot be read")
-                message = Message(record_of(item, position), item=item, outcome="poison", error=error)
-            message.row, message.had_row = row, True
+                item = Item("", row)
+                message = Message(record_of(item, position), item=item)
+                message.state.note_defect("its stored record cannot be read")
+            message.parking = ParkingState(row, had_row=True)
             self._batch.append(message)
         return self._batch
 
+    def note_stop(self, message: Message, limit: float, is_hurried: bool) -> None:
+        weigh_stop(message, limit, self._invocation.total, is_hurried=is_hurried, was_due=self.runs_due)
+
     async def note_failures(self, messages: list[Message]) -> None:
         """Notes that these records have failed, if each has run and failed. If it cannot be noted, they stay with their source."""
-        if all(it.outcome in HOPELESS or is_at_fault(it) for it in messages):
-            causes = [(it, "hopeless" if it.outcome in HOPELESS else "cut_short" if it.was_cut_short else "failed") for it in messages]
+        causes = [(it, cause) for it in messages if (cause := blame_of(it, self._outcome_of(it)))]
+        if len(causes) == len(messages):
             await self._note(causes, "the handler returned, but no claim has committed")
 
     async def note_try(self, message: Message, why: str) -> None:
@@ -139,7 +149,7 @@ class Parking:
         status = await self._change(f"SELECT {self._call(message, row, cause, why, self._neighbours())}", "a start could not be noted")
         if status and status != "failing":
             _set_status(message, status)
-        return message.is_in_table
+        return message.place is not None
 
     async def delete_unless_parked(self, rows: list[str]) -> bool:
         """Returns whether that has worked."""
@@ -149,37 +159,41 @@ class Parking:
         sql = f"SELECT 1 FROM {_schema()}.release_records(ARRAY({failing}), '{{}}')"
         return bool(await self._change(sql, "`inboxctl parked` may list a start that has ended"))
 
-    async def close(self, were_due: bool) -> None:
+    async def close(self) -> None:
         """After a batch: deletes the rows of records that have committed after all, and gives back or notes those that did not run."""
         messages = self._batch
-        committed = [message for message in messages if message.had_row and message.done]
-        not_run = [message for message in messages if were_due and not message.done and not message.is_noted]
+        committed = [message for message in messages if parking_of(message).had_row and message.state.is_done]
+        not_run = [message for message in messages if self.runs_due and not message.state.is_done and not message.is_noted]
         if committed or not_run:
             sql = f"SELECT 1 FROM {_schema()}.release_records({_ids(committed)}, {_ids(not_run)})"
             await self._change(sql, "`inboxctl parked` may list records that have committed")
-        if were_due:
+        if self.runs_due:
             return
         await self._note([(it, "not_run") for it in expiring(messages)], "too little time was left for it")
-        waiting = {it.group for it in messages if it.group is not None and (it.is_behind or it.is_stored)}
-        behind = [it for it in messages if (it.is_behind or it.group in waiting) and it.is_open]
-        for message in behind:
-            message.is_behind, message.outcome, message.error = True, "not_started", None
-        for at in range(0, len(behind), STORED_AT_ONCE):
-            await self._note([(it, "behind") for it in behind[at : at + STORED_AT_ONCE]], why_behind(behind[at]))
-            if behind[at].is_open:
-                break
+        await self._store_behind(messages)
         # A record without a row's id gets a new row each time. So it is noted only if the batch then does not come again.
         left = [message for message in messages if message.is_open]
         if not any(message.row for message in left):
             await self.note_failures(left)
-        if count := sum(message.is_stored for message in messages):
+        if count := sum(message.place == "stored" for message in messages):
             self._log("warn", "records are stored, and run again by themselves: see `inboxctl parked`", {"count": count})
+
+    async def _store_behind(self, messages: list[Message]) -> None:
+        """Stores the records whose group waits in the table."""
+        waiting = {it.group for it in messages if it.group is not None and (it.is_behind or it.place == "stored")}
+        behind = [it for it in messages if (it.is_behind or it.group in waiting) and it.is_open]
+        for message in behind:
+            parking_of(message).is_behind = True
+        for at in range(0, len(behind), STORED_AT_ONCE):
+            await self._note([(it, "behind") for it in behind[at : at + STORED_AT_ONCE]], why_behind(behind[at]))
+            if behind[at].is_open:
+                break
 
     async def _note(self, causes: list[tuple[Message, str]], without_error: str) -> None:
         if not causes:
             return
         neighbours = self._neighbours()
-        calls = [self._call(it, it.row, cause, without_error if it.error is None else first_line(it.error), neighbours) for it, cause in causes]
+        calls = [self._call(it, it.row, cause, _why(it, without_error), neighbours) for it, cause in causes]
         # A handler may have left its transaction open.
         await _roll_back(self._query)
         sql = f"SELECT array_to_string(ARRAY[{', '.join(calls)}], ' ')"
@@ -191,15 +205,18 @@ class Parking:
         item, key = message.item, message.key
         assert item
         texts = ", ".join(map(utf8, [item.source, item.id, key.id if key else None, message.group, why, item.to_json()]))
-        facts = f"{_literals(cause, sqlstate(message.error), neighbours)}, {is_expiring(item)}"
+        facts = f"{_literals(cause, sqlstate(_error_of(message)), neighbours)}, {is_expiring(item)}"
         return f"{_schema()}.note_record({_literals(self._consumer, row)}, {texts}, {facts}, {self._patience})"
 
     def _neighbours(self) -> str | None:
         """What has committed of the batch."""
         for outcome in "processed", "duplicate":
-            if any(it.done and judge(it, self._runs_transactions).outcome == outcome for it in self._batch):
+            if any(it.state.is_done and self._outcome_of(it) == outcome for it in self._batch):
                 return outcome
         return None
+
+    def _outcome_of(self, message: Message) -> Outcome:
+        return judge(message, self._invocation.form.judge_attempt).outcome
 
     async def _change(self, sql: str, warning: str) -> str:
         """Runs a statement that writes, and returns its value. Warns and returns an empty text unless it has committed: if `query`
@@ -231,8 +248,17 @@ def row_id(consumer: str, message: Message) -> str | None:
 
 
 def _set_status(message: Message, status: str) -> None:
-    message.is_noted, message.is_stored = True, status in ("stored", "due")
-    message.is_in_table = message.is_stored or status == "parked"
+    parking = parking_of(message)
+    parking.is_noted, parking.place = True, PLACES.get(status)
+
+
+def _error_of(message: Message) -> BaseException | None:
+    """A record that waits behind another is not stored for an error of its own."""
+    return None if message.is_behind else message.state.error
+
+
+def _why(message: Message, without_error: str) -> str:
+    return without_error if (error := _error_of(message)) is None else first_line(error)
 
 
 def _literals(*words: str | None) -> str:

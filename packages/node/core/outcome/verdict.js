@@ -1,0 +1,124 @@
+'use strict';
+
+// The one place that names a message's outcome. It reads the message's state, and changes nothing.
+
+const { Duplicate, hasState, isDisconnect, isUnstorable, reason, unlisted } = require('../ground/errors');
+const { hasTriedToCommit, isPastClaim } = require('../record/state');
+const { Permanent } = require('../source/item');
+
+/** @import { Message } from '../record/messages.js' */
+/** @import { Attempt, Obstacle } from '../record/state.js' */
+/** @import { Outcome, Verdict } from './outcomes.js' */
+
+/** @typedef {(message: Message, attempt: Attempt) => Verdict} JudgeAttempt What an attempt means depends on who sends the COMMIT. */
+
+const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
+const BUSY = "another delivery of the same message is at work on it, or another transaction locks the inbox's table";
+const NOT_STARTED = 'too little time was left to start it, or an earlier message of its group did not finish';
+const BEHIND = 'it waits behind an earlier record of its group, and runs after it';
+const KEEPS_ENDING = 'its batch keeps ending the process, and its broker would soon give it up';
+const IN_THE_TABLE = 'an earlier delivery has parked it, or stored it';
+
+const SWALLOWED =
+  'an SQL statement failed, and the handler went on; let its error through, or if it may fail use ON CONFLICT DO NOTHING or a nested transaction';
+const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
+
+const ONE_EACH = 'make one function for each database, as the guide "Several databases" shows';
+const UNCOMMITTED =
+  'the transaction has ended without an error, but has not committed; await each query of the handler. If the client chooses between ' +
+  `several databases, we have asked the wrong one: ${ONE_EACH}`;
+const KEY_GONE = `the claim has found its key, but the next query has not. If that repeats, the client chooses between several databases or reads a replica: ${ONE_EACH}`;
+const ELSEWHERE =
+  'comes back, because the handler has claimed it in another database than the one that `query` asks, so its commit is never seen: ' +
+  `let both use the same primary, or ${ONE_EACH}`;
+
+const UNCLAIMED =
+  'comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: await it first in the ' +
+  'transaction, or call claim.nothing() if there is nothing to do';
+const CLAIM_UNCOMMITTED =
+  'comes back, because its claim has not committed although the handler returned: is a COMMIT or an await missing, ' +
+  'or was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN';
+
+/** @type {Record<Obstacle['kind'], Outcome>} */
+const BY_OBSTACLE = { unserved: 'not_started', contended: 'busy', aborted: 'failed', unconfirmed: 'unknown' };
+
+/** @type {Verdict} */
+const DUPLICATE = { outcome: 'duplicate', reason: 'committed by an earlier delivery' };
+
+/** @type {(message: Message, judgeAttempt: JudgeAttempt) => Verdict} */
+function judge(message, judgeAttempt) {
+  const { state, parking } = message;
+  const { attempt } = state;
+  if (!state.isDone && parking?.isBehind) return { outcome: 'not_started', reason: whyBehind(message) };
+  if (parking?.place && !parking.isNoted) return { outcome: 'not_started', reason: IN_THE_TABLE };
+  if (state.isMismatch) return { outcome: 'mismatch', reason: state.error.message };
+  if (attempt?.obstacle) return { outcome: BY_OBSTACLE[attempt.obstacle.kind], reason: attempt.obstacle.reason ?? NOT_STARTED };
+  if (attempt) return judgeAttempt(message, attempt);
+  if (state.isDone) return DUPLICATE;
+  if (state.error) return { outcome: 'poison', reason: state.error.message };
+  return { outcome: 'not_started', reason: state.isHeld ? `it was not started, ${HELD}` : NOT_STARTED };
+}
+
+/** @type {JudgeAttempt} */
+function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
+  const { stage, error, wasStopped } = attempt;
+  if (isDone) {
+    if (!hasTriedToCommit(attempt)) return DUPLICATE;
+    return isIgnored ? { outcome: 'ignored', reason: "S3's test message: there is nothing to do" } : { outcome: 'processed' };
+  }
+  /** @type {(why: string) => Verdict} */
+  const violation = (why) => ({
+    outcome: 'failed',
+    reason: `BoundaryViolation: ${why}`,
+    isBug: true,
+    metrics: ['failed', 'boundary_violations'],
+  });
+  if (isHopeless(attempt)) return poison(attempt);
+  if (isBusy(attempt)) return { outcome: 'busy', reason: BUSY };
+  const isCutOff = stage !== 'claimed' && error && isDisconnect(error);
+  if (stage === 'opening' && (isCutOff || hasState(error, /^53300$/))) return { outcome: 'not_started', reason: reason(error, 0) };
+  if (hasState(error, /^25P02$/)) return violation(SWALLOWED);
+  if (hasState(error, /^2D000$/)) return violation(ENDED);
+  if (stage === 'known' && !isInDoubt) return { outcome: 'unknown', reason: KEY_GONE, isBug: true };
+  if (stage === 'known' || (stage === 'committing' && (isInDoubt || isCutOff))) {
+    const why = error ? reason(error, 0) : 'the database could not say what has committed';
+    return { outcome: 'unknown', reason: `${why}; the next delivery finds out` };
+  }
+  if (!error) return violation(UNCOMMITTED);
+  return { outcome: 'failed', reason: stage === 'committing' || wasStopped ? reason(error, 0) : reason(error) };
+}
+
+/** @type {JudgeAttempt} */
+function ifHandlerCommits({ state, parking }, attempt) {
+  const { stage, error } = attempt;
+  if (state.isDone) {
+    if (stage === 'declined') return { outcome: 'ignored' };
+    if (stage === 'known' && !(error instanceof Duplicate)) {
+      return { outcome: 'duplicate', reason: 'the handler went on after claim: await it, and do not catch its error', isBug: true };
+    }
+    if (stage !== 'claimed') return DUPLICATE;
+    if (!error) return { outcome: 'processed' };
+    return { outcome: 'processed', reason: `has committed, and failed afterwards: ${reason(error)}`, isBug: true };
+  }
+  /** @type {(why: string) => Verdict} */
+  const violation = (why) => ({ outcome: 'failed', reason: why, isBug: true, metrics: ['boundary_violations'] });
+  if (parking && isHopeless(attempt)) return poison(attempt);
+  if (isBusy(attempt)) return { outcome: 'busy', reason: BUSY };
+  if (attempt.isElsewhere) return violation(ELSEWHERE);
+  if (error) return { outcome: 'failed', reason: reason(error) };
+  return violation(isPastClaim(attempt) ? CLAIM_UNCOMMITTED : UNCLAIMED);
+}
+
+/** Whether the message can never succeed: its handler says so, or the database cannot store its key. @param {Attempt} attempt */
+const isHopeless = ({ error, claimError }) => Boolean(error) && (unlisted(error) instanceof Permanent || isUnstorable(claimError));
+
+/** @param {Attempt} attempt */
+const isBusy = ({ error, claimError }) => Boolean(error) && hasState(claimError, /^55P03$/);
+
+/** @type {(attempt: Attempt) => Verdict} */
+const poison = ({ error }) => ({ outcome: 'poison', reason: reason(error, 0).replace(/^Permanent: /, '') });
+
+/** @param {Message} message */
+const whyBehind = ({ group }) => (group === undefined ? KEEPS_ENDING : BEHIND);
+
+module.exports = { HELD, ifHandlerCommits, ifInboxCommits, isBusy, judge, whyBehind };

@@ -1,0 +1,1 @@
+"""The closed list of outcomes, and which one a message gets."""

@@ -1,0 +1,139 @@
+"""The one place that names a message's outcome. It reads the message's state, and changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ..ground.errors import BoundaryViolation, Duplicate, first_line, is_disconnect, is_unstorable, real_error, sqlstate
+from ..record.messages import Message
+from ..record.state import Attempt, Obstacle
+from ..source.item import Permanent
+from .outcomes import Outcome, Verdict
+
+# What an attempt means depends on who sends the COMMIT.
+JudgeAttempt = Callable[[Message, Attempt], Verdict]
+
+WHY_HELD = "so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed"
+HELD = f"it was not started, {WHY_HELD}"
+IN_THE_TABLE = "an earlier delivery has parked it, or stored it"
+BUSY = "another delivery of the same message is at work on it, or another transaction locks the inbox's table"
+BEHIND = "it waits behind an earlier record of its group, and runs after it"
+KEEPS_ENDING = "its batch keeps ending the process, and its broker would soon give it up"
+NOT_STARTED = "too little time was left to start it, or an earlier message of its group did not finish"
+
+ONE_EACH = 'make one function for each database, as the guide "Several databases" shows'
+UNCOMMITTED = (
+    "BoundaryViolation: the transaction has ended without an error, but has not committed; does the adapter commit? If the client chooses "
+    f"between several databases, we have asked the wrong one: {ONE_EACH}"
+)
+KEY_GONE = (
+    "the claim has found its key, but the next query has not. If that repeats, the client chooses between several databases or reads "
+    f"a replica: {ONE_EACH}"
+)
+ELSEWHERE = (
+    "comes back, because the handler has claimed it in another database than the one that `query` asks, so its commit is never seen: "
+    f"let both use the same primary, or {ONE_EACH}"
+)
+UNCLAIMED = (
+    "comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: call it first in the "
+    "transaction, or call claim.nothing() if there is nothing to do"
+)
+CLAIM_UNCOMMITTED = (
+    "comes back, because its claim has not committed although the handler returned: is a COMMIT, an await or autocommit missing, or "
+    "was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN"
+)
+
+BY_OBSTACLE: dict[Obstacle, Outcome] = {"unserved": "not_started", "contended": "busy", "aborted": "failed", "unconfirmed": "unknown"}
+
+PROCESSED = Verdict("processed")
+DUPLICATE = Verdict("duplicate", "committed by an earlier delivery")
+
+
+def judge(message: Message, judge_attempt: JudgeAttempt) -> Verdict:
+    state, parking = message.state, message.parking
+    if parking and parking.is_behind and not state.is_done:
+        return Verdict("not_started", why_behind(message))
+    if parking and parking.place and not parking.is_noted:
+        return Verdict("not_started", IN_THE_TABLE)
+    if state.is_mismatch:
+        return Verdict("mismatch", str(state.error))
+    if attempt := state.attempt:
+        return Verdict(BY_OBSTACLE[attempt.obstacle], attempt.reason) if attempt.obstacle else judge_attempt(message, attempt)
+    if state.is_done:
+        return DUPLICATE
+    if state.error is not None:
+        return Verdict("poison", str(state.error))
+    return Verdict("not_started", HELD if state.is_held else NOT_STARTED)
+
+
+def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
+    state, stage, error = message.state, attempt.stage, attempt.error
+    if state.is_done:
+        if not attempt.has_tried_to_commit:
+            return DUPLICATE
+        if message.is_ignored:
+            return Verdict("ignored", "S3's test message: there is nothing to do")
+        # The error of a plain driver is that of the next claim. Below an ORM it may be from a hook of the user's.
+        return PROCESSED if error is None or attempt.is_chained or is_disconnect(error) else _failed_afterwards(error)
+    if error is not None and is_hopeless(message):
+        return _poison(error)
+    if is_busy(attempt):
+        return Verdict("busy", BUSY)
+    if isinstance(error, BoundaryViolation):
+        return _violation(first_line(error), "failed")
+    if stage == "known" and not state.is_in_doubt:
+        return Verdict("unknown", KEY_GONE, is_bug=True)
+    if stage == "known" or (attempt.has_tried_to_commit and (state.is_in_doubt or attempt.was_stopped or is_disconnect(error))):
+        why = "the database could not say what has committed" if error is None else first_line(error)
+        return Verdict("unknown", f"{why}; the next delivery finds out")
+    if error is None:
+        return _violation(UNCOMMITTED, "failed")
+    return Verdict("failed", first_line(error), has_frames=stage == "claimed")
+
+
+def if_handler_commits(message: Message, attempt: Attempt) -> Verdict:
+    stage, error = attempt.stage, attempt.error
+    if message.state.is_done:
+        if stage == "declined":
+            return Verdict("ignored")
+        if stage == "known" and (error is None or not isinstance(real_error(error), Duplicate)):
+            return Verdict("duplicate", "the handler went on after claim: do not catch its error", is_bug=True)
+        if stage != "claimed":
+            return DUPLICATE
+        return PROCESSED if error is None else _failed_afterwards(error)
+    if error is not None and message.parking and is_hopeless(message):
+        return _poison(error)
+    if is_busy(attempt):
+        return Verdict("busy", BUSY)
+    if attempt.is_elsewhere:
+        return _violation(ELSEWHERE)
+    if error is not None:
+        return Verdict("failed", first_line(error), has_frames=True)
+    return _violation(CLAIM_UNCOMMITTED if attempt.is_past_claim else UNCLAIMED)
+
+
+def is_hopeless(message: Message) -> bool:
+    """Whether a message that has run can never succeed: its handler says so, or the database cannot store its key."""
+    if not (attempt := message.state.attempt) or attempt.error is None:
+        return False
+    return isinstance(real_error(attempt.error), Permanent) or is_unstorable(attempt.claim_error)
+
+
+def is_busy(attempt: Attempt) -> bool:
+    return attempt.error is not None and sqlstate(attempt.claim_error) == "55P03"
+
+
+def why_behind(message: Message) -> str:
+    return KEEPS_ENDING if message.group is None else BEHIND
+
+
+def _poison(error: BaseException) -> Verdict:
+    return Verdict("poison", first_line(error).removeprefix("Permanent: "))
+
+
+def _violation(why: str, *other_metrics: str) -> Verdict:
+    return Verdict("failed", why, is_bug=True, metrics=(*other_metrics, "boundary_violations"))
+
+
+def _failed_afterwards(error: BaseException) -> Verdict:
+    return Verdict("processed", f"has committed, and failed afterwards: {first_line(error)}", is_bug=True, has_frames=True)
