@@ -53,7 +53,7 @@ function read(file) {
     throw new Error(`${file} is not JSON in UTF-8 or UTF-16; ${EXAMPLE}`);
   }
   if (itemsOf(event)) return event;
-  if (event?.Records?.length && event.Records.every?.((record) => typeof record?.body === 'string')) return event;
+  if (event?.Records?.length && event.Records.every?.((/** @type {{ body?: unknown }} */ record) => typeof record?.body === 'string')) return event;
   throw new Error(`${file} needs Records, each with a string as its body; ${EXAMPLE}`);
 }
 

@@ -10,6 +10,7 @@ const { pruneSettings } = require('../functions/settings');
 /** The command has no deadline of its own, but a timer needs one. */
 const RUN_MAX_MS = 24 * 3600 * 1000;
 
+/** @type {Record<string, string>} */
 const FLAGS = { consumers: '--consumer', retention: '--retention', sourceRetention: '--source-retention' };
 
 /**

@@ -64,7 +64,7 @@ function nameOf(folder) {
 /** @type {(choices: Choices) => string | undefined} */
 function problemWith(choices) {
   for (const [option, allowed] of Object.entries(CHOICES)) {
-    if (!allowed.includes(choices[option])) return `--${option} takes one of ${allowed.join(', ')}`;
+    if (!allowed.includes(Reflect.get(choices, option))) return `--${option} takes one of ${allowed.join(', ')}`;
   }
   if (choices.store === 'dynamodb' && !['sqs', 'fifo'].includes(choices.source)) {
     return `the inbox on DynamoDB reads only SQS, not --source ${choices.source}: give --source sqs or fifo, or --store postgres`;

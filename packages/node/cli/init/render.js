@@ -14,6 +14,7 @@ const { readFileSync } = require('node:fs');
 function render({ name, language, tool, source, store }, { dist, url = '', commit = '' }) {
   const templates = JSON.parse(readFileSync(`${__dirname}/templates.json`, 'utf8'));
   const words = [language, tool, source, `on-${store}`, dist ? 'dist' : 'git', commit && 'pinned'];
+  /** @type {Record<string, string>} */
   const values = { name, Name: name.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase()), url, commit };
   const vendor = [];
   for (const [, key, value] of fill(templates.values, words, values).matchAll(/^(\w+)=(.*)/gm)) {
@@ -35,6 +36,7 @@ function render({ name, language, tool, source, store }, { dist, url = '', commi
 
 /** @type {(template: string, words: string[], values: Record<string, string>) => string} */
 function fill(template, words, values) {
+  /** @type {boolean[]} */
   const conditions = [];
   let text = '';
   for (const line of template.split(/(?<=\n)/)) {

@@ -59,7 +59,7 @@ const states = new WeakMap();
  */
 function stateOf(client) {
   const state = states.get(client) ?? { isIdle: false };
-  if (!states.has(client)) client.connection?.on('readyForQuery', ({ status }) => (state.isIdle = status === 'I'));
+  if (!states.has(client)) client.connection?.on('readyForQuery', (/** @type {{ status: string }} */ { status }) => (state.isIdle = status === 'I'));
   states.set(client, state);
   return state;
 }

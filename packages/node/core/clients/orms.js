@@ -30,7 +30,7 @@ function drizzle(db) {
       const session = Object.assign(Object.create(db.session), { client: await client.connect() });
       const connection = session.client;
       try {
-        await session.transaction((tx) => fenced(session, 'client', () => work(tx)));
+        await session.transaction((/** @type {any} */ tx) => fenced(session, 'client', () => work(tx)));
       } finally {
         // It is closed unless its BEGIN and its end have both arrived.
         connection.release(session.client === connection || !stateOf(connection).isIdle);
@@ -50,7 +50,8 @@ function typeorm(source) {
     return source;
   };
   return {
-    transaction: async (work) => (await ready()).transaction((tx) => fenced(tx.queryRunner, 'databaseConnection', () => work(tx))),
+    transaction: async (work) =>
+      (await ready()).transaction((/** @type {any} */ tx) => fenced(tx.queryRunner, 'databaseConnection', () => work(tx))),
     query: async (sql, tx) => (tx ?? (await ready())).query(sql),
     discard: (tx) => Object.getPrototypeOf(tx.queryRunner.databaseConnection).end(),
   };
@@ -102,16 +103,19 @@ function prisma(db) {
 function kysely(db) {
   return {
     transaction: (work) =>
-      db.transaction().execute(async (tx) => {
+      db.transaction().execute(async (/** @type {any} */ tx) => {
         // Older versions take queries after the end.
         let isClosed = false;
-        const transformQuery = ({ node }) => {
+        const transformQuery = (/** @type {any} */ { node }) => {
           if (isClosed) throw hasEnded();
           return node;
         };
-        await work(tx.withPlugin({ transformQuery, transformResult: async ({ result }) => result })).finally(() => (isClosed = true));
+        await work(tx.withPlugin({ transformQuery, transformResult: async (/** @type {any} */ { result }) => result })).finally(
+          () => (isClosed = true),
+        );
       }),
-    query: (sql, tx = db) => tx.executeQuery({ sql, parameters: [], query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] }, queryId: {} }),
+    query: (sql, tx = db) =>
+      tx.executeQuery({ sql, parameters: [], query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] }, queryId: {} }),
     discard: byRollBack,
   };
 }
@@ -121,8 +125,14 @@ function knex(db) {
   return {
     async transaction(work) {
       // If a handler ends it by tx.rollback(), Knex resolves at once. We must still wait for the handler.
+      /** @type {Promise<void> | undefined} */
       let working;
-      await db.transaction((tx) => (working = tx.client.acquireConnection().then((client) => fencedInPlace(client, () => work(tx))))).finally(() => working);
+      await db
+        .transaction(
+          (/** @type {any} */ tx) =>
+            (working = tx.client.acquireConnection().then((/** @type {any} */ client) => fencedInPlace(client, () => work(tx)))),
+        )
+        .finally(() => working);
     },
     query: (sql, tx = db) => tx.raw(sql),
     discard: async (tx) => !tx.isCompleted() && (await tx.client.acquireConnection()).end(),
@@ -132,7 +142,7 @@ function knex(db) {
 /** @type {(db: any) => Adapter<any>} */
 function sequelize(db) {
   return {
-    transaction: (work) => db.transaction((tx) => fencedInPlace(tx.connection, () => work(tx))),
+    transaction: (work) => db.transaction((/** @type {any} */ tx) => fencedInPlace(tx.connection, () => work(tx))),
     // It logs each query by default, and ours can have a message's body.
     query: (sql, transaction = null) => db.query(sql, { transaction, logging: false, useMaster: true }),
     discard: (tx) => !tx.finished && tx.connection.end(),

@@ -46,7 +46,7 @@ function lend(reserved) {
     const query = call(...args);
     // A query is sent only when it is awaited.
     const send = query?.handler;
-    if (send) query.handler = Object.assign((it) => (isClosed ? it.reject(hasEnded()) : send(it)), send);
+    if (send) query.handler = Object.assign((/** @type {any} */ it) => (isClosed ? it.reject(hasEnded()) : send(it)), send);
     return query;
   };
   /** @param {any[]} args A name or a mode, perhaps, and a function. */

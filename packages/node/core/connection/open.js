@@ -35,7 +35,7 @@ const DRIVERS = {
     async open(postgres, { connectionString, ...login }) {
       const options = { ...login, max: 1, prepare: false, connect_timeout: CONNECT_SECONDS, onnotice() {} };
       const client = connectionString ? postgres(connectionString, options) : postgres(options);
-      await client.unsafe('SELECT').catch((error) => client.end().then(() => Promise.reject(error)));
+      await client.unsafe('SELECT').catch((/** @type {unknown} */ error) => client.end().then(() => Promise.reject(error)));
       return { run: async (sql) => [...(await client.unsafe(sql))], close: () => client.end({ timeout: 0 }) };
     },
   },

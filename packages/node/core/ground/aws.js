@@ -102,6 +102,7 @@ function notFound(service) {
  * @type {<T, R>(items: T[], work: (item: T) => Promise<R>) => Promise<R[]>}
  */
 async function mapAFewAtOnce(items, work) {
+  /** @type {any[]} */
   const results = [];
   const waiting = items.entries();
   const worker = async () => {

@@ -2,6 +2,7 @@
 
 // Reads durations such as `14d` and `1d 12h`.
 
+/** @type {Record<string, number>} */
 const UNIT_SECONDS = { d: 86_400, h: 3600, m: 60, s: 1 };
 
 /**

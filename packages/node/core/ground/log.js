@@ -25,7 +25,7 @@ function jsonLog(consumer) {
 
 /** @type {(consumer: string, logger: Logger) => Log} */
 function usersLog(consumer, logger) {
-  if (!LEVELS.slice(1).every((level) => typeof logger?.[level] === 'function')) {
+  if (!LEVELS.slice(1).every((level) => typeof logger?.[/** @type {Level} */ (level)] === 'function')) {
     throw new TypeError('logger needs the methods debug, info, warn and error, as console, Powertools, pino and winston have them');
   }
   // pino takes the fields first.

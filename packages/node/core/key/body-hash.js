@@ -10,6 +10,7 @@ const { envelopeAround, unwrap } = require('../source/envelope');
 
 /** @typedef {{ algorithm: string, isHex: boolean, bytes: Buffer }} Hash */
 
+/** @type {Record<number, string>} */
 const BY_BYTES = { 16: 'md5', 20: 'sha1', 32: 'sha256', 48: 'sha384', 64: 'sha512' };
 const LABEL = /^(md5|sha-?(1|256|384|512))[:=-]/i;
 
@@ -65,6 +66,7 @@ function symfony(body, { messageAttributes }) {
  * @type {(text: string) => string}
  */
 function phpJson(text) {
+  /** @param {string} unit */
   const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return JSON.stringify(text).replaceAll('/', '\\/').replace(/[\u0080-\uffff]/g, escaped);
 }

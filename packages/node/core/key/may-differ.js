@@ -7,6 +7,7 @@ const { namesOf } = require('../ground/json');
 
 /** @import { MayDiffer } from './fingerprint.js' */
 
+/** @type {Record<string, string>} */
 const SHORT_ESCAPES = { '\0': '\\0', '\t': '\\t', '\n': '\\n', '\r': '\\r', '"': '\\"', '\\': '\\\\' };
 
 /** @type {(pointers: readonly string[]) => MayDiffer} */

@@ -88,7 +88,8 @@ function readerOf(pointer) {
 
 /** @type {(key: { from: Function, scope: string }) => Strategy} */
 function byFunction({ from, scope }) {
-  if (typeof from !== 'function' || from[Symbol.toStringTag]) throw new TypeError('key.from must be a function, and not an async one');
+  if (typeof from !== 'function' || Reflect.get(from, Symbol.toStringTag))
+    throw new TypeError('key.from must be a function, and not an async one');
   checkScope(scope);
   const { attributesOf, parse } = require('../source/body');
   /** @param {Subject} subject */
@@ -142,7 +143,7 @@ function byDeduplicationId(assertedUnique) {
   let hasWarned = false;
   /** @type {Find} */
   const find = ({ raw, text }) => {
-    const [id, group] = ['MessageDeduplicationId', 'MessageGroupId'].map((name) => String(raw.attributes?.[name] ?? ''));
+    const [id, group] = ['MessageDeduplicationId', 'MessageGroupId'].map((name) => String(Object(raw.attributes)[name] ?? ''));
     if (!id || !group) throw new Error('it has no MessageDeduplicationId or no MessageGroupId; only FIFO queues have both');
     const found = { source: `${(raw.eventSourceARN ?? 'unknown').split(':').pop()}/${group}`, id, field: 'MessageDeduplicationId' };
     const hash = assertedUnique ? undefined : hashLike(id);

@@ -76,8 +76,8 @@ async function ask(client, address, rows, until) {
   }
   // A success may have failed entries in it.
   return rows.map((row) => {
-    if (response?.Successful?.some(({ Id }) => Id === row.id)) return { row, result: 'sent' };
-    const failed = response?.Failed?.find(({ Id }) => Id === row.id);
+    if (response?.Successful?.some((/** @type {{ Id: string }} */ { Id }) => Id === row.id)) return { row, result: 'sent' };
+    const failed = response?.Failed?.find((/** @type {{ Id: string }} */ { Id }) => Id === row.id);
     if (!failed) return failure(row, false, 'AWS said nothing about it');
     // Emulators blame themselves for a message that they refuse.
     const isRefused = (failed.SenderFault || /^Invalid/.test(failed.Code)) && !NOT_OF_A_MESSAGE.test(failed.Code);

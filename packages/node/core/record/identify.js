@@ -71,6 +71,7 @@ function unwrapped({ raw, item, text = '', sns }) {
 function checkBase64({ raw, item }) {
   if (item && raw.bytes === undefined) throw new Error(`its ${raw.eventSource === 'kafka' ? 'value' : 'data'} is not base64`);
   // Sample events have a placeholder as the binaryValue of a text attribute.
+  /** @param {{ stringValue?: unknown, binaryValue?: unknown }} [it] */
   const isBad = (it) => it?.stringValue == null && typeof it?.binaryValue === 'string' && !decode(it.binaryValue);
   const bad = Object.entries(raw.messageAttributes ?? {}).find(([, it]) => isBad(it));
   if (bad) throw new Error(`its field "messageAttributes.${bad[0]}.binaryValue" is not base64`);

@@ -36,6 +36,7 @@ function formerKeys({ raw: record, item, key, found }, { attribute, find }) {
   // No release has stored such an id for a source other than SQS, where a MessageId is ASCII.
   const deliveries = known.filter(wasReplaced ? (id) => !item && isPlain(id) : isStorable);
   // Each locale trims the white space of ASCII.
+  /** @param {Found} former */
   const isTheKey = ({ source, id }) => source === key?.source && (/^[\t-~]*$/.test(id) ? storedId(id) : id) === key?.id;
   return (attribute && wasReplaced ? [found, ...replacements(record, given)] : [found])
     .filter((it) => it.id && fitsAColumn(it.source) && fitsAColumn(it.id) && !isTheKey(it))

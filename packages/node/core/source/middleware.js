@@ -20,6 +20,7 @@ function refuseDecoded() {
 function checkItems(items, { needsText }) {
   if (items[0]?.source.startsWith('dynamodb:')) {
     // DynamoDB writes each part of a key with its type, as in {"id":{"S":"7"}}.
+    /** @param {any} item */
     const isTyped = ({ group }) => Object.values(JSON.parse(group)).every((part) => part?.S ?? part?.N ?? part?.B);
     if (needsText && !items.every(isTyped)) refuseDecoded();
     return;

@@ -36,7 +36,7 @@ function namesIn(schema) {
     for (const name of [...Object.keys(object), 'shape']) {
       names.add(name);
       try {
-        const value = object[name];
+        const value = Reflect.get(object, name);
         if (Object(value) === value && objects.size < OBJECTS_MAX) objects.add(value);
       } catch {
         // The fields behind a getter that throws are shown as *.
