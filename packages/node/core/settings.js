@@ -18,6 +18,9 @@ const { Outbox } = require('./outbox/outbox');
  * @property {string[]} known Its options.
  * @property {'report' | 'skip'} [defaultMismatch]
  * @property {'json' | 'text'} [defaultLog]
+ * @property {boolean} [decodesBodies]
+ * @property {boolean} [publishes]
+ * @property {boolean} [logsInTests] Whether failures are also logged if the command `invoke` or the test helper shows the outcomes.
  */
 
 const PREFIX = 'LAMBDA_INBOX_';
@@ -50,7 +53,7 @@ function settingsOf(offer, consumer, options) {
   };
   const working = ['SCHEMA', 'PARK_AFTER_S', 'OVERTAKE', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
   if (sqs) working.push('RETRY_PAUSE_MAX_S');
-  if (!sendsOutbox || (offer.known.includes('sns') && (sqs || sns))) working.push('SEND_OUTBOX');
+  if (!sendsOutbox || (offer.publishes && (sqs || sns))) working.push('SEND_OUTBOX');
   if (variable('LAYOUT')?.toLowerCase() === 'keyed') working.push('LAYOUT');
   if (variable('OUTBOX_IDS')?.toLowerCase() === 'lasting') working.push('OUTBOX_IDS');
   warnOfVariables(working, log);
@@ -63,7 +66,7 @@ function settingsOf(offer, consumer, options) {
  * @param {string} consumer
  * @param {any} options
  */
-function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 'json' }, consumer, options) {
+function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 'json', ...offer }, consumer, options) {
   checkConsumer(consumer);
   for (const option in options) {
     if (!known.includes(option)) throw new TypeError(`${name} has no option "${option}"; it has ${known.join(', ')}`);
@@ -76,9 +79,8 @@ function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 
     consumer,
     log: logger ? usersLog(consumer, logger) : { json: jsonLog, text: textLog }[defaultLog](consumer),
     logsText: defaultLog === 'text' && !logger,
-    /** Whether failures are also logged if the command `invoke` or the test helper shows the outcomes. */
-    logsInTests: defaultLog === 'text',
-    reading: readingOf({ ...options, mismatch }, { needsText: known.includes('schema') }),
+    logsInTests: Boolean(offer.logsInTests),
+    reading: readingOf({ ...options, mismatch }, { needsText: offer.decodesBodies }),
     mismatch,
     defaultMismatch,
     /** @type {number | undefined} */

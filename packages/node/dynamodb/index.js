@@ -18,7 +18,7 @@ const OPTIONS = [
 /** @type {typeof import('./index.js').createDynamoDBInbox} */
 function createDynamoDBInbox(consumer, client, options = {}) {
   const settings = {
-    ...sharedSettings({ name: 'createDynamoDBInbox', known: OPTIONS }, consumer, options),
+    ...sharedSettings({ name: 'createDynamoDBInbox', known: OPTIONS, decodesBodies: true }, consumer, options),
     concurrency: whole(options.concurrency ?? variable('CONCURRENCY') ?? 1, 'concurrency (or LAMBDA_INBOX_CONCURRENCY)', 1),
     failureLog: false,
     claimWaitMs: 0,

@@ -7,6 +7,12 @@ const { lambdaContext } = require('./events');
 
 /** @import * as Testing from './index.js' */
 
+/**
+ * The inbox on Redis names these outcomes after their metrics.
+ * @type {Record<string, Testing.Outcome>}
+ */
+const OUTCOMES = { duplicates: 'duplicate', boundary_violations: 'failed' };
+
 const FAULTS = new Set(['failed', 'poison', 'mismatch', 'parked']);
 
 const PLANNED_FAILURE = 'the test has rolled the transaction back';
@@ -54,7 +60,7 @@ async function invoke(handler, event, context, failsBeforeCommit = false) {
   const printOutcome = (id, outcome, reason, isLogged) => {
     // An assertion on the outcome would not show why it has failed.
     if (FAULTS.has(outcome) && reason && !isLogged && !failsBeforeCommit) console.warn(`lambda-inbox: ${id}: ${outcome}: ${reason}`);
-    results.push({ id, outcome, reason: reason || undefined });
+    results.push({ id, outcome: OUTCOMES[outcome] ?? outcome, reason: reason || undefined });
   };
   /** @type {any} */
   let response;

@@ -33,6 +33,7 @@ function handlerFor(inbox, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }
     const late = () => write(tx, 'late');
     const acts = {
       fails: fail,
+      exits: () => process.exit(1),
       'fails in a query': () => sql('SELECT * FROM missing'),
       'is poison': () => Promise.reject(new Permanent('there is no such currency')),
       'swallows an error': () => sql('SELECT 1 / 0').catch(ignore),

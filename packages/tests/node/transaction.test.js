@@ -229,6 +229,19 @@ test('on a pool, handlers run at once although none has claimed yet', async (t) 
   assert.deepEqual(outcomes(await deliver(handler, orders('waits', 'second'))), ['ignored', 'ignored']);
 });
 
+test('claim.nothing() does not acknowledge a message whose forgotten transaction then claims it and rolls back', async (t) => {
+  const { db } = await open(t, 'knex');
+  let forgotten;
+  const handle = async (_, claim) => {
+    claim.nothing();
+    // The second message waits for the first one's transaction.
+    if (forgotten) return forgotten.catch(() => {});
+    forgotten = db.transaction((tx) => claim((sql) => tx.raw(sql)).then(() => tx.raw('SELECT 1 / 0')));
+  };
+  const handler = exactlyOnce('own', (sql) => db.raw(sql), handle);
+  assert.deepEqual(outcomes(await deliver(handler, orders('forgets', 'waits'))), ['failed, retried', 'ignored']);
+});
+
 test('a claim without await commits with its work, also if handlers run at once', async () => {
   const work = (record, claim) =>
     onThePool(async (run) => {

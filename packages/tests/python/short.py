@@ -6,6 +6,7 @@ import dataclasses
 import inspect
 import json
 import logging
+import os
 import sys
 import time
 from contextlib import asynccontextmanager, suppress
@@ -82,6 +83,9 @@ class Handler:
 
     async def fails_in_a_query(self):
         await self.sql("SELECT * FROM missing")
+
+    async def exits(self):
+        os._exit(1)
 
     async def is_poison(self):
         raise Permanent("there is no such currency")

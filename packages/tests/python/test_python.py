@@ -306,3 +306,27 @@ class ReleasedForm(Case):
 
         with self.assertLogs("lambda_inbox"):
             self.assertRegex(self.deliver(function, "", seconds=1.5)[0][1], "^TimeoutError: it was stopped after")
+
+
+class Nothing(Case):
+    def test_it_does_not_acknowledge_a_message_whose_forgotten_task_then_claims_it_and_rolls_back(self):
+        tasks, batch = [], [record(), record()]
+        second_runs = asyncio.Event()
+
+        async def forgotten(claim):
+            await second_runs.wait()
+            with closing(psycopg.connect(self.database.url)) as connection:
+                await claim(connection.execute)
+
+        @exactly_once("payments", self.database.connection.execute)
+        async def handler(_, claim):
+            claim.nothing()
+            if tasks:
+                second_runs.set()
+                await tasks[0]
+            else:
+                tasks.append(asyncio.ensure_future(forgotten(claim)))
+
+        with self.assertLogs("lambda_inbox", "ERROR") as logged:
+            self.assertEqual(handler({"Records": batch}, None), {"batchItemFailures": [{"itemIdentifier": batch[0]["messageId"]}]})
+        self.assertIn("its claim has not committed", logged.output[0])

@@ -16,13 +16,13 @@ FOLDERS = re.findall(r"(?m)^  (\w+)", PLAN)
 
 def name_of(file):
     """The same in both packages, such as postgres/look_up."""
-    top = next(it for it in (*CORES, NODE, PYTHON, ROOT) if file.is_relative_to(it))
+    top = next(it for it in (*CORES, NODE, PYTHON) if file.is_relative_to(it))
     return file.relative_to(top).with_suffix("").as_posix().replace("-", "_")
 
 
 def imports_of(file):
     paths = re.findall(r"require\('(\.[^']*)'\)", SOURCES[file])
-    paths += ["../" * len(dots) + name.replace(".", "/") for dots, name in re.findall(r"from \.(\.*)([\w.]+) import", SOURCES[file])]
+    paths += ["../" * len(dots) + name.replace(".", "/") for dots, name in re.findall(r"from \.(\.*)(\w[\w.]*) import", SOURCES[file])]
     return [Path(os.path.normpath(file.parent / it)) for it in paths]
 
 

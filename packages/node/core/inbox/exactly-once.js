@@ -17,7 +17,7 @@ const { POSTGRES_OPTIONS, settingsOf } = require('../settings');
  * It skips a mismatch by default, so that an upgrade makes no dead letters.
  * @type {import('../settings.js').Offer}
  */
-const OFFER = { name: 'exactlyOnce', known: POSTGRES_OPTIONS, defaultMismatch: 'skip', defaultLog: 'text' };
+const OFFER = { name: 'exactlyOnce', known: POSTGRES_OPTIONS, defaultMismatch: 'skip', defaultLog: 'text', logsInTests: true };
 
 /** How often we ask whether old tables have been migrated. */
 const ASK_EVERY_MS = 600_000;

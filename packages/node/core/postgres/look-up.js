@@ -24,6 +24,7 @@ const { isPastClaim } = require('../record/state');
  * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<void>}
  */
 async function settle(invocation, messages) {
+  for (const { state } of messages) state.acceptIfDeclined();
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
   const asked = messages.filter(({ state }) => state.isUnproven).flatMap((it) => questionOf(it, isPastClaim(it.state.attempt)));
   try {

@@ -61,7 +61,12 @@ class State {
   /** @param {Attempt} attempt */
   noteAttempt(attempt) {
     this.#attempt = attempt;
-    this.#isDone ||= attempt.stage === 'committed' || (attempt.stage === 'declined' && !attempt.error && !attempt.obstacle);
+    this.#isDone ||= attempt.stage === 'committed';
+  }
+
+  /** It is done if its handler had nothing to do. Call it late, because work that the handler has not awaited may still claim. */
+  acceptIfDeclined() {
+    this.#isDone ||= this.isUnproven && this.#attempt?.stage === 'declined' && !this.#attempt.error;
   }
 
   /** The store has its key, from this delivery or from another. */

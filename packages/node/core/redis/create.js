@@ -53,7 +53,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
       const isDuplicate = verdict.outcome === 'duplicate';
       if (!(isDuplicate && printOutcome)) log(...sentence(message, verdict), { message_id: message.record.messageId });
       if (isDuplicate) warnOfLastingId(message, log);
-      printOutcome?.(message.record.messageId, verdict.outcome);
+      printOutcome?.(message.record.messageId, isDuplicate ? 'duplicates' : verdict.outcome);
     }
     if (problem) console.error(`lambda-inbox: ${consumer} cannot use Redis: ${problem}`);
     count(consumer, [...judged.flatMap(metricsOf), ...(problem ? ['outages'] : [])]);

@@ -34,6 +34,10 @@ class Offer(NamedTuple):
     known: Sequence[str]
     default_mismatch: Literal["report", "skip"] = "report"
     default_log: Literal["json", "text"] = "json"
+    decodes_bodies: bool = False
+    publishes: bool = False
+    # Whether failures are also logged if the command `invoke` or the test helper shows the outcomes.
+    logs_in_tests: bool = False
 
 
 class Settings:
@@ -47,7 +51,7 @@ class Settings:
         self.senders = {name: options[name] for name in ("sqs", "sns") if options.get(name) is not None}
         may_work = {
             "RETRY_PAUSE_MAX_S": self.sqs is not None,
-            "SEND_OUTBOX": not sends or ("sns" in offer.known and bool(self.senders)),
+            "SEND_OUTBOX": not sends or (offer.publishes and bool(self.senders)),
             "LAYOUT": _variable("LAYOUT").lower() == "keyed",
             "OUTBOX_IDS": _variable("OUTBOX_IDS").lower() == "lasting",
         }
@@ -60,12 +64,11 @@ class Settings:
             raise TypeError(f'{offer.name} has no option "{name}"; it has {", ".join(offer.known)}')
         self.consumer, self.default_mismatch, self.mismatch = consumer, offer.default_mismatch, mismatch_of(options.get("mismatch"))
         reading = {name: options[name] for name in READING_OPTIONS if name in options}
-        self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text="schema" in offer.known)
+        self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text=offer.decodes_bodies)
         self.log = log_of(consumer, options.get("logger"), is_json=offer.default_log == "json")
         self.has_logger = options.get("logger") is not None
         self.logs_text = offer.default_log == "text" and not self.has_logger
-        # Whether failures are also logged if the command `invoke` or the test helper shows the outcomes.
-        self.logs_in_tests = offer.default_log == "text"
+        self.logs_in_tests = offer.logs_in_tests
         self.sqs = options.get("sqs")
         self.retry_pause_max_seconds = _pause_of(options.get("retry_pause_max_seconds"), self.sqs)
 

@@ -100,7 +100,7 @@ class DynamoDBInbox(Generic[T]):
 
 class _Settings(Settings):
     def __init__(self, consumer: str, options: dict[str, Any]):
-        self._read_shared(Offer("create_dynamodb_inbox", OPTIONS), consumer, options)
+        self._read_shared(Offer("create_dynamodb_inbox", OPTIONS, decodes_bodies=True), consumer, options)
         concurrency = options.get("concurrency", _variable("CONCURRENCY") or 1)
         self.concurrency = min(_whole("concurrency (or LAMBDA_INBOX_CONCURRENCY)", concurrency, 1, 10_000), AT_ONCE_MAX)
         self.has_failure_log = False

@@ -14,6 +14,9 @@ from ._events import Event, LambdaContext
 
 Function = Callable[[Any, Any], Any]
 
+# The inbox on Redis names these outcomes after their metrics.
+OUTCOMES = {"duplicates": "duplicate", "boundary_violations": "failed"}
+
 FAULTS = {"failed", "poison", "mismatch", "parked"}
 
 PLANNED_FAILURE = "the test has rolled the transaction back"
@@ -70,7 +73,7 @@ class _Recorder(LambdaContext):
         # An assertion on the outcome would not show why it has failed.
         if outcome in FAULTS and reason and not is_logged and not self.fails_before_commit:
             print(f"lambda-inbox: {id}: {outcome}: {reason}", file=sys.stderr)
-        self.outcomes.append((id, outcome, reason or None))
+        self.outcomes.append((id, OUTCOMES.get(outcome, outcome), reason or None))
 
 
 def _copy(event: Event, earlier_deliveries: int) -> Event:

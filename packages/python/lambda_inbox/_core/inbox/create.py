@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from .types import InboxFunction, PublishOptions
 
-OFFER = Offer("create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns"])
+OFFER = Offer("create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns"], decodes_bodies=True, publishes=True)
 
 # The longest that we wait for the answer to one of our own questions, in seconds. A connection may have died without a sign.
 ANSWER_MAX = 10.0

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .types import Options
 
 # It skips a mismatch by default, so that an upgrade makes no dead letters.
-OFFER = Offer("exactly_once", POSTGRES_OPTIONS, default_mismatch="skip", default_log="text")
+OFFER = Offer("exactly_once", POSTGRES_OPTIONS, default_mismatch="skip", default_log="text", logs_in_tests=True)
 
 # How often we ask whether old tables have been migrated, in seconds.
 ASK_EVERY = 600
@@ -124,7 +124,7 @@ class _HandlerCommits(Form):
         return await self._shared.query(invocation, sql)
 
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
-        """We cannot replace a connection, so on Lambda the process ends. If we have messages to acknowledge, the next invocation does that."""
+        """We cannot replace a connection, so on Lambda the process ends, unless we have messages to acknowledge first."""
         if invocation.acknowledges:
             super().give_up(invocation, error)
         end_process(invocation.log, "cannot ask the database what has committed, and ends", {"reason": _text(error)})

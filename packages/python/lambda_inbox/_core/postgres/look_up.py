@@ -17,6 +17,8 @@ from .claim_sql import answer_sql, answers_sql, can_compare_sql
 
 async def settle(invocation: Invocation, messages: list[Message]) -> None:
     """Asks, outside of any transaction, about the messages that have run and are not proven to have committed."""
+    for message in messages:
+        message.state.accept_if_declined()
     # If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
     asked = [(it, it.key) for it in messages if it.state.is_unproven and it.key and (it.state.is_past_claim or _is_plain(it.key))]
     try:

@@ -92,7 +92,11 @@ class State:
 
     def note_attempt(self, attempt: Attempt) -> None:
         self.attempt, self.can_run = attempt, False
-        self.is_done |= attempt.stage == "committed" or (attempt.stage == "declined" and attempt.error is None)
+        self.is_done |= attempt.stage == "committed"
+
+    def accept_if_declined(self) -> None:
+        """It is done if its handler had nothing to do. Call it late, because work that the handler has not awaited may still claim."""
+        self.is_done |= self.attempt is not None and self.attempt.stage == "declined" and self.error is None
 
     def note_key_found(self) -> None:
         """The store has its key, from this delivery or from another."""

@@ -83,7 +83,7 @@ def once_on_redis(
                     warn_of_lasting_id(message, log_of(consumer))
                 # The command `invoke` has it.
                 if hasattr(context, "print_outcome"):
-                    context.print_outcome(message.record["messageId"], verdict.outcome)
+                    context.print_outcome(message.record["messageId"], "duplicates" if verdict.outcome == "duplicate" else verdict.outcome)
             if problem:
                 log.error("%s cannot use Redis: %s", consumer, problem)
             _count(consumer, metrics_of(judged) + (["outages"] if problem else []))
