@@ -55,9 +55,9 @@ class Release(unittest.TestCase):
         checked = run("shasum", "--check", "SHA256SUMS", cwd=self.dist)
         self.assertEqual((checked.returncode, checked.stdout.count(": OK")), (0, 4))
         with tarfile.open(self.dist / f"lambda-inbox-{VERSION}.tgz") as package:
-            self.assertIn("package/LICENSE.MIT", package.getnames())
+            self.assertIn("package/LICENSE-MIT", package.getnames())
         with zipfile.ZipFile(self.dist / f"lambda_inbox-{VERSION}-py3-none-any.whl") as wheel:
-            self.assertIn(f"lambda_inbox-{VERSION}.dist-info/licenses/LICENSE.MIT", wheel.namelist())
+            self.assertIn(f"lambda_inbox-{VERSION}.dist-info/licenses/LICENSE-MIT", wheel.namelist())
 
     def test_npm_runs_the_program_for_this_machine_with_arguments_input_and_exit_code(self):
         for machine in TAGS:

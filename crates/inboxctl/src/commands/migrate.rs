@@ -15,7 +15,7 @@ Each run gives the inbox's tables, sequences and functions to the owner of the t
 
 On Citus, also run the script of --print-citus. This command warns if that is due, and never runs it.
 
-It fails and changes nothing if it gets no lock within seconds, or takes over 30 seconds. Then switch the mapping off and try again, or run the missing files of migrations/ with `psql -1 -f`.
+It fails and changes nothing if it gets no lock within seconds, or takes over 30 seconds. Then switch the mapping off and try again, or run the missing files of crates/lambda-inbox-store/migrations with `psql -1 -f`.
 
 What each version holds up:
   3  claims. If the prune owns inbox_by_time, first give that table to a role that it shares with the other tables' owner

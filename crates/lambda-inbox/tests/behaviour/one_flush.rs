@@ -413,7 +413,7 @@ async fn duplicates_are_found_on_tables_that_cannot_flush() {
     let world = World::new().await;
     run(
         &world,
-        include_str!("../../../../migrations/0006_one_shape.sql"),
+        include_str!("../../../lambda-inbox-store/migrations/0006_one_shape.sql"),
     )
     .await;
     run(&world, "DROP FUNCTION lambda_inbox.flush()").await;

@@ -39,11 +39,11 @@ def main() -> int:
         if arguments.command == "sandbox":
             return _sandbox(arguments.stop)
         if arguments.print_citus:
-            sys.stdout.write(citus_script())
+            _write(citus_script())
         elif arguments.print_statement:
-            sys.stdout.write(migration_statement())
+            _write(migration_statement())
         else:
-            sys.stdout.write(migration_script() if arguments.print else _migrate())
+            _write(migration_script() if arguments.print else _migrate())
         return 0
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
         kind = "" if type(error) in (RuntimeError, Incomplete) else f"{type(error).__name__}: "
@@ -96,6 +96,11 @@ def _parser() -> argparse.ArgumentParser:
     one = command("sandbox", "write a sample function here, start a throwaway Postgres, and print its URL")
     one.add_argument("--stop", action="store_true", help="stop this folder's Postgres, and delete its data")
     return parser
+
+
+def _write(text: str) -> None:
+    """Writes bytes, because on Windows a text stream would change the line ends and the encoding of the SQL."""
+    sys.stdout.buffer.write(text.encode())
 
 
 def _migrate() -> str:
