@@ -111,7 +111,7 @@ async fn look_up_reads_the_rows_of_rust_and_flushes_for_those_of_one_flush() {
     }
 }
 
-/// `Fingerprint::agrees_with` of release 0.1. That of 0.2 is today's.
+/// `Fingerprint::agrees_with` of release 0.1.1. That of 0.1.2 is today's.
 fn agrees_in_the_first_release(ours: &[u8], stored: &[u8]) -> bool {
     let (whole, without) = ours.split_at(ours.len().min(33));
     let (stored_whole, stored_without) = stored.split_at(stored.len().min(33));

@@ -95,7 +95,7 @@ async fn book(next: &World, invoice: Record) -> Outcome {
     receive(next, Layout::Keyed, &invoice).await.outcome
 }
 
-/// A database as release 0.2 has left it, without its keys and messages.
+/// A database as release 0.1.2 has left it, without its keys and messages.
 async fn of_version_10() -> TestDatabase {
     let database = TestDatabase::create().await.unwrap();
     let dump = format!("{}; {RESTORE}", include_str!("../formats/10.sql"));
@@ -271,7 +271,7 @@ async fn an_upgrade_keeps_the_ids_until_the_consumer_chooses_lasting_ones() {
     let order = order(10);
     let by_default = || world.inbox().key(JsonPointer::new("/id").scope("shop"));
     let first = sell(&world, by_default(), order.clone()).await;
-    // The rule of release 0.2, without its time, which the tests of `dated.rs` hold.
+    // The rule of release 0.1.2, without its time, which the tests of `dated.rs` hold.
     let service = by_default().build().unwrap().handler(
         async |order: &Message<Value>, connection: &mut PgConnection| {
             let queue = order.record().event_source_arn.clone().unwrap();

@@ -1,4 +1,4 @@
-//! The canonical form as release 0.1 computes it. Stored fingerprints depend on each byte of it.
+//! The canonical form as release 0.1.1 computes it. Stored fingerprints depend on each byte of it.
 
 use super::Text;
 use proptest::prelude::*;
