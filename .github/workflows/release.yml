@@ -1,4 +1,4 @@
-# Builds a release for a tag such as v0.1.0, and attaches its files to a draft on GitHub. It publishes to no registry.
+# Builds a release for the tag vVERSION, and attaches its files to a draft on GitHub. It publishes to no registry.
 # This workflow has never run on GitHub. Its scripts have run only on Linux on x86-64.
 name: release
 

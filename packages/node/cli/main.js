@@ -34,6 +34,7 @@ const HELP = `Usage: npx lambda-inbox COMMAND
     --handler NAME      the function, as Lambda names it (default: index.handler)
   sandbox               write a sample function here, start a throwaway Postgres, and print its URL
     --stop              stop this folder's Postgres, and delete its data
+  -V, --version         print the version
 
 LAMBDA_INBOX_SCHEMA names another schema than lambda_inbox.
 The sandbox fetches PostgreSQL if it finds none. POSTGRES_BIN names the folder of yours.
@@ -53,6 +54,10 @@ async function run(command, args) {
   }
   if (command === 'help' || [command, ...args].some((word) => word === '--help' || word === '-h')) {
     console.log(HELP);
+    return 0;
+  }
+  if (command === '--version' || command === '-V') {
+    console.log(`lambda-inbox ${require('../package.json').version}`);
     return 0;
   }
   if (command === 'init') return init(args, usage);

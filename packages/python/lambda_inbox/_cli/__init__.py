@@ -15,6 +15,8 @@ from .invoke import invoke
 from .prune import prune
 
 PROGRAM = "python -m lambda_inbox"
+# `make generate` writes this. A package that was copied into a function's zip has no metadata to read it from.
+VERSION = "0.1.4"
 
 # The commands that only inboxctl has.
 OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "parked", "redrive", "relay", "reopen", "status", "ui"]
@@ -63,6 +65,7 @@ def _parser() -> argparse.ArgumentParser:
         "The sandbox fetches PostgreSQL if it finds none. POSTGRES_BIN names the folder of yours. "
         "Exit codes: 0 done, 1 the source would deliver a message again, 2 wrong arguments, 3 it failed",
     )
+    parser.add_argument("-V", "--version", action="version", version=f"lambda-inbox {VERSION}", help="print the version")
     commands = parser.add_subparsers(title="commands", dest="command", required=True)
 
     def command(name: str, text: str) -> argparse.ArgumentParser:
