@@ -44,7 +44,7 @@ class Init(unittest.TestCase):
 
     def test_the_list_and_its_copies_are_what_the_template_has(self):
         stale = [str(path) for path, text in files().items() if path.read_text() != text]
-        self.assertEqual(stale, [], "run scripts/dev/alarms-and-rights")
+        self.assertEqual(stale, [], "run `make generate`")
 
     def test_each_source_gets_the_alarms_rights_and_defaults_of_the_list(self):
         for source, folder in self.projects.items():

@@ -1,4 +1,4 @@
-"""Makes deploy/alarms-and-rights.json and its copies from template.yaml. scripts/dev/alarms-and-rights runs this."""
+"""Makes deploy/alarms-and-rights.json and its copies from template.yaml. `make generate` runs this."""
 
 import functools
 import json
@@ -236,7 +236,7 @@ def capitalised(name):
 def files():
     """The text of each generated file, by its path."""
     content = {
-        "about": "scripts/dev/alarms-and-rights writes this file from template.yaml. deploy/README.md explains it.",
+        "about": "`make generate` writes this file from template.yaml. deploy/README.md explains it.",
         "defaults": defaults(),
         "rights": rights(),
         "alarms": alarms(),

@@ -49,8 +49,7 @@ fn the_guide_shows_the_table() {
     }
     assert!(
         guide == fresh,
-        "docs/guide/configuration.md is stale; rewrite it with\n\
-         REWRITE_GUIDE=1 cargo test --workspace --all-features --test connecting the_guide_shows_the_table"
+        "docs/guide/configuration.md is stale: run `make generate`"
     );
 }
 

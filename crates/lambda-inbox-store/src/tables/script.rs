@@ -12,7 +12,7 @@ use crate::tables::owner::block_then_hand_over;
 /// Forward only. A number that has been released never changes.
 ///
 /// A new file ends with the INSERT of its own row into the table `migration`. It sets no owner: add what it creates to
-/// `wrong_owners.sql`. Tests say how to renew `schema.sql` and the packages' script.
+/// `wrong_owners.sql`. `make generate` renews `schema.sql` and the packages' script.
 const MIGRATIONS: &[(i64, &str, &str)] = &[
     (1, "inbox", include_str!("../../migrations/0001_inbox.sql")),
     (
@@ -233,8 +233,7 @@ mod tests {
             }
             assert!(
                 fs::read_to_string(packages.join(file)).unwrap() == script,
-                "packages/{file} is stale; rewrite it with\n\
-                 REWRITE_SCRIPT=1 cargo test --workspace --all-features --lib the_packages_bring_this_script"
+                "packages/{file} is stale: run `make generate`"
             );
         }
     }

@@ -41,8 +41,7 @@ async fn schema_sql_has_what_the_migrations_make() {
     let difference = written.lines().zip(made.lines()).find(|(a, b)| a != b);
     assert!(
         written == made,
-        "schema.sql is stale, first at {difference:#?}; rewrite it with\n\
-         REWRITE_SCHEMA=1 make test ARGS=schema_sql_has_what_the_migrations_make"
+        "schema.sql is stale, first at {difference:#?}: run `make generate`"
     );
 }
 
