@@ -13,6 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+VERSION = subprocess.check_output([ROOT / "scripts/dev/version"], text=True).strip()
 README = (ROOT / "README.md").read_text()
 GUIDE = (ROOT / "docs/guide/installing.md").read_text()
 COMMANDS = {"Node": "npx lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
@@ -86,6 +87,11 @@ class Install(unittest.TestCase):
     def test_python_from_a_package(self):
         self.books_once("Python", install_lines("Python"))
 
+    def test_node_and_python_with_the_defaults_of_git_for_windows(self):
+        settings = """export GIT_CONFIG_PARAMETERS="'core.symlinks=false' 'core.autocrlf=true'"\n"""
+        self.books_once("Node", ("npm init", f"{settings}npm init"))
+        self.books_once("Python", ("pip install", f"{settings}pip install"))
+
     def test_rust_from_git(self):
         self.books_once("Rust")
 
@@ -101,7 +107,14 @@ class Install(unittest.TestCase):
         project = Path(tempfile.mkdtemp(prefix="project", dir=self.folder))
         shutil.copytree(self.dist, project / "vendor", copy_function=os.link)
         typed = f"npm init -y && {install_lines('inboxctl')[2]} && npx --no-install inboxctl --version"
-        self.assertRegex(subprocess.check_output(typed, shell=True, cwd=project, text=True), r"\ninboxctl \d\S+\n$")
+        self.assertEqual(subprocess.check_output(typed, shell=True, cwd=project, text=True).splitlines()[-1], f"inboxctl {VERSION}")
+
+    def test_each_crate_and_package_has_both_licenses(self):
+        archives = [file for file in self.dist.iterdir() if file.suffix in (".crate", ".gz", ".tgz", ".whl")]
+        self.assertEqual(len(archives), 12)
+        for file in archives:
+            names = subprocess.check_output(["unzip", "-Z1", file] if file.suffix == ".whl" else ["tar", "-tzf", file], text=True)
+            self.assertLessEqual({"LICENSE-APACHE", "LICENSE-MIT"}, {Path(name).name for name in names.splitlines()}, file.name)
 
     def test_each_program_of_the_release_runs(self):
         said = subprocess.check_output([ROOT / "scripts/dev/try-dist", self.dist], text=True)
@@ -121,5 +134,8 @@ class Pages(unittest.TestCase):
             self.assertEqual(top.get(field), package.get(field), field)
         for field in "main", "types", "bin":
             self.assertEqual(top[field], f"packages/node/{package[field]}")
-        for name in (name for name in package["exports"] if "*" not in name):
-            self.assertEqual(top["exports"][name], package["exports"][name].replace("./", "./packages/node/"))
+        for name, file in package["exports"].items():
+            if "*" not in name:
+                # From git, an inner file has the longer path.
+                path = name.replace("./", "./packages/node/") if file.startswith("./core/") else name
+                self.assertEqual(top["exports"][path], file.replace("./", "./packages/node/"))

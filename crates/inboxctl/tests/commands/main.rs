@@ -45,6 +45,15 @@ fn each_command_has_an_example_in_its_help() {
 }
 
 #[test]
+fn the_version_is_that_of_the_packages() {
+    let package = include_str!("../../../../packages/node/package.json");
+    let package: serde_json::Value = serde_json::from_str(package).unwrap();
+    let expected = format!("inboxctl {}\n", package["version"].as_str().unwrap());
+    assert_eq!(inboxctl(&["--version"], None).good(), expected);
+    assert!(inboxctl(&["--help"], None).good().contains("--version"));
+}
+
+#[test]
 fn shells_can_complete_the_commands() {
     for shell in ["bash", "zsh", "fish"] {
         let script = inboxctl(&["completions", shell], None).good();
