@@ -3,7 +3,7 @@
 #   make deploy        see docs/guide/deploying.md
 #
 # For a project of your own, `init --tool sam` writes a much shorter template; see docs/guide/deploy-with-sam.md. After you change an
-# alarm, a right or a default here, run scripts/dev/alarms-and-rights.
+# alarm, a right or a default here, run `make generate`.
 #
 # What must outlive this stack is in database.yaml, or yours. Logical ids never change: a renamed one would make a second queue
 # or mapping beside the first.
