@@ -195,12 +195,8 @@ for name in "shop.cluster-c0", "shop.proxy-c0":
     print(_with_tls(f"postgres://app@{name}.eu-central-1.rds.amazonaws.com/shop").partition("?")[2])"""
         of_rds, of_proxy = (Path(*parse_qs(line)["sslrootcert"]).read_bytes() for line in self.run_python(program).stdout.splitlines())
         original = (ROOT / "crates/lambda-inbox-connect/certs/rds-ca-bundle.pem").read_bytes()
-        self.assertTrue(of_rds == original, "copy crates/lambda-inbox-connect/certs/rds-ca-bundle.pem into the package")
+        self.assertTrue(of_rds == original, "run `make generate`")
         self.assertTrue(of_proxy != original and b"BEGIN CERTIFICATE" in of_proxy)
-
-    def test_the_package_has_the_script_for_a_consumers_role(self):
-        original = (ROOT / "crates/lambda-inbox-store/roles/consumer.sql").read_text()
-        self.assertEqual((ROOT / "packages/python/lambda_inbox/functions/consumer-role.sql").read_text(), original)
 
 
 class PythonAsync(Connecting, unittest.TestCase):

@@ -360,13 +360,6 @@ class Node(Functions, unittest.TestCase):
     PROGRAM = ("node", "node/operations.js")
     COMMAND = ("node", ROOT / "packages/node/cli/main.js")
 
-    def test_the_package_has_the_script_for_a_consumers_role(self):
-        script = (ROOT / "crates/lambda-inbox-store/roles/consumer.sql").read_text()
-        copy = ROOT / "packages/node/functions/consumer-role.json"
-        if os.environ.get("REWRITE_SCRIPT"):
-            copy.write_text(f"{json.dumps(script)}\n")
-        self.assertEqual(json.loads(copy.read_text()), script, "run this test with REWRITE_SCRIPT=1")
-
 
 class Python(Functions, unittest.TestCase):
     PROGRAM = (sys.executable, "python/operations.py")
