@@ -14,7 +14,7 @@ const EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "
  * These outcomes read better in other words.
  * @type {Record<string, string>}
  */
-const WORDS = { duplicate: 'duplicate skipped', duplicates: 'duplicate skipped', boundary_violations: 'failed' };
+const WORDS = { duplicate: 'duplicate skipped', duplicates: 'duplicate skipped' };
 
 /**
  * Returns the exit code.

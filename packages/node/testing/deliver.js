@@ -8,10 +8,10 @@ const { lambdaContext } = require('./events');
 /** @import * as Testing from './index.js' */
 
 /**
- * The inbox on Redis names these outcomes after their metrics.
+ * The inbox on Redis names this outcome after its metric.
  * @type {Record<string, Testing.Outcome>}
  */
-const OUTCOMES = { duplicates: 'duplicate', boundary_violations: 'failed' };
+const OUTCOMES = { duplicates: 'duplicate' };
 
 const FAULTS = new Set(['failed', 'poison', 'mismatch', 'parked']);
 

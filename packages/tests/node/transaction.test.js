@@ -229,7 +229,7 @@ test('on a pool, handlers run at once although none has claimed yet', async (t) 
   assert.deepEqual(outcomes(await deliver(handler, orders('waits', 'second'))), ['ignored', 'ignored']);
 });
 
-test('claim.nothing() does not acknowledge a message whose forgotten transaction then claims it and rolls back', async (t) => {
+test('claim.nothing() does not acknowledge a message whose forgotten transaction claims it and rolls back during the batch', async (t) => {
   const { db } = await open(t, 'knex');
   let forgotten;
   const handle = async (_, claim) => {

@@ -309,7 +309,7 @@ class ReleasedForm(Case):
 
 
 class Nothing(Case):
-    def test_it_does_not_acknowledge_a_message_whose_forgotten_task_then_claims_it_and_rolls_back(self):
+    def test_it_does_not_acknowledge_a_message_whose_forgotten_task_claims_it_and_rolls_back_during_the_batch(self):
         tasks, batch = [], [record(), record()]
         second_runs = asyncio.Event()
 

@@ -47,7 +47,8 @@ class Engine {
     const { messages, isWhole } = read(event, settings.reading);
     await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
     if (isWhole || messages.some(({ key }) => key)) await prepare?.();
-    const areProbablyNew = streak?.continues(messages);
+    const areProbablyNew = streak?.beginBatch(messages);
+    // Only SQS takes single messages back.
     if (isWhole) return this.#answerWhole(messages).finally(send);
 
     await this.#skipKnown(messages, areProbablyNew);
@@ -55,7 +56,7 @@ class Engine {
     await this.#runHandlers(messages);
     if (areProbablyNew) await streak?.checkForOutage(invocation, messages);
     const judged = await this.#report(messages);
-    streak?.noteBatch(messages);
+    streak?.endBatch(messages);
     await Promise.all([send?.(), pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends)]);
     return responseOf(judged);
   }

@@ -16,8 +16,8 @@ const PAUSE_MAX_MS = 5000;
 class Streak {
   #lastEnded = -Infinity;
 
-  /** Whether this batch is probably as new as the last. It ends the streak, until `noteBatch`. @param {Message[]} messages */
-  continues(messages) {
+  /** Returns whether it is probably as new as the last. The streak is broken until `endBatch`. @param {Message[]} messages */
+  beginBatch(messages) {
     const isRecent = Date.now() - this.#lastEnded < PAUSE_MAX_MS;
     this.#lastEnded = -Infinity;
     // In a group, a claim that gets no answer would hold up all messages behind it.
@@ -34,7 +34,7 @@ class Streak {
   }
 
   /** @param {Message[]} messages */
-  noteBatch(messages) {
+  endBatch(messages) {
     const wereNew = messages.every(({ state }) => state.isDone && hasTriedToCommit(state.attempt) && !state.error);
     if (messages.length && wereNew) this.#lastEnded = Date.now();
   }

@@ -25,7 +25,7 @@
  */
 
 /**
- * What a worker returns. Only that worker writes it. It can still change afterwards, because a handler that was stopped goes on.
+ * What a worker returns. Only that worker's form writes it. It can still change afterwards, because a handler that was stopped goes on.
  * @typedef {object} Attempt
  * @property {Stage} stage
  * @property {any} [error] Whatever was thrown.

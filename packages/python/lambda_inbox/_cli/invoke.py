@@ -17,7 +17,7 @@ from ..testing import LambdaContext
 EXAMPLE = 'an event looks like {"Records": [{"messageId": "m-1", "body": "..."}]}'
 
 # These outcomes read better in other words.
-WORDS = {"duplicate": "duplicate skipped", "duplicates": "duplicate skipped", "boundary_violations": "failed"}
+WORDS = {"duplicate": "duplicate skipped", "duplicates": "duplicate skipped"}
 
 
 class Context(LambdaContext):

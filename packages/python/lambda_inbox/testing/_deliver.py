@@ -14,8 +14,8 @@ from ._events import Event, LambdaContext
 
 Function = Callable[[Any, Any], Any]
 
-# The inbox on Redis names these outcomes after their metrics.
-OUTCOMES = {"duplicates": "duplicate", "boundary_violations": "failed"}
+# The inbox on Redis names this outcome after its metric.
+OUTCOMES = {"duplicates": "duplicate"}
 
 FAULTS = {"failed", "poison", "mismatch", "parked"}
 

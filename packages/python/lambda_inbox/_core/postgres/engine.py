@@ -38,7 +38,8 @@ class Engine:
             await invocation.context.check_database(lambda: insist(invocation, "SELECT CAST(current_database() AS text)"))
         if is_whole or any(message.key for message in messages):
             await invocation.form.prepare(invocation)
-        are_probably_new = streak is not None and streak.continues(messages)
+        are_probably_new = streak is not None and streak.begin_batch(messages)
+        # Only SQS takes single messages back.
         if is_whole:
             return await self._answer_whole(messages)
 
@@ -50,7 +51,7 @@ class Engine:
             await streak.check_for_outage(invocation, messages)
         judged = await self._report(messages)
         if streak:
-            streak.note_batch(messages)
+            streak.end_batch(messages)
         return await respond(invocation, judged)
 
     async def _answer_whole(self, messages: list[Message]) -> dict[str, Any]:
@@ -70,6 +71,7 @@ class Engine:
         await starts.close(messages)
         await self._report(messages)
         _check_whole(self._invocation.consumer, messages)
+        # From here on, an outage must not end the process before it has acknowledged them.
         self._invocation.answers_for = messages
         if are_due:
             await self._run_due(parking)

@@ -18,8 +18,8 @@ class Streak:
     # By the wall clock, which goes on while the environment is frozen.
     _last_ended = float("-inf")
 
-    def continues(self, messages: list[Message]) -> bool:
-        """Whether this batch is probably as new as the last. It ends the streak, until `note_batch`."""
+    def begin_batch(self, messages: list[Message]) -> bool:
+        """Returns whether it is probably as new as the last. The streak is broken until `end_batch`."""
         is_recent, self._last_ended = time.time() - self._last_ended < PAUSE_MAX, float("-inf")
         # In a group, a claim that gets no answer would hold up all messages behind it.
         return is_recent and all(not it.item and it.group is None and it.state.can_run and it.receives == 1 for it in messages)
@@ -30,7 +30,7 @@ class Streak:
         if not has_answered and any(it.state.attempt and it.state.attempt.claim_error for it in messages):
             await insist(invocation, "SELECT 'up'")
 
-    def note_batch(self, messages: list[Message]) -> None:
+    def end_batch(self, messages: list[Message]) -> None:
         states = (it.state for it in messages)
         if messages and all(it.is_done and it.attempt and it.attempt.has_tried_to_commit and it.error is None for it in states):
             self._last_ended = time.time()

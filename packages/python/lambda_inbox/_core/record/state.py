@@ -30,7 +30,7 @@ class Mismatch(Exception):
 
 
 class Attempt:
-    """What a worker returns. Only that worker writes it."""
+    """What a worker returns. Only that worker's form writes it."""
 
     # Why the database refused the claim.
     claim_error: Exception | None = None
