@@ -46,10 +46,11 @@ class Migrate(unittest.TestCase):
         by_hand = "CREATE SCHEMA lambda_inbox;" + "".join(file.read_text() for file in FILES[:4])
         for version, sql in [(0, ""), (4, by_hand), *((dump.stem.split("-")[0], dump.read_text()) for dump in dumps)]:
             shapes = set()
+            first = f"were up to date: version {LATEST}." if int(version) == LATEST else f"went from version {version} to {LATEST}."
             for way, next_way in zip(WAYS, [*WAYS[1:], WAYS[0]]):
                 with self.subTest(way, version=version):
                     database = self.database(sql)
-                    self.says(migrate(way, database.url), f"went from version {version} to {LATEST}.")
+                    self.says(migrate(way, database.url), first)
                     shapes.add(tuple(database.one(SHAPE)))
                     self.says(migrate(next_way, database.url), f"were up to date: version {LATEST}.")
             self.assertEqual(len(shapes), 1)
