@@ -5,8 +5,8 @@ import sys
 import unittest
 
 import psycopg
-from postgres.test_create_inbox_clients import NODE, PYTHON
 from support import MODULES, TESTS, conformance, events, record
+from support.clients import NODE, PYTHON
 from support.create_inbox import SideBySide, for_each, message
 from support.wire import Wire
 from tools import test_examples

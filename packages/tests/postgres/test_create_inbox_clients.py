@@ -5,21 +5,9 @@ import time
 
 import psycopg
 from support import SERVER, emulator
+from support.clients import EACH_CLIENT
 from support.create_inbox import SideBySide, for_each, message
 
-NODE = ["pg", "postgres", "drizzle on pg", "drizzle on postgres", "prisma", "kysely", "knex", "typeorm", "sequelize", "own"]
-PYTHON = [
-    "psycopg",
-    "psycopg by a function",
-    "async psycopg",
-    "asyncpg",
-    "sqlalchemy on psycopg",
-    "sqlalchemy on psycopg2",
-    "async sqlalchemy on asyncpg",
-    "async sqlalchemy on psycopg",
-    "django",
-    "own",
-]
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
 UNFENCED = {
     "node": ["postgres", "drizzle on postgres", "prisma", "kysely", "own"],
@@ -48,7 +36,7 @@ def has_tasks(function):
 
 
 class EachClient(SideBySide):
-    clients = (*(("node", client) for client in NODE), *(("python", client) for client in PYTHON))
+    clients = EACH_CLIENT
 
     def fails_alone(self, function, does):
         """The message fails first in a batch, between others, and last. Returns what the log says of the one between others."""

@@ -1,0 +1,20 @@
+"""The clients that createInbox takes, by their names in node/short-clients.js and python/short_clients.py."""
+
+NODE = ["pg", "postgres", "drizzle on pg", "drizzle on postgres", "prisma", "kysely", "knex", "typeorm", "sequelize", "pg-promise", "own"]
+PYTHON = [
+    "psycopg",
+    "psycopg by a function",
+    "async psycopg",
+    "asyncpg",
+    "psycopg2",
+    "psycopg2 by a function",
+    "sqlalchemy on psycopg",
+    "sqlalchemy on psycopg2",
+    "async sqlalchemy on asyncpg",
+    "async sqlalchemy on psycopg",
+    "sqlalchemy 1.4",
+    "sqlmodel",
+    "django",
+    "own",
+]
+EACH_CLIENT = (*(("node", client) for client in NODE), *(("python", client) for client in PYTHON))
