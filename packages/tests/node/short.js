@@ -25,7 +25,25 @@ function whenWoken(work) {
   return done;
 }
 
-function handlerFor(inbox, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
+const wakeAll = () => Promise.all(sleepers.splice(0).map((wake) => wake()));
+
+/** Writes an effect whose id is a parameter, and not a part of the SQL. */
+function writeBound(name, db, tx, id) {
+  const text = 'INSERT INTO effect VALUES ($1)';
+  if (name.startsWith('drizzle')) return tx.execute(require('drizzle-orm').sql`INSERT INTO effect VALUES (${id})`);
+  const ways = {
+    postgres: () => tx.unsafe(text, [id]),
+    prisma: () => tx.$executeRawUnsafe(text, id),
+    kysely: () => tx.insertInto('effect').values({ id }).execute(),
+    knex: () => tx('effect').insert({ id }),
+    sequelize: () => db.query(text, { bind: [id], transaction: tx }),
+    // This adapter takes no parameters.
+    own: () => tx.query(text.replace('$1', `'${id}'`)),
+  };
+  return ways[name]?.() ?? tx.query(text, [id]);
+}
+
+function handlerFor(inbox, name, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
   return async (message, tx) => {
     const write = async (on = tx, id = message.id) => run(on, `INSERT INTO effect VALUES ('${id}')`);
     const sql = async (text) => run(tx, text);
@@ -51,7 +69,14 @@ function handlerFor(inbox, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }
       hangs: () => whenWoken(late),
       'hangs in a query': () => sql('SELECT pg_sleep(60)').catch(ignore).then(() => whenWoken(late)),
       'leaves a sibling': () => Promise.all([whenWoken(late), fail()]),
-      wakes: () => Promise.all(sleepers.splice(0).map((wake) => wake())),
+      'leaves a writer': () => void whenWoken(late),
+      'leaves a writer and fails': () => acts['leaves a sibling'](),
+      wakes: wakeAll,
+      runs: async () => {
+        for (const text of message.body.sql) await sql(text);
+      },
+      'publishes and runs': () => acts.publishes().then(acts.runs),
+      'writes a value': () => writeBound(name, db, tx, message.body.value),
       'breaks a deferred constraint': () => sql('INSERT INTO deferred VALUES (1), (1)'),
       'takes long': () => sleep(5500),
       publishes: () => inbox.publish(tx, message.body.to, message.body.text),
@@ -99,8 +124,19 @@ const unsafe = {
   'a url': (url) => ({ db: url }),
 };
 
-async function create({ client: name, url, pool, consumer, form, options: { schema, logger, sqs, ...options } }) {
-  const client = await (clients[name] ?? unsafe[name])(url, pool);
+/** A pool with the settings of `lambda-inbox/connect`. */
+function connect(url) {
+  process.env.DATABASE_URL = url;
+  return { db: new (require('pg').Pool)(require('lambda-inbox/connect').databaseConfig()), run: (on, sql) => on.query(sql) };
+}
+
+/** What the rest of a program does between invocations. A test sends its name in place of an event. */
+const chores = {
+  wake: wakeAll,
+  'fill the pool': ({ db, run }, size) => Promise.allSettled(Array.from({ length: size }, async () => run(db, 'SELECT pg_sleep(0.1)'))),
+};
+
+async function create({ client: name, consumer, form, options: { schema, logger, sqs, ...options } }, client) {
   if (schema) {
     const { z } = require('zod');
     options.schema = z.object({ amount: z.number(), currency: z.enum(['EUR']), does: z.string().optional() });
@@ -112,7 +148,7 @@ async function create({ client: name, url, pool, consumer, form, options: { sche
   }
   if (form === 'released') return released(consumer, client, options);
   const inbox = createInbox(consumer, client.db, options);
-  const handle = handlerFor(inbox, client);
+  const handle = handlerFor(inbox, name, client);
   if (form === 'short') return inbox.handler(handle);
   return inbox.bulkHandler(async (messages, tx) => {
     print({ set: messages.map(({ body }) => body.n) });
@@ -122,13 +158,17 @@ async function create({ client: name, url, pool, consumer, form, options: { sche
 
 async function main() {
   const functions = {};
+  const opened = {};
   for await (const line of createInterface({ input: process.stdin })) {
     const { setup, event, seconds } = JSON.parse(line);
     try {
-      const handler = (functions[JSON.stringify(setup)] ??= await create(setup));
+      const name = JSON.stringify(setup);
+      const client = (opened[name] ??= await { connect, ...unsafe, ...clients }[setup.client](setup.url, setup.pool));
+      const handler = (functions[name] ??= await create(setup, client));
+      if (event?.chore) await chores[event.chore](client, setup.pool);
       const ends = Date.now() + 1000 * seconds;
       const context = { awsRequestId: 'request-1', getRemainingTimeInMillis: () => ends - Date.now() };
-      print({ answer: event ? await handler(event, context) : {} });
+      print({ answer: event && !event.chore ? await handler(event, context) : {} });
     } catch (error) {
       print({ answer: { error: `${error}` } });
     }

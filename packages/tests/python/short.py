@@ -2,6 +2,7 @@
 takes it. The field `does` of a message's body says what its handler does."""
 
 import asyncio
+import contextvars
 import dataclasses
 import inspect
 import json
@@ -9,6 +10,7 @@ import logging
 import os
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from typing import Literal
 
@@ -16,9 +18,12 @@ import lambda_inbox
 import psycopg
 from lambda_inbox import BulkError, Permanent, create_inbox, exactly_once
 from short_clients import CLIENTS
+from short_pools import CONNECTS, fill, note_pool
 
 # Each pair lets a task go on that an earlier handler has left behind.
 sleepers = []
+# Each lets a thread or a task write through the `tx` of a handler that has ended.
+writers = []
 
 
 def show(**line):
@@ -29,6 +34,17 @@ async def result(value):
     return await value if inspect.isawaitable(value) else value
 
 
+def at_once(coroutine):
+    with suppress(StopIteration):
+        coroutine.send(None)
+
+
+async def wake_writers():
+    while writers:
+        with suppress(Exception):
+            await result(writers.pop()())
+
+
 class Handler:
     """Each method is one thing that a handler does after its write. With a synchronous client none of them really waits."""
 
@@ -36,6 +52,8 @@ class Handler:
         self.inbox, self.client, self.url, self.message, self.tx = inbox, client, url, message, tx
 
     async def handle(self):
+        if self.client.is_async:
+            self.client.loop = asyncio.get_running_loop()
         body = self.message.body
         does = body.get("does") if isinstance(body, dict) else body.does
         if does == "writes through db":
@@ -72,7 +90,36 @@ class Handler:
             await woken.wait()
         await self.write("late")
 
+    async def leaves_a_writer(self):
+        if self.client.is_async:
+            # The inbox waits for a handler's tasks. So this one starts later, as a timer's would.
+            context = contextvars.copy_context()
+            writers.append(lambda: asyncio.wait([context.run(asyncio.ensure_future, self.write("late"))], timeout=1))
+            return
+        thread = ThreadPoolExecutor(1)
+        thread.submit(int).result()
+        writers.append(lambda: thread.submit(self.client.write, self.tx, "late").result(1))
+        if hasattr(self.tx, "cursor"):
+            cursor = self.tx.cursor()
+            writers.append(lambda: thread.submit(cursor.execute, "INSERT INTO effect VALUES ('late, by a cursor')").result(1))
+
+    async def leaves_a_writer_and_fails(self):
+        await self.leaves_a_writer()
+        await self.fails()
+
+    async def runs(self):
+        for text in self.message.body["sql"]:
+            await self.sql(text)
+
+    async def publishes_and_runs(self):
+        await self.publishes()
+        await self.runs()
+
+    async def writes_a_value(self):
+        await self.write(self.message.body["value"])
+
     async def wakes(self):
+        await wake_writers()
         while sleepers:
             woken, task = sleepers.pop()
             woken.set()
@@ -229,8 +276,7 @@ def short(consumer, client, url, options, is_bulk):
             await Handler(inbox, client, url, message, tx).handle()
 
     def handle_at_once(given, tx):
-        with suppress(StopIteration):
-            handle(given, tx).send(None)
+        at_once(handle(given, tx))
 
     return (inbox.bulk_handler if is_bulk else inbox.handler)(handle if client.is_async else handle_at_once)
 
@@ -253,8 +299,8 @@ class Printer(logging.Handler):
         show(own=fields | {"level": record.levelname.lower().removesuffix("ing"), "message": record.getMessage()})
 
 
-def create(client, url, pool, consumer, form, options):
-    """The options are written as for Node."""
+def create(client, url, pool, consumer, form, options, copy=None):
+    """Returns the function and its client. The options are written as for Node. `copy` only tells equal setups apart."""
     options = {"".join(f"_{it.lower()}" if it.isupper() else it for it in name): value for name, value in options.items()}
     if isinstance(options.get("key"), dict):
         options["key"] = lambda_inbox.JsonPointer(options["key"]["pointer"], scope_at=options["key"]["scopeAt"])
@@ -270,7 +316,18 @@ def create(client, url, pool, consumer, form, options):
         options["logger"] = logging.getLogger("own")
         options["logger"].setLevel(logging.DEBUG)
         options["logger"].handlers, options["logger"].propagate = [Printer()], False
-    return released(consumer, url, options) if form == "released" else short(consumer, CLIENTS[client](url, pool), url, options, form == "bulk")
+    if form == "released":
+        return released(consumer, url, options), None
+    opened = (CONNECTS | CLIENTS)[client](url, pool)
+    if client == "asyncpg":
+        note_pool(opened)
+    return short(consumer, opened, url, options, form == "bulk"), opened
+
+
+def do_chore(name, client, size):
+    """What the rest of a program does between invocations. A test sends its name in place of an event."""
+    chore = {"wake": wake_writers, "fill the pool": lambda: fill(client, size)}[name]
+    (client.loop.run_until_complete if client.is_async else at_once)(chore())
 
 
 class Context:
@@ -291,6 +348,9 @@ for line in sys.stdin:
     try:
         if name not in functions:
             functions[name] = create(**delivery["setup"])
-        show(answer=functions[name](delivery["event"], Context(delivery["seconds"])) if delivery["event"] else {})
+        (function, client), event = functions[name], delivery["event"]
+        if chore := isinstance(event, dict) and event.get("chore"):
+            do_chore(chore, client, delivery["setup"]["pool"])
+        show(answer=function(event, Context(delivery["seconds"])) if event and not chore else {})
     except Exception as error:  # noqa: BLE001 - Lambda reports any error
         show(answer={"error": f"{type(error).__name__}: {error}"})

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import socket
 import subprocess
@@ -40,11 +41,11 @@ def find_program(*names):
 class Database:
     """A database of its own, with the inbox and one account. The inbox is new, or migrated from a dump."""
 
-    def __init__(self, dump=None, encoding=None):
-        self.name = f"packages_{uuid.uuid4().hex}"
-        with psycopg.connect(SERVER, autocommit=True) as server:
+    def __init__(self, dump=None, encoding=None, server_url=SERVER):
+        self.name, self.server_url = f"packages_{uuid.uuid4().hex}", server_url
+        with psycopg.connect(server_url, autocommit=True) as server:
             server.execute(f"CREATE DATABASE {self.name}" + (f" ENCODING {encoding} LOCALE 'C' TEMPLATE template0" if encoding else ""))
-        self.url = urlsplit(SERVER)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
+        self.url = urlsplit(server_url)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
         self.connection = psycopg.connect(self.url, autocommit=True)
         self.connection.execute(dump.read_text() + "RESET ALL" if dump else "CREATE SCHEMA lambda_inbox")
         version = self.one("SELECT max(version) FROM lambda_inbox.migration") if dump else 0
@@ -58,7 +59,7 @@ class Database:
 
     def drop(self):
         self.connection.close()
-        with psycopg.connect(SERVER, autocommit=True) as server:
+        with psycopg.connect(self.server_url, autocommit=True) as server:
             server.execute(f"DROP DATABASE {self.name} WITH (FORCE)")
 
 
@@ -139,7 +140,7 @@ def sqs_cases(language):
 
 
 class PgBouncer:
-    """A pooler in transaction mode, with fewer connections to the server than clients may open."""
+    """A pooler in transaction mode, with fewer connections to the server than clients may open. It tracks no prepared statements."""
 
     def __init__(self, database):
         program = find_program("pgbouncer")
@@ -149,6 +150,8 @@ class PgBouncer:
         server = urlsplit(database.url)
         self.folder = pathlib.Path(tempfile.mkdtemp())
         password = f" password={server.password}" if server.password else ""
+        version = re.search(r"(\d+)\.(\d+)", subprocess.check_output([program, "--version"], text=True))
+        tracking = "max_prepared_statements = 0" if tuple(map(int, version.groups())) >= (1, 21) else ""
         (self.folder / "users").write_text(f'"{server.username}" ""\n')
         (self.folder / "pgbouncer.ini").write_text(
             f"""
@@ -162,6 +165,7 @@ class PgBouncer:
             auth_file = {self.folder}/users
             pool_mode = transaction
             default_pool_size = 3
+            {tracking}
             """
         )
         user = []

@@ -1,0 +1,32 @@
+"""Which client lacks which row of the suite, and why. A client is named by its language and its name in support/clients.py."""
+
+# The inbox cannot close these clients' connections. On Lambda it may end the process instead, and the next process must work.
+UNREACHABLE = ["node prisma", "node kysely", "node own", "python own"]
+
+GAPS = {
+    "reader": {},
+    "silence": {},
+    "aborted transaction": {},
+    "conflict": {},
+    "isolation level": {},
+    "standby": {},
+    "cancelled wait": dict.fromkeys(UNREACHABLE, "the client does not show the server's warning"),
+    "pooler": {},
+    "RDS Proxy": {},
+    "trigger": {},
+    "late write": {"python django": "Django gives each thread a connection of its own, which the inbox never sees"},
+    "values in the log": {},
+    "round trips": dict.fromkeys(UNREACHABLE, "the client sends BEGIN and COMMIT itself"),
+}
+
+# What pins a session of RDS Proxy, and is sent by the user's client also without the inbox. Each is a pattern for a whole query.
+OWN_PINS = {
+    # On each new connection.
+    "node sequelize": r"(SET (standard_conforming_strings|client_min_messages|TIME ZONE)[^;]*;\s*)+",
+    # Whenever its pool gets a connection back.
+    "python asyncpg": r"SELECT pg_advisory_unlock_all\(\);\sCLOSE ALL;\sUNLISTEN \*;\sRESET ALL;",
+    # After a rollback, if psycopg has prepared a statement of the handler.
+    "python sqlalchemy on psycopg": "DEALLOCATE ALL",
+    "python async sqlalchemy on psycopg": "DEALLOCATE ALL",
+    "python sqlmodel": "DEALLOCATE ALL",
+}
