@@ -1,5 +1,6 @@
 //! Runs the cases of `tests/conformance`, which Node and Python run too.
 
+mod errors;
 mod observe;
 mod stored;
 mod time;
