@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 18.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 19.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. The files in migrations/ explain each
 -- column and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -309,16 +309,22 @@ END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.failed_before(consumer text, ids uuid[])
  RETURNS TABLE(id uuid, failures integer, is_parked boolean)
- LANGUAGE sql
+ LANGUAGE plpgsql
  STABLE
  SET enable_seqscan TO 'off'
  SET enable_sort TO 'off'
  SET jit TO 'off'
 AS $function$
-    SELECT p.id, p.failures, p.status <> 'failing' FROM "lambda_inbox".inbox_parked AS p WHERE p.id = ANY ($2)
-    UNION ALL
-    SELECT NULL, 0, true FROM "lambda_inbox".waiting_in($1, -9223372036854775808, 9223372036854775807, 1)
-$function$;
+BEGIN
+    IF current_setting('synchronous_standby_names') <> '' THEN
+        PERFORM "lambda_inbox".flush(), set_config('inbox.has_flushed', 'yes', true)
+        FROM "lambda_inbox".inbox_parked AS p WHERE p.id = ANY ($2) AND p.status <> 'failing' LIMIT 1;
+    END IF;
+    RETURN QUERY
+        SELECT p.id, p.failures, p.status <> 'failing' FROM "lambda_inbox".inbox_parked AS p WHERE p.id = ANY ($2)
+        UNION ALL
+        SELECT NULL, 0, true FROM "lambda_inbox".waiting_in($1, -9223372036854775808, 9223372036854775807, 1);
+END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.find_unsent(destination text, after text DEFAULT NULL::text)
  RETURNS text
@@ -399,8 +405,10 @@ DECLARE
     has_flushed boolean := coalesce(current_setting('inbox.has_flushed', true) = 'yes', false);
     needs_flush boolean;
 BEGIN
-    -- The flush for an earlier key has given the transaction an id, too.
-    IF pg_current_xact_id_if_assigned() IS NOT NULL AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes') THEN
+    -- The flush for an earlier key has given the transaction an id, too. Only the trigger sets inbox.has_rows, and it may be off.
+    IF pg_current_xact_id_if_assigned() IS NOT NULL
+        AND (NOT has_flushed OR current_setting('inbox.has_rows', true) = 'yes' OR current_setting('inbox.claimed', true) <> '')
+    THEN
         RAISE EXCEPTION USING ERRCODE = 'active_sql_transaction',
             MESSAGE = 'has_committed() was asked in a transaction that is still open, and cannot know whether it will '
                 'commit: ask outside of it. If there should be none, a COMMIT is missing';
@@ -410,7 +418,8 @@ BEGIN
     THEN
         RETURN false;
     END IF;
-    SELECT octet_length(i.fingerprint) % 32 = 2 INTO needs_flush FROM "lambda_inbox".inbox AS i
+    SELECT octet_length(i.fingerprint) % 32 = 2 OR current_setting('synchronous_standby_names') <> ''
+    INTO needs_flush FROM "lambda_inbox".inbox AS i
     WHERE i.message_id = "lambda_inbox".stored_id(has_committed.message_id)
         AND i.source = has_committed.source
         -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
@@ -686,19 +695,24 @@ CREATE OR REPLACE FUNCTION lambda_inbox.look_up_set(consumer text, messages json
  SET jit TO 'off'
 AS $function$
 #variable_conflict use_column
+DECLARE
+    letters text;
 BEGIN
     -- It fails if the transaction has written, and so could see keys that have not committed.
     PERFORM "lambda_inbox".has_committed($1, '', 'sqs');
-    RETURN (
-        SELECT string_agg(coalesce((
-            -- A key that may still need a flush has a byte more, and so goes to look_up().
-            SELECT CASE WHEN i.fingerprint = m.fingerprint THEN 'd'
-                ELSE left("lambda_inbox".look_up($1, m.message_id, m.source, m.fingerprint), 1) END
-            FROM "lambda_inbox".inbox AS i
-            -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
-            WHERE i.message_id = m.message_id AND i.source = m.source AND i.consumer = (SELECT $1)
-        ), 'n'), '' ORDER BY m.place)
-        FROM "lambda_inbox".members_of(messages) AS m);
+    SELECT string_agg(coalesce((
+        -- A key that is marked for one flush has a byte more, and so goes to look_up().
+        SELECT CASE WHEN i.fingerprint = m.fingerprint THEN 'd'
+            ELSE left("lambda_inbox".look_up($1, m.message_id, m.source, m.fingerprint), 1) END
+        FROM "lambda_inbox".inbox AS i
+        -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
+        WHERE i.message_id = m.message_id AND i.source = m.source AND i.consumer = (SELECT $1)
+    ), 'n'), '' ORDER BY m.place)
+    INTO letters FROM "lambda_inbox".members_of(messages) AS m;
+    IF current_setting('synchronous_standby_names') <> '' AND strpos(letters, 'd') > 0 THEN
+        PERFORM "lambda_inbox".flush(), set_config('inbox.has_flushed', 'yes', true);
+    END IF;
+    RETURN letters;
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.may_prune_now(consumers text[], max_rows integer)

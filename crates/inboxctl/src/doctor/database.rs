@@ -260,7 +260,10 @@ fn open(transaction: &OpenTransaction) -> Option<Finding> {
             state.unwrap_or_default()
         ),
         why: "As long as it is open, the server cannot clean up deleted rows. Tables grow, and claims get slower.".to_owned(),
-        fix: format!("SELECT pg_terminate_backend({pid});   -- ends it, and undoes what it has not committed"),
+        fix: format!(
+            "SELECT pg_terminate_backend({pid});   -- ends it, and undoes what it has not committed\n\
+             -- If its wait_event in pg_stat_activity is SyncRep, bring the standby back instead."
+        ),
     })
 }
 

@@ -71,8 +71,8 @@ fn stalled(database: &DatabaseFacts) -> Finding {
         seen: "A COMMIT has waited for a synchronous standby for more than two seconds.".to_owned(),
         why: "No message is acknowledged before the standby has it. Messages come back, and use up their receives.".to_owned(),
         fix: "SELECT application_name, state, sync_state, flush_lag FROM pg_stat_replication;   -- which standbys are there\n\
-              -- Pause the consumer, and bring the standby back. Do not end the sessions that wait:\n\
-              -- their work would then count as committed, and a failover would lose it."
+              -- Pause the consumer, and bring the standby back. Do not cancel or end the sessions that wait:\n\
+              -- that undoes nothing, and shows others work that a failover would lose."
             .to_owned(),
     }
 }

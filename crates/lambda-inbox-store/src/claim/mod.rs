@@ -38,8 +38,8 @@ pub enum RowClaim {
     Existing {
         /// That row's fingerprint, if it does not agree with this message's: the same key was used for another body.
         other_body: Option<StoredFingerprint>,
-        /// Whether it may have committed without a flush. If the claim has won other rows, it is then known to be on disk
-        /// only once these are.
+        /// Whether it may have committed without a flush, or without a synchronous standby. If the claim has won other rows,
+        /// it is then known to be durable only once these are.
         needs_flush: bool,
     },
     /// Another delivery's row appeared and disappeared while we looked. The record is busy, as if we had waited in vain.

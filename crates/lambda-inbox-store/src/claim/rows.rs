@@ -29,10 +29,17 @@ pub(super) fn sorted<'a>(
     sorted.into_iter().map(|(.., index)| index).collect()
 }
 
-pub(super) fn existing(entry: &Entry, stored: Vec<u8>) -> RowClaim {
-    let stored = StoredFingerprint(stored);
+/// A row that was there before.
+#[derive(Clone)]
+pub(super) struct StoredRow {
+    fingerprint: StoredFingerprint,
+    has_standbys: bool,
+}
+
+pub(super) fn existing(entry: &Entry, row: StoredRow) -> RowClaim {
+    let stored = row.fingerprint;
     RowClaim::Existing {
-        needs_flush: stored.needs_flush(),
+        needs_flush: row.has_standbys || stored.needs_flush(),
         other_body: (!entry.fingerprint.agrees_with(&stored)).then_some(stored),
     }
 }
@@ -99,8 +106,8 @@ pub(super) struct Part {
 
 enum Found {
     AllWon,
-    /// `None` for a won row, the stored fingerprint for one that was there before.
-    ByKey(HashMap<(String, String), Option<Vec<u8>>>),
+    /// `None` for a won row.
+    ByKey(HashMap<(String, String), Option<StoredRow>>),
 }
 
 impl Part {
@@ -123,7 +130,7 @@ impl Part {
             match row.try_get::<Option<String>, _>("source")? {
                 Some(source) => {
                     let key = (source, row.try_get("message_id")?);
-                    by_key.insert(key, fingerprint(row)?);
+                    by_key.insert(key, stored_row(row)?);
                 }
                 None if transaction_id.is_some() => {
                     return Ok(Self {
@@ -158,11 +165,15 @@ impl Part {
     }
 }
 
-/// The fingerprint of a row that was there before.
-pub(super) fn fingerprint(row: &PgRow) -> Result<Option<Vec<u8>>, sqlx::Error> {
-    let text: Option<String> = row.try_get("fingerprint")?;
-    text.map(|text| hex::decode(text).map_err(|error| sqlx::Error::Decode(Box::new(error))))
-        .transpose()
+pub(super) fn stored_row(row: &PgRow) -> Result<Option<StoredRow>, sqlx::Error> {
+    let Some(text) = row.try_get::<Option<&str>, _>("fingerprint")? else {
+        return Ok(None);
+    };
+    let bytes = hex::decode(text).map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+    Ok(Some(StoredRow {
+        fingerprint: StoredFingerprint(bytes),
+        has_standbys: row.try_get("has_standbys")?,
+    }))
 }
 
 /// Parses the id as a number, so that it is safe in the text of a statement.

@@ -1,9 +1,9 @@
-//! Reads keys that have committed. A row that is marked for one flush may be visible without being on disk, so a verdict may
-//! rest on it only after a flush. Read and flush are in one transaction: a crash or a failover between the two then cannot go
-//! unnoticed, also behind a pooler.
+//! Reads keys that have committed. A row that is marked for one flush may be visible without being on disk, and any row without
+//! being on a synchronous standby. A verdict may rest on such a row only after a flush. Read and flush are in one transaction: a
+//! crash or a failover between the two then cannot go unnoticed, also behind a pooler.
 
 use super::begin::{Limits, SLOW_CLAIM, Transaction};
-use super::rows::{Columns, existing, fingerprint};
+use super::rows::{Columns, existing, stored_row};
 use super::{Failure, RowClaim};
 use crate::connection::{Connection, has_mark};
 use crate::error::{Stage, StoreError};
@@ -66,7 +66,8 @@ impl Connection {
 impl Transaction {
     /// Reads the rows of `entries` and ends the transaction, which must have won no row. The rows are on disk then.
     ///
-    /// One round trip. It takes another if a row needs a flush although our own rows need none, as while the setting changes.
+    /// One round trip. It takes another if a row needs a flush although our own rows need none: while the setting changes,
+    /// or if the server has synchronous standbys.
     pub(super) async fn read_and_end(
         self,
         entries: &[Arc<Entry>],
@@ -115,7 +116,7 @@ impl Transaction {
 fn results(entries: &[Arc<Entry>], rows: &[PgRow]) -> sqlx::Result<Vec<RowClaim>> {
     let mut rows = rows.iter().filter(|row| has_mark(row, "fingerprint"));
     let result = |entry: &Arc<Entry>| {
-        let stored = fingerprint(rows.next().ok_or(sqlx::Error::RowNotFound)?)?;
+        let stored = stored_row(rows.next().ok_or(sqlx::Error::RowNotFound)?)?;
         Ok(stored.map_or(RowClaim::Busy, |stored| existing(entry, stored)))
     };
     entries.iter().map(result).collect()

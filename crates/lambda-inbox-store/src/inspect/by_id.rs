@@ -5,6 +5,7 @@ use crate::key::{Consumer, StoredFingerprint, stored_id};
 use crate::schema::{Layout, Schema};
 use crate::sql::execute;
 use crate::sql::literal::Arguments;
+use crate::sql::parts::HAS_STANDBYS;
 use crate::sql::statements::flush;
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
@@ -125,22 +126,23 @@ pub async fn booked(
 ) -> sqlx::Result<HashMap<String, StoredFingerprint>> {
     // One look-up for each whole key, and the name in a sub-select: otherwise the planner may read all keys of a new consumer.
     let sql = format!(
-        "SELECT id, fingerprint FROM unnest($1) AS id, unnest(ARRAY['sqs', 'outbox']) AS known, LATERAL (\
+        "SELECT id, fingerprint, {HAS_STANDBYS} FROM unnest($1) AS id, unnest(ARRAY['sqs', 'outbox']) AS known, LATERAL (\
            SELECT fingerprint FROM {}.inbox \
            WHERE message_id = id AND source = known AND consumer = (SELECT $2) LIMIT 1) AS found",
         schema.quoted()
     );
     let mut transaction = connection.begin().await?;
-    let rows: Vec<(String, Vec<u8>)> = sqlx::query_as(AssertSqlSafe(sql))
+    let rows: Vec<(String, Vec<u8>, bool)> = sqlx::query_as(AssertSqlSafe(sql))
         .bind(message_ids)
         .bind(consumer.as_str())
         .fetch_all(&mut *transaction)
         .await?;
+    let has_standbys = rows.iter().any(|(.., has_standbys)| *has_standbys);
     let rows = rows.into_iter();
     let found: HashMap<_, _> = rows
-        .map(|(id, fingerprint)| (id, StoredFingerprint(fingerprint)))
+        .map(|(id, fingerprint, _)| (id, StoredFingerprint(fingerprint)))
         .collect();
-    if found.values().any(StoredFingerprint::needs_flush) {
+    if has_standbys || found.values().any(StoredFingerprint::needs_flush) {
         execute(&mut transaction, &flush(schema)).await?;
     }
     transaction.commit().await?;

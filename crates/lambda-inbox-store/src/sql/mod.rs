@@ -1,7 +1,7 @@
 //! The SQL that we run for each message, and how we send any other.
 
 pub(crate) mod literal;
-mod parts;
+pub(crate) mod parts;
 pub(crate) mod sets;
 pub(crate) mod statements;
 pub(crate) mod template;

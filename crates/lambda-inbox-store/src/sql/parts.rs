@@ -6,6 +6,9 @@ use crate::schema::{Layout, Table};
 /// fails soon, with an error that names the lock, and does not use up the time of the others.
 pub(super) const HANDLER_LOCK_TIMEOUT: &str = "5s";
 
+/// Whether the server has synchronous standbys. Any visible row may then be on none of them: see `migrations/0019_standbys.sql`.
+pub(crate) const HAS_STANDBYS: &str = "current_setting('synchronous_standby_names') <> ''";
+
 /// The columns of the primary key. We name them, so that the server refuses a table that has lost it.
 pub(super) fn unique(layout: Layout) -> &'static str {
     match layout {

@@ -1,6 +1,6 @@
 //! The statements that claim a whole set, with or without the user's statement behind them.
 
-use super::parts::{HANDLER_LOCK_TIMEOUT, this_row, time, unique};
+use super::parts::{HANDLER_LOCK_TIMEOUT, HAS_STANDBYS, this_row, time, unique};
 use super::template::{PreparedStatement, Template, numbered};
 use crate::schema::{Profile, Table};
 
@@ -143,7 +143,7 @@ pub(super) fn claim_many(table: &Table, insert: Insert) -> PreparedStatement {
             "lambda_inbox_claim_many",
             format!(
                 "{claim}, lambda_inbox_answer AS MATERIALIZED ({}) \
-                 SELECT answer.source, answer.message_id, transaction_id, fingerprint \
+                 SELECT answer.source, answer.message_id, transaction_id, fingerprint, {HAS_STANDBYS} AS has_standbys \
                  FROM lambda_inbox_unbounded LEFT JOIN lambda_inbox_answer AS answer ON true",
                 claimed(table)
             ),
@@ -196,7 +196,7 @@ fn claimed_unless_nothing_is_fresh(table: &Table) -> String {
            SELECT WHERE width_bucket(0::float8, 0, 1, (\
              (SELECT count > 0 FROM lambda_inbox_unbounded) AND (?7 IS NULL OR EXISTS (\
                SELECT FROM {WON} WHERE status = 'processed')))::int) > 0) \
-         SELECT answer.source, answer.message_id, transaction_id, fingerprint \
+         SELECT answer.source, answer.message_id, transaction_id, fingerprint, {HAS_STANDBYS} AS has_standbys \
          FROM lambda_inbox_some LEFT JOIN lambda_inbox_answer AS answer ON true",
         claimed(table)
     )

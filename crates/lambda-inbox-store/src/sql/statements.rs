@@ -1,7 +1,7 @@
 //! The statements of the hot path, built once for the configured table.
 
 use crate::schema::{Layout, Profile, Schema, Table, dollar_quote};
-use crate::sql::parts::{HANDLER_LOCK_TIMEOUT, this_row, time, unique};
+use crate::sql::parts::{HANDLER_LOCK_TIMEOUT, HAS_STANDBYS, this_row, time, unique};
 use crate::sql::sets::{Insert, claim_many};
 use crate::sql::template::{PreparedStatement, Template};
 
@@ -78,21 +78,26 @@ fn fingerprints(table: &Table) -> Template {
         ),
     };
     Template(format!(
-        "SELECT (SELECT encode(i.fingerprint, 'hex') FROM {inbox} AS i WHERE {this}) AS fingerprint \
+        "SELECT (SELECT encode(i.fingerprint, 'hex') FROM {inbox} AS i WHERE {this}) AS fingerprint, \
+           {HAS_STANDBYS} AS has_standbys \
          FROM unnest(?2::text[], ?3::text[], ?4::int8[]) WITH ORDINALITY AS asked (source, message_id, sent_at, position) \
          ORDER BY position"
     ))
 }
 
-/// Makes the transaction's COMMIT wait until all that has committed before is on disk. Tables before version 9 lack the
-/// function and do not need it: their trigger makes each claim wait for the disk.
+/// Makes the transaction's COMMIT wait until all that has committed before is on disk, and on the synchronous standbys. Tables
+/// before version 9 lack the function. Their trigger makes each claim wait for the disk, so there we write to the log only for standbys.
+/// That leaves `synchronous_commit` as it is, because RDS Proxy would pin each session that sends `set_config`.
 pub(crate) fn flush(schema: &Schema) -> String {
     let (function, quote) = (
         format!("{}.flush()", schema.quoted()),
         dollar_quote("flush"),
     );
     format!(
-        "DO {quote} BEGIN IF to_regprocedure('{function}') IS NOT NULL THEN PERFORM {function}; END IF; END {quote}"
+        "DO {quote} BEGIN IF to_regprocedure('{function}') IS NOT NULL THEN PERFORM {function}; \
+         ELSIF {HAS_STANDBYS} AND NOT pg_is_in_recovery() THEN \
+           PERFORM pg_logical_emit_message(true, 'inbox flush', ''); \
+         END IF; END {quote}"
     )
 }
 

@@ -84,6 +84,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
     ),
     (17, "blame", include_str!("../../migrations/0017_blame.sql")),
     (18, "sets", include_str!("../../migrations/0018_sets.sql")),
+    (
+        19,
+        "standbys",
+        include_str!("../../migrations/0019_standbys.sql"),
+    ),
 ];
 
 /// The version of the tables that this build makes.
@@ -97,7 +102,7 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
 
 /// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
 /// the latest definition of a function wins. A new migration that replaces a function belongs here.
-const REPEATED: &[i64] = &[3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18];
+const REPEATED: &[i64] = &[3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19];
 
 /// What [`migrate`](crate::migrate()) runs, as a script for `psql`. It is one transaction, and right for tables of any version.
 pub fn migration_script(schema: &Schema) -> String {

@@ -81,7 +81,8 @@ pub(super) async fn serve(client: TcpStream, shared: Arc<Shared>) {
 impl Link {
     async fn relay(&self, mut client: TcpStream) -> io::Result<()> {
         self.until_open().await?;
-        let mut server = TcpStream::connect(&self.shared.upstream).await?;
+        let (host, port) = &self.shared.upstream;
+        let mut server = TcpStream::connect((host.as_str(), port.load(Ordering::Relaxed))).await?;
         // Otherwise the kernel keeps small packets back for up to 40 ms, waiting for more.
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;

@@ -115,6 +115,12 @@ impl Proxy {
         }
     }
 
+    /// New connections go to this port, as after a change in DNS. Open ones stay. For this project's own tests, and not stable.
+    #[doc(hidden)]
+    pub fn lead_to(&self, port: u16) {
+        self.shared.upstream.1.store(port, Ordering::Relaxed);
+    }
+
     /// From now on bytes received at `t` leave at `t + one_way`, in each direction, so a round trip takes twice
     /// that longer. Chunks keep their order and do not wait for each other's delay. The error is some tens of
     /// microseconds, more if processors are short.

@@ -1,7 +1,7 @@
 //! What the test sets and reads, and what the proxy's connections obey and count.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -12,7 +12,7 @@ use super::rules::Rules;
 #[derive(Debug)]
 pub(super) struct Shared {
     /// The server's host and port.
-    pub(super) upstream: (String, u16),
+    pub(super) upstream: (String, AtomicU16),
     pub(super) round_trips: AtomicU64,
     pub(super) connections: AtomicU64,
     pub(super) refuse: AtomicBool,
@@ -33,7 +33,7 @@ pub(super) struct Faults {
 impl Shared {
     pub(super) fn new(host: String, port: u16) -> io::Result<Self> {
         Ok(Self {
-            upstream: (host, port),
+            upstream: (host, AtomicU16::new(port)),
             round_trips: AtomicU64::new(0),
             connections: AtomicU64::new(0),
             refuse: AtomicBool::new(false),

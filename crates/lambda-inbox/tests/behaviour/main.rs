@@ -61,6 +61,7 @@ mod standby;
 mod statement;
 mod stuck;
 mod support;
+mod synchronous_standby;
 mod time_ordered;
 mod unread;
 mod verdicts;
