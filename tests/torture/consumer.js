@@ -1,12 +1,13 @@
 'use strict';
 
 // The twin of consumer.rs for Node, with node-postgres. SETUP names the form of the handler and its connections.
+// With ORM, createInbox gets Drizzle or Knex.
 
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Permanent, createInbox, exactlyOnce } = require('lambda-inbox');
 const { Client, Pool } = require('pg');
 
-const { DATABASE_URL: connectionString, DEFECT, DEFECT_EVERY, NEXT_QUEUE, SERVICE, SETUP, WRITER } = process.env;
+const { DATABASE_URL: connectionString, DEFECT, DEFECT_EVERY, NEXT_QUEUE, ORM, SERVICE, SETUP, WRITER } = process.env;
 // exactlyOnce tells no key, so we take it from what the claim has noted in the transaction.
 const KEY = "coalesce($6, split_part(current_setting('inbox.claimed', true), ' ', 3), '')";
 const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key) VALUES ($1, $2, $3, $4, $5, ${KEY})`;
@@ -59,14 +60,27 @@ function newClient() {
   return { query: (sql) => client.query(sql), connect: async () => client };
 }
 
+/** The inbox's client, and how a handler's `tx` runs a query of node-postgres. */
+function clientOf(pool) {
+  if (!ORM) return [pool, (tx) => tx];
+  if (pool.options.max === 1) {
+    const knex = require('knex')({ client: 'pg', connection: connectionString, pool: { min: 0, max: 1 } });
+    return [knex, (tx) => ({ query: (text, values) => tx.raw(text.replace(/\$\d/g, '?'), values) })];
+  }
+  const { sql } = require('drizzle-orm');
+  const db = require('drizzle-orm/node-postgres').drizzle(pool);
+  return [db, (tx) => ({ query: (text, values = []) => tx.execute(sql(text.split(/\$\d/), ...values)) })];
+}
+
 function withInbox(pool) {
+  const [client, asPg] = clientOf(pool);
   // The torture's SQS sends no checksums.
   const sqs = NEXT_QUEUE && new (require('@aws-sdk/client-sqs').SQS)({ md5: false });
-  const inbox = createInbox(SERVICE, pool, { concurrency: pool.options.max, logger, sqs });
+  const inbox = createInbox(SERVICE, client, { concurrency: pool.options.max, logger, sqs });
   return inbox.handler(async (message, tx) => {
     const payment = paymentOf(message.text);
     if (NEXT_QUEUE) await inbox.publish(tx, NEXT_QUEUE, payment, { group: message.group });
-    await book(tx, payment, message.key.id, message.receiveCount);
+    await book(asPg(tx), payment, message.key.id, message.receiveCount);
   });
 }
 

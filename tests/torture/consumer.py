@@ -1,4 +1,7 @@
-"""The twin of consumer.rs for Python, with psycopg. SETUP names the form of the handler and its connections."""
+"""The twin of consumer.rs for Python, with psycopg. SETUP names the form of the handler and its connections.
+
+With ORM, create_inbox gets SQLAlchemy.
+"""
 
 import asyncio
 import json
@@ -15,7 +18,7 @@ from psycopg.pq import TransactionStatus
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 URL, SERVICE, SETUP, WRITER = (os.environ[name] for name in ("DATABASE_URL", "SERVICE", "SETUP", "WRITER"))
-NEXT_QUEUE = os.environ.get("NEXT_QUEUE")
+NEXT_QUEUE, ORM = os.environ.get("NEXT_QUEUE"), os.environ.get("ORM")
 DEFECT, DEFECT_EVERY = os.environ.get("DEFECT"), os.environ.get("DEFECT_EVERY")
 # exactly_once tells no key, so we take it from what the claim has noted in the transaction.
 KEY = "coalesce(%s, split_part(current_setting('inbox.claimed', true), ' ', 3), '')"
@@ -108,7 +111,10 @@ def with_inbox():
         payment = Payment(message.text, message.key.id, message.receive_count)
         if NEXT_QUEUE:
             inbox.publish(tx, NEXT_QUEUE, payment.body, group=message.group)
-        book(tx, payment)
+        if ORM:
+            tx.connection().exec_driver_sql(payment.insert, tuple(payment.row))
+        else:
+            book(tx, payment)
 
     async def handle_async(message, tx):
         payment = Payment(message.text, message.key.id, message.receive_count)
@@ -116,6 +122,13 @@ def with_inbox():
             await inbox.publish(tx, NEXT_QUEUE, payment.body, group=message.group)
         await book_async(tx, payment)
 
+    if ORM:
+        from sqlalchemy import create_engine
+        from sqlalchemy.orm import sessionmaker
+
+        engine = create_engine("postgresql+psycopg://" + URL.partition("://")[2])
+        inbox = create_inbox(SERVICE, sessionmaker(engine), **options)
+        return inbox.handler(handle)
     if SETUP.endswith("two"):
         inbox = create_inbox(SERVICE, AsyncConnectionPool(URL, min_size=0, max_size=2, open=False), concurrency=2, **options)
         return inbox.handler(handle_async)

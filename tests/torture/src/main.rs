@@ -3,6 +3,7 @@
 mod case;
 mod cuts;
 mod dynamodb;
+mod failover;
 mod faults;
 mod findings;
 mod lanes;
@@ -93,7 +94,7 @@ struct Options {
     /// The timeout of the functions in `time`
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u64).range(2..=30))]
     timeout_seconds: u64,
-    /// The rounds of `releases` [default: one for each kind of handler with each defect, and 1 in `short`]
+    /// The rounds of `releases` [default: one for each kind of handler with each defect, and 1 in `short`], or of `failover` [default: 3]
     #[arg(long, value_parser = value_parser!(u64).range(1..=10_000))]
     rounds: Option<u64>,
     /// How long the soak runs
@@ -126,6 +127,8 @@ enum Form {
     Time,
     /// A release that breaks every record and one that breaks one type of event, on the five other sources
     Releases,
+    /// A synchronous standby takes over, and the name of the writer leads to a reader for a while: 10,000 messages and three failovers
+    Failover,
 }
 
 impl Form {
@@ -136,6 +139,7 @@ impl Form {
                 self == Self::Dynamodb
             }
             _ if self == Self::Releases => false,
+            _ if self == Self::Failover => plant == Plant::Loss,
             Plant::Loss | Plant::Doubling | Plant::Disorder => self != Self::Time,
             Plant::Unsent | Plant::Leak => {
                 !matches!(self, Self::Redis | Self::Dynamodb | Self::Time)
@@ -160,7 +164,7 @@ async fn main() -> Result<()> {
         );
         options.form = Form::Sources;
     }
-    let has_all = matches!(options.form, Form::Redis | Form::Dynamodb);
+    let has_all = matches!(options.form, Form::Redis | Form::Dynamodb | Form::Failover);
     ensure!(
         !has_all || (options.only.is_empty() && options.without.is_empty()),
         "`{}` always has all of its faults: leave out --only and --without",
@@ -232,6 +236,20 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
         Form::Releases => run_releases(options, seed).await,
         Form::Redis => run_redis(options, seed).await,
         Form::Dynamodb => run_dynamodb(options, seed).await,
+        Form::Failover => {
+            let (messages, rounds) = (
+                options.messages.unwrap_or(10_000),
+                options.rounds.unwrap_or(3),
+            );
+            let run = failover::run(
+                seed,
+                options.language,
+                options.plant,
+                messages,
+                rounds.try_into()?,
+            );
+            Ok(Box::pin(run).await?.report().is_none())
+        }
         Form::Cuts => cuts().await,
         Form::Storm => storm(&[]).await,
         Form::Sources if options.source.is_empty() => storm(Source::ALL).await,

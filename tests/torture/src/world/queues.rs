@@ -27,6 +27,7 @@ pub(crate) struct Pair {
 
 pub(crate) struct Queues {
     pub(crate) pairs: BTreeMap<&'static str, Pair>,
+    pub(crate) receives_max: u32,
     pub(crate) history: Vec<(Key, Event)>,
     /// What the producer has sent, in order.
     pub(crate) sent: Vec<(Service, Payment)>,
@@ -40,7 +41,7 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    pub(crate) fn new(seed: u64) -> Result<Self> {
+    pub(crate) fn new(seed: u64, receives_max: u32) -> Result<Self> {
         let mut pairs = BTreeMap::new();
         for (index, service) in (1..).zip(SERVICES) {
             let config = QueueConfig::builder()
@@ -48,7 +49,7 @@ impl Queues {
                 .visibility_timeout(VISIBILITY)
                 .retention(RETENTION);
             let dead = config.clone().queue_name(format!("dead-{}", service.name));
-            let receives = (!service.is_fifo()).then_some(RECEIVES_MAX);
+            let receives = (!service.is_fifo()).then_some(receives_max);
             let live = config.queue_name(service.name).max_receive_count(receives);
             let pair = Pair {
                 live: Simulator::new(live.build()?, seed.wrapping_add(index)),
@@ -64,6 +65,7 @@ impl Queues {
         }
         Ok(Self {
             pairs,
+            receives_max,
             history: Vec::new(),
             sent: Vec::new(),
             times: Vec::new(),

@@ -1,7 +1,7 @@
 //! SQS's JSON protocol in front of the simulator: the five calls that the binaries make.
 
 use super::World;
-use super::queues::{Pair, RECEIVES_MAX, RETENTION, VISIBILITY, text};
+use super::queues::{Pair, RETENTION, VISIBILITY, text};
 use super::service::{Service, arn};
 use crate::faults::{Fault, Plant};
 use anyhow::{Context, Result, bail};
@@ -116,7 +116,8 @@ impl Call<'_> {
         });
         if !self.is_dead && !self.service.is_fifo() {
             let dead = arn(&format!("dead-{}", self.service.name));
-            let policy = json!({"deadLetterTargetArn": dead, "maxReceiveCount": RECEIVES_MAX});
+            let receives = self.world.queues().receives_max;
+            let policy = json!({"deadLetterTargetArn": dead, "maxReceiveCount": receives});
             all["RedrivePolicy"] = policy.to_string().into();
         }
         Ok(json!({"Attributes": all}))

@@ -1,7 +1,7 @@
 //! Starts what every run has.
 
 use super::language::Language;
-use super::queues::Queues;
+use super::queues::{Queues, RECEIVES_MAX};
 use super::shim::{self, Shim};
 use super::{Tasks, World, operator, program, sqs};
 use crate::faults::{Fault, Faults, Plant};
@@ -39,7 +39,7 @@ impl World {
         let options = cluster.options().application_name("observer");
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let world = Arc::new(Self {
-            queues: Mutex::new(Queues::new(faults.seed)?),
+            queues: Mutex::new(Queues::new(faults.seed, RECEIVES_MAX)?),
             faults,
             plant,
             language,
