@@ -8,14 +8,14 @@ export interface Adapter<Tx> {
   /** Runs a text of SQL in `tx`, or without `tx` outside of any transaction. Returns the rows, or what your client wraps around them. */
   query(sql: string, tx?: Tx): PromiseLike<unknown>;
   /**
-   * Closes the connection of a handler that takes too long and may still use `tx`. `work` rejects afterwards. Without this function,
-   * the pool lacks that connection until the handler ends.
+   * Closes the connection of a handler that takes too long and may still use `tx`, or one that cannot claim, as after a failover.
+   * `work` rejects afterwards. Without this function, the pool lacks a stopped handler's connection until that handler ends.
    */
   discard?(tx: Tx): unknown;
 }
 
 /** What `createInbox` takes. We name each client by its methods, so that you need only the types of your own. */
-export type Client = { totalCount: number; connect: Function } | { reserve: Function } | { $connect: Function } | { transaction: Function };
+export type Client = { totalCount: number; connect: Function } | { reserve: Function } | { $connect: Function } | { transaction: Function } | { tx: Function; $pool: unknown };
 
 /** The type that a client gives its transactions. If a method has several signatures, TypeScript infers from the last. */
 export type TransactionOf<Db> =
@@ -40,4 +40,5 @@ export type TransactionOf<Db> =
               : // Drizzle, Knex, or an adapter
                 Db extends { transaction(work: (tx: infer Tx) => any, options: any): any }
                 ? Tx
-                : never;
+                : // pg-promise
+ Db extends { $pool: unknown; tx(options: any, work: (tx: infer Tx) => any): any } ? Tx : never;

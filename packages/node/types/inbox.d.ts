@@ -46,7 +46,11 @@ export interface InboxOptions<Body = unknown> extends Options {
   json?: boolean;
   /** Sends what was published to topics at once. */
   sns?: SnsClient;
+  /** The level of each message's transaction. By default it is the client's, or the database's. */
+  isolationLevel?: IsolationLevel | Uppercase<IsolationLevel>;
 }
+
+type IsolationLevel = 'read committed' | 'repeatable read' | 'serializable';
 
 /** Names the messages of a bulk handler that have failed, each with its error. The others are rolled back, and run again without them. */
 export class BulkError extends Error {

@@ -34,6 +34,12 @@ module.exports = {
 
   postgres: (url, max) => ({ db: postgres(url, max), run: (on, sql) => on.unsafe(sql), nest: (tx, work) => tx.savepoint(work) }),
 
+  'pg-promise': (url, max) => ({
+    db: require('pg-promise')({ noWarnings: true })({ connectionString: url, max }),
+    run: (on, sql) => on.any(sql),
+    nest: (tx, work) => tx.tx(work),
+  }),
+
   'drizzle on pg': (url, max) => drizzle(require('drizzle-orm/node-postgres').drizzle(pool(url, max))),
 
   'drizzle on postgres': (url, max) => drizzle(require('drizzle-orm/postgres-js').drizzle(postgres(url, max))),
@@ -83,6 +89,7 @@ module.exports = {
   own(url, max) {
     const connections = listeningPool(url, max);
     const db = {
+      end: () => connections.end(),
       query: (sql, tx) => (tx ?? connections).query(sql),
       async transaction(work) {
         const client = await connections.connect();

@@ -8,23 +8,13 @@ const { EventEmitter, once } = require('node:events');
 const { connect, createServer } = require('node:net');
 const { test } = require('node:test');
 const { createInbox, exactlyOnce } = require('lambda-inbox');
-const { batchOf, deliver, lambdaContext, sqsEvent } = require('lambda-inbox/testing');
+const { deliver, lambdaContext } = require('lambda-inbox/testing');
 const { Client, Pool } = require('pg');
 const { book, outcomes, shop } = require('./forms');
+const { inboxOn, insert, open, orders } = require('./opened');
 const clients = require('./short-clients');
 
 const QUEUE = 'arn:aws:sqs:eu-central-1:123456789012:parcels';
-const inboxOn = (db) => createInbox('short', db, { logger: console });
-const orders = (...ids) => batchOf(...ids.map((id) => sqsEvent({ id })));
-const insert = (id) => `INSERT INTO booking VALUES ('${id}')`;
-
-/** The client is closed after the test. */
-async function open(t, name, max = 3) {
-  const client = await clients[name](shop.database.url, max);
-  const db = client.db.$client ?? client.db;
-  t.after(() => (db.$disconnect ?? db.destroy ?? db.end ?? db.close).call(db));
-  return client;
-}
 
 test('a list of queries that the handler returns is run', async (t) => {
   const { db } = await open(t, 'postgres');
@@ -294,8 +284,10 @@ test('a role that may not use the schema is named in the reason', async () => {
 
 test('the table is not asked about messages that never started', async (t) => {
   const asked = [];
-  const logger = { logQuery: (sql) => asked.push(sql.match(/look_up/g)?.length) };
-  const db = require('drizzle-orm/node-postgres').drizzle(shop.pool, { logger });
+  const { db } = clients.own(shop.database.url, 1);
+  const { query } = db;
+  t.after(db.end);
+  db.query = (sql, tx) => asked.push(sql.match(/look_up/g)?.length) && query(sql, tx);
   t.mock.timers.enable({ apis: ['Date'], now: Date.now() });
   // The second handler uses up the time.
   const handler = inboxOn(db).handler(({ body }) => t.mock.timers.tick(body.id === 'b' ? 29_000 : 0));

@@ -10,6 +10,7 @@ import { knex } from 'knex';
 import { Kysely, PostgresDialect } from 'kysely';
 import { BulkError, createInbox, Permanent, RetryAfter } from 'lambda-inbox';
 import { Pool } from 'pg';
+import pgPromise from 'pg-promise';
 import postgres from 'postgres';
 import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
@@ -92,6 +93,13 @@ export const withEachClient: SQSHandler[] = [
     // @ts-expect-error Knex has no such method.
     tx.insertInto('account');
   }),
+  createInbox('shop', pgPromise()(''), { schema, isolationLevel: 'serializable' }).handler(async ({ body }, tx) => {
+    await tx.none('INSERT INTO account VALUES (${id})', body);
+    // @ts-expect-error pg-promise has no such method.
+    tx.insertInto('account');
+  }),
+  // @ts-expect-error Postgres has no such level.
+  createInbox('shop', new Pool(), { isolationLevel: 'snapshot' }).handler(() => {}),
   createInbox('shop', new DataSource({ type: 'postgres' }), { schema }).handler(async ({ body }, tx) => {
     await tx.insert('account', body);
     // @ts-expect-error Only the data source has this method.

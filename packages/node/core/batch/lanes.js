@@ -108,6 +108,7 @@ class Lanes {
       if (canRun(message)) await this.#attempt(worker, message, limit, peek);
       await this.#conclude(message);
       await watch?.end(message);
+      if (message.state.attempt?.obstacle?.isOutage) return;
       if (this.#holdsUpItsGroup(message)) own.length = 0;
     }
   }

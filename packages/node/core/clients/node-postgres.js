@@ -2,29 +2,60 @@
 
 // node-postgres, by itself and below the ORMs.
 
-const { hasEnded, isOurs } = require('./driver');
+const { isOurs } = require('./driver');
+const { Fence, sessionOf } = require('./fence');
 
-/** @import { Driver } from './driver.js' */
+/** @import { Connection, Driver, Loan } from './driver.js' */
 
-/** @type {(pool: any) => Driver} */
-function nodePostgres(pool) {
+/** @typedef {(fence: InstanceType<typeof Fence>, loan: Loan) => Promise<void>} Lend */
+
+/** @type {(pool: any, lend?: Lend) => Driver} */
+function nodePostgres(pool, lend = lendToHandler) {
   prepare(pool);
   return {
     size: pool.options?.max ?? Infinity,
+    idle: () => pool.idleCount,
     query: (sql, tx) => tx.query(sql),
     async connect() {
       const client = await pool.connect();
-      return {
-        run: async (sql) => [await client.query(sql)].flat().flatMap(({ rows }) => rows),
-        lend() {
-          const { tx, close } = fence(client);
-          return { tx: Object.assign(tx, { release: isOurs('release'), end: isOurs('end') }), close };
-        },
-        release: () => client.release(),
-        discard: () => client.release(true),
-      };
+      return hold(client, (closes) => client.release(closes), lend);
     },
   };
+}
+
+/**
+ * Makes a connection of a client that we have taken from any pool.
+ * @type {(client: any, giveBack: (closes: boolean) => unknown, lend: Lend) => Connection}
+ */
+function hold(client, giveBack, lend) {
+  const session = sessionOf(client);
+  /** @type {InstanceType<typeof Fence> | undefined} */
+  let fence;
+  listen(client);
+  return {
+    async run(sql) {
+      if (fence) await fence.drained;
+      session.hasCommitted = session.lacksStandby = false;
+      const results = [await client.query(sql)].flat();
+      if (session.lacksStandby) throw new Error('the wait for the synchronous standby was cancelled');
+      return results.flatMap(({ rows }) => rows);
+    },
+    hasCommitted: () => session.hasCommitted && !session.lacksStandby,
+    lend: (loan) => lend((fence = new Fence(client)), loan),
+    release: () => void giveBack(false),
+    discard() {
+      if (fence) fence.isClosed = true;
+      (async () => giveBack(true))().catch(ignore);
+      // The driver may wait for a server that never answers.
+      client.connection?.stream?.destroy?.();
+    },
+  };
+}
+
+/** @type {Lend} */
+async function lendToHandler(fence, loan) {
+  await loan.handle(Object.assign(fence.view, { release: isOurs('release'), end: isOurs('end') })).finally(() => (fence.isClosed = true));
+  await loan.commit();
 }
 
 /**
@@ -50,55 +81,4 @@ function listen(emitter) {
   if (!emitter.listeners('error').includes(ignore)) emitter.on('error', ignore);
 }
 
-/** @type {WeakMap<object, { isIdle: boolean }>} */
-const states = new WeakMap();
-
-/**
- * Whether the server has last said that no transaction is open. Only new versions of the driver keep that themselves.
- * @type {(client: any) => { isIdle: boolean }}
- */
-function stateOf(client) {
-  const state = states.get(client) ?? { isIdle: false };
-  if (!states.has(client)) client.connection?.on('readyForQuery', (/** @type {{ status: string }} */ { status }) => (state.isIdle = status === 'I'));
-  states.set(client, state);
-  return state;
-}
-
-/**
- * A view of a client that refuses queries outside of the transaction, whose writes would commit without the key. A handler may have
- * sent ROLLBACK; or one part of a Promise.all has failed, and the others go on after our ROLLBACK.
- *
- * If an ORM ends the transaction through this view, call `awaitEnd`. That lets one COMMIT or ROLLBACK through, which closes the view.
- * @param {any} client A transaction is open on it.
- */
-function fence(client) {
-  const [send, state] = [client.query.bind(client), stateOf(client)];
-  let [isClosed, hasFailed, awaitsEnd, hasSentTheEnd] = [false, false, false, false];
-  /** @param {any[]} args */
-  const ask = async (args) => {
-    if (awaitsEnd && /^(commit|rollback)$/i.test(args[0]?.text ?? args[0])) {
-      // A ROLLBACK behind a COMMIT that has failed has nothing to do.
-      if (hasSentTheEnd) return { rows: [] };
-      isClosed = hasSentTheEnd = true;
-      return send(...args);
-    }
-    // The driver reports an error before it knows whether that has ended the transaction, as a refused COMMIT does.
-    if (hasFailed && !isClosed) await send('').then(() => (hasFailed = false));
-    if (isClosed || state.isIdle) throw hasEnded();
-    return Promise.resolve(send(...args)).catch((error) => {
-      hasFailed = true;
-      throw error;
-    });
-  };
-  /** @param {any[]} args */
-  const query = (...args) => {
-    // A cursor or a stream.
-    if (args[0]?.submit && !isClosed) return send(...args);
-    if (typeof args.at(-1) !== 'function') return ask(args);
-    const callback = args.pop();
-    return void ask(args).then((result) => callback(null, result), callback);
-  };
-  return { tx: Object.assign(Object.create(client), { query }), close: () => void (isClosed = true), awaitEnd: () => void (awaitsEnd = true) };
-}
-
-module.exports = { fence, nodePostgres, prepare, stateOf };
+module.exports = { hold, nodePostgres };

@@ -4,6 +4,8 @@
 
 const { first } = require('../ground/sql');
 const { Late, within } = require('../ground/deadline');
+const { actionOf } = require('../outcome/actions');
+const { renew } = require('./driver');
 
 /** @import { Adapter } from '../../index.js' */
 /** @import { Connection, Driver } from './driver.js' */
@@ -15,7 +17,7 @@ const { Late, within } = require('../ground/deadline');
 const isDriver = (client) => !('transaction' in client);
 
 /**
- * An ORM does not show us the connection of a query outside of a transaction.
+ * An adapter does not show us the connection of a query outside of a transaction.
  * @type {(client: Adapter<any> | Driver, sql: string, ms: number) => Promise<unknown>}
  */
 const query = (client, sql, ms) => (isDriver(client) ? onAConnection(client, ms, ({ run }) => run(sql)) : within(ms, client.query(sql)));
@@ -57,11 +59,15 @@ function onAConnection(driver, ms, work) {
       connection.release();
       return result;
     } catch (error) {
-      connection.discard();
+      if (actionOf('claim', error) === 'reconnect') renew(driver, connection);
+      else connection.discard();
       throw error;
     }
   };
-  return within(ms, driver.connect().then(use));
+  const connecting = driver.connect();
+  const used = connecting.then(use);
+  // `use` has its own limit, and must have closed a silent connection before the caller tries again.
+  return Promise.all([used, within(ms, connecting)]).then(([result]) => result);
 }
 
 module.exports = { inATransaction, isDriver, query };

@@ -3,24 +3,48 @@
 // postgres.js. Its own `begin` sends BEGIN and COMMIT as queries of their own, so we reserve a connection instead.
 
 const { hasEnded, isOurs } = require('./driver');
+const { watching } = require('./isolation');
 
-/** @import { Driver } from './driver.js' */
+/** @import { Client, Connection, Driver } from './driver.js' */
 
-/** @type {(sql: any) => Driver} */
-function postgresJs(sql) {
+/** @typedef {(sql: any, work: (tx: any) => Promise<void>) => Promise<void>} Wrap Makes an ORM's `tx` of the driver's. */
+
+/** @type {(sql: any, wrap?: Wrap) => Driver & Client} */
+function postgresJs(sql, wrap = (tx, work) => work(tx)) {
   checkVersion(sql);
   return {
     size: sql.options.max,
-    query: (text, tx) => tx.unsafe(text),
-    async connect() {
-      const reserved = await sql.reserve();
-      return {
-        run: async (text) => [await reserved.unsafe(text)].flat(2),
-        lend: () => lend(reserved),
-        release: reserved.release,
-        // The driver closes a connection that comes back in a transaction, and refuses later queries of the reservation.
-        discard: reserved.release,
-      };
+    idle: () => sql.stats?.idle ?? 0,
+    query: (/** @type {string} */ text, /** @type {any} */ tx) => tx.unsafe(text),
+    watchLevels: watching('begin', ([mode]) => typeof mode === 'string' && mode),
+    connect: async () => hold(await sql.reserve(), wrap),
+  };
+}
+
+/** @type {(reserved: any, wrap: Wrap) => Connection} */
+function hold(reserved, wrap) {
+  /** Only a query that was sent shows us the connection. @type {any} */
+  let last;
+  let closeLoan = () => {};
+  /** @type {Connection['run']} */
+  const run = async (text) => [await (last = reserved.unsafe(text))].flat(2);
+  return {
+    run,
+    async lend(loan) {
+      const { tx, close } = lend(reserved, last.connection);
+      closeLoan = close;
+      await wrap(tx, loan.handle).finally(close);
+      await loan.commit();
+    },
+    release: reserved.release,
+    discard() {
+      closeLoan();
+      if (!last) run('').catch(() => {});
+      // By itself, the driver closes only a connection that is in a transaction, and waits for its queries.
+      setImmediate(() => {
+        last.connection?.destroy?.();
+        reserved.release();
+      });
     },
   };
 }
@@ -37,16 +61,19 @@ function checkVersion(sql) {
 /**
  * Makes the `sql` that `sql.begin` would give.
  * @param {any} reserved
+ * @param {{ status: string }} [connection]
  */
-function lend(reserved) {
+function lend(reserved, connection) {
   let [isClosed, savepoints] = [false, 0];
+  // The handler may have sent COMMIT or ROLLBACK.
+  const isOver = () => isClosed || connection?.status === 'I';
   /** @type {(call: Function) => (...args: any[]) => any} */
   const fenced = (call) => (...args) => {
     if (isClosed) throw hasEnded();
     const query = call(...args);
     // A query is sent only when it is awaited.
     const send = query?.handler;
-    if (send) query.handler = Object.assign((/** @type {any} */ it) => (isClosed ? it.reject(hasEnded()) : send(it)), send);
+    if (send) query.handler = Object.assign((/** @type {any} */ it) => (isOver() ? it.reject(hasEnded()) : send(it)), send);
     return query;
   };
   /** @param {any[]} args A name or a mode, perhaps, and a function. */

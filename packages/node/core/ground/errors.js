@@ -64,6 +64,9 @@ function isDisconnect(error) {
   return !(error instanceof TypeError) && /^(08...|25P03|57P..)$/.test(sqlstate(error) ?? '08000');
 }
 
+/** After a failover, the writer's name may lead to a reader for a while. @type {(error: any) => boolean} */
+const isReadOnly = (error) => hasState(error, /^25006$/);
+
 /**
  * Whether the database has refused a value, such as a character that its encoding lacks.
  * @type {(error: any) => boolean}
@@ -110,4 +113,4 @@ function printable(id) {
   return String(id).replace(/[^ -~\xa0-\u2027\u202a-\uffff]/g, '\ufffd');
 }
 
-module.exports = { Duplicate, chain, hasState, isDisconnect, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };
+module.exports = { Duplicate, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };

@@ -4,26 +4,28 @@
 
 const { begin } = require('../batch/invocation');
 const { clientOf } = require('../clients/index');
+const { AskedLevel, checkLevel } = require('../clients/isolation');
 const { inATransaction, isDriver, query } = require('../clients/own');
 const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
 const { Late } = require('../ground/deadline');
-const { reason } = require('../ground/errors');
+const { isReadOnly, reason } = require('../ground/errors');
 const { first, schemaName } = require('../ground/sql');
 const { ifInboxCommits } = require('../outcome/verdict');
 const { Engine } = require('../postgres/engine');
 const { endProcess, settle } = require('../postgres/look-up');
 const { Streak } = require('../postgres/skip-look-up');
-const { adapterWorker, driverWorker } = require('../postgres/transaction');
+const { workerOf } = require('../postgres/transaction');
+const { triggerCheck } = require('../postgres/trigger');
 const { messageOf } = require('../record/inbox-message');
 const { POSTGRES_OPTIONS, patience, settingsOf, whole } = require('../settings');
 const { checkSchema, decode } = require('../source/body');
 
 /** @import { Invocation, PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Message } from '../record/messages.js' */
-/** @import { Handler } from '../postgres/transaction.js' */
+/** @import { Handler } from '../postgres/steps.js' */
 /** @import { Settings } from '../settings.js' */
 
-const OFFER = { name: 'createInbox', known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns'], decodesBodies: true, publishes: true };
+const OFFER = { name: 'createInbox', known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel'], decodesBodies: true, publishes: true };
 
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;
@@ -62,6 +64,7 @@ function createInbox(consumer, db, options = {}) {
   schemaName();
   patience();
   const client = clientOf(db);
+  const level = checkLevel(options.isolationLevel);
   if (options.schema !== undefined) checkSchema(options.schema);
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
@@ -73,8 +76,8 @@ function createInbox(consumer, db, options = {}) {
    * @type {import('node:async_hooks').AsyncLocalStorage<Run>}
    */
   const byContext = new AsyncLocalStorage();
-  /** @type {Set<Message>} */
-  const undiscarded = new Set();
+  const askedLevel = new AskedLevel();
+  const checkTrigger = triggerCheck();
   const streak = new Streak();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
@@ -89,8 +92,9 @@ function createInbox(consumer, db, options = {}) {
     /** @type {Handler} */
     const handler = {
       looksForWrites: true,
-      undiscarded,
-      async run(message, tx, invocation) {
+      level,
+      async run(message, given, invocation) {
+        const tx = client.watchLevels?.(given, askedLevel.note) ?? given;
         const trace = !isBulk && /** @type {any} */ (message.record.attributes)?.AWSTraceHeader;
         /** @type {Run} */
         const own = { trace: trace || undefined, published: [] };
@@ -98,6 +102,7 @@ function createInbox(consumer, db, options = {}) {
         try {
           const result = await byContext.run(own, call, message, tx, invocation);
           await finish(result, own.published);
+          await askedLevel.warnIfStronger((sql) => client.query(sql, tx), settings.log);
         } finally {
           own.endedId = message.record.messageId;
         }
@@ -107,7 +112,7 @@ function createInbox(consumer, db, options = {}) {
       const invocation = invocationOf(settings, context, client, handler);
       // The test helper never sends.
       const sendInTime = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
-      return new Engine(invocation, { streak, isBulk, send: sendInTime }).answer(event);
+      return new Engine(invocation, { prepare: () => checkTrigger(invocation), streak, isBulk, send: sendInTime }).answer(event);
     };
   };
 
@@ -151,7 +156,7 @@ function createInbox(consumer, db, options = {}) {
 function invocationOf(settings, context, client, handler) {
   /** @type {PostgresInvocation} */
   const invocation = begin(settings, context, {
-    worker: () => (isDriver(client) ? driverWorker(client, invocation, handler) : adapterWorker(client, invocation, handler)),
+    worker: () => workerOf(client, invocation, handler),
     judgeAttempt: ifInboxCommits,
     settle: (messages) =>
       settle(invocation, messages).catch((error) => {
@@ -160,8 +165,8 @@ function invocationOf(settings, context, client, handler) {
       }),
     query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
     giveUp(error) {
-      // Stopped handlers may have used up the pool.
-      if (error instanceof Late && handler.undiscarded.size) endProcess(invocation, error);
+      // We cannot replace an adapter's connections, which may be silent, lead to a reader, or belong to stopped handlers.
+      if ((!isDriver(client) || handler.needsAdapter) && (error instanceof Late || isReadOnly(error))) endProcess(invocation, error);
       throw new Error(`consumer ${settings.consumer} cannot use its database: ${reason(error, 0)}`, { cause: error });
     },
   });

@@ -9,6 +9,7 @@ const { Engine } = require('../postgres/engine');
 const { canCompareBodies, endProcess, settle } = require('../postgres/look-up');
 const { findStrays, runHandler } = require('../postgres/own-transaction');
 const { Guard } = require('../postgres/stopped-handlers');
+const { triggerCheck } = require('../postgres/trigger');
 const { POSTGRES_OPTIONS, settingsOf } = require('../settings');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
@@ -37,9 +38,11 @@ function exactlyOnce(consumer, query, handler, options = {}) {
   }
   let [comparesBodies, askAt] = [false, 0];
   const guard = new Guard(query, settings.log);
+  const checkTrigger = triggerCheck();
 
   /** The function must go on working if the package is upgraded before the tables. @param {PostgresInvocation} invocation */
   const prepare = async (invocation) => {
+    await checkTrigger(invocation);
     if (comparesBodies || Date.now() < askAt) return;
     comparesBodies = await canCompareBodies(invocation);
     if (comparesBodies) return;

@@ -59,8 +59,9 @@ async function relay(sender, published, ends) {
  */
 async function sendRows({ clients, log }, run, { ids, transactions }, beginUntil, until) {
   const left = Math.max(0, Math.round(until + NOTE_MS - Date.now()));
-  const sql = `SELECT ${schema()}.lock_unsent('{${ids}}', '{${transactions}}', '${left} ms')`;
-  const { groups, has_more: hasMore, open } = JSON.parse(String(await run(sql)));
+  // The first character keeps a client's plugin from parsing the JSON.
+  const sql = `SELECT '=' || ${schema()}.lock_unsent('{${ids}}', '{${transactions}}', '${left} ms')`;
+  const { groups, has_more: hasMore, open } = JSON.parse(String(await run(sql)).slice(1));
   const answers = await sendInOrder(clients, groups, beginUntil, until);
   await note(run, answers, log);
   const wasCutOff = Date.now() >= beginUntil && answers.length < groups.flat().length;

@@ -22,6 +22,7 @@ const IN_THE_TABLE = 'an earlier delivery has parked it, or stored it';
 const SWALLOWED =
   'an SQL statement failed, and the handler went on; let its error through, or if it may fail use ON CONFLICT DO NOTHING or a nested transaction';
 const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
+const LEVEL = "the transaction has begun before the handler; to set its isolation level, give createInbox the option isolationLevel";
 
 const ONE_EACH = 'make one function for each database, as the guide "Several databases" shows';
 const UNCOMMITTED =
@@ -76,9 +77,10 @@ function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
   if (isHopeless(attempt)) return poison(attempt);
   if (isBusy(attempt)) return { outcome: 'busy', reason: BUSY };
   const isCutOff = stage !== 'claimed' && error && isDisconnect(error);
-  if (stage === 'opening' && (isCutOff || hasState(error, /^53300$/))) return { outcome: 'not_started', reason: reason(error, 0) };
+  if (stage === 'opening' && isCutOff) return { outcome: 'not_started', reason: reason(error, 0) };
   if (hasState(error, /^25P02$/)) return violation(SWALLOWED);
   if (hasState(error, /^2D000$/)) return violation(ENDED);
+  if (hasState(error, /^25001$/)) return { outcome: 'failed', reason: `${LEVEL}: ${reason(error)}` };
   if (stage === 'known' && !isInDoubt) return { outcome: 'unknown', reason: KEY_GONE, isBug: true };
   if (stage === 'known' || (stage === 'committing' && (isInDoubt || isCutOff))) {
     const why = error ? reason(error, 0) : 'the database could not say what has committed';

@@ -3,10 +3,10 @@
 // One invocation on Postgres: read the event, skip what is known, run the rest, and answer the source.
 
 const { Lanes } = require('../batch/lanes');
-const { report, warnOfNil } = require('../batch/report');
+const { count, report, warnOfNil } = require('../batch/report');
 const { responseOf } = require('../batch/response');
 const { hold } = require('../batch/turns');
-const { printable } = require('../ground/errors');
+const { isReadOnly, printable } = require('../ground/errors');
 const { pauseFailed } = require('../pause/retry');
 const { RESERVE_MS, isOpen, mayStillCommit, placeOf, read } = require('../record/messages');
 const { findDuplicates, insist } = require('./look-up');
@@ -54,8 +54,8 @@ class Engine {
     await this.#skipKnown(messages, areProbablyNew);
     hold(messages, log);
     await this.#runHandlers(messages);
-    if (areProbablyNew) await streak?.checkForOutage(invocation, messages);
     const judged = await this.#report(messages);
+    checkOutage(invocation, messages);
     streak?.endBatch(messages);
     await Promise.all([send?.(), pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends)]);
     return responseOf(judged);
@@ -77,6 +77,7 @@ class Engine {
     await parking.close();
     await starts.close(messages);
     const judged = await this.#report(messages);
+    checkOutage(this.invocation, messages);
     checkWhole(this.invocation, messages);
     const response = responseOf(judged);
     if (areDue) await this.#runDue(parking);
@@ -123,6 +124,18 @@ class Engine {
     if (this.invocation.settings.failureLog) await require('./failure-log').writeFailureLog(this.invocation, judged);
     return judged;
   }
+}
+
+/**
+ * If a message is done, the response must acknowledge it, and the next invocation meets the outage.
+ * @type {(invocation: PostgresInvocation, messages: Message[]) => void}
+ */
+function checkOutage({ consumer, form }, messages) {
+  const unserved = messages.map(({ state }) => state.attempt).find((it) => it?.obstacle?.isOutage || isReadOnly(it?.claimError));
+  // The other sources acknowledge no single record, so their duplicates must not hide it.
+  if (!unserved || messages.some(({ state, item }) => state.isDone && (!item || state.attempt))) return;
+  count(consumer, ['outages']);
+  form.giveUp(unserved.claimError);
 }
 
 /** @type {(invocation: PostgresInvocation, messages: Message[]) => void} */

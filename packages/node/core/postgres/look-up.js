@@ -5,7 +5,7 @@
 const { isPlain } = require('../key/key');
 const { isOpen, receivesOf } = require('../record/messages');
 const { count } = require('../batch/report');
-const { isUnstorable, reason, withFix } = require('../ground/errors');
+const { isReadOnly, isUnstorable, reason, withFix } = require('../ground/errors');
 const { first, fromHex, literal, schema } = require('../ground/sql');
 const { mayHold } = require('../batch/turns');
 const { noteMismatch } = require('../batch/invocation');
@@ -147,7 +147,8 @@ async function insist({ consumer, form }, sql, fix) {
  */
 function endProcess({ log }, error) {
   if (!process.env.AWS_LAMBDA_FUNCTION_NAME) return;
-  log('error', 'cannot ask the database what has committed, and ends', { reason: reason(error) });
+  const what = isReadOnly(error) ? 'cannot replace its connections to a read-only database' : 'cannot ask the database what has committed';
+  log('error', `${what}, and ends`, { reason: reason(error) });
   process.exit(1);
 }
 

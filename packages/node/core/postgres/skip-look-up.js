@@ -3,10 +3,8 @@
 // Saves a busy function the round trip that looks a batch's keys up. Each claim finds a duplicate anyway, as it does after a race.
 
 const { receivesOf } = require('../record/messages');
-const { hasTriedToCommit, isPastClaim } = require('../record/state');
-const { insist } = require('./look-up');
+const { hasTriedToCommit } = require('../record/state');
 
-/** @import { PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Message } from '../record/messages.js' */
 
 /** After a longer pause the look-up is needed, because it finds a dead connection before that costs a message its turn. */
@@ -22,15 +20,6 @@ class Streak {
     this.#lastEnded = -Infinity;
     // In a group, a claim that gets no answer would hold up all messages behind it.
     return isRecent && messages.every((it) => !it.item && it.group === undefined && it.state.canRun && receivesOf(it) === 1);
-  }
-
-  /**
-   * Without the look-up, nothing else would fail the invocation in an outage.
-   * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<void>}
-   */
-  async checkForOutage(invocation, messages) {
-    const hasAnswered = messages.some(({ state }) => state.isDone || isPastClaim(state.attempt));
-    if (!hasAnswered && messages.some(({ state }) => state.attempt?.claimError)) await insist(invocation, "SELECT 'up'");
   }
 
   /** @param {Message[]} messages */

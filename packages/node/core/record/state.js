@@ -17,11 +17,11 @@
 
 /**
  * Why an attempt has ended, if its stage and its error do not tell.
- * - `unserved`: the store was not available to it, which says nothing about the message
+ * - `unserved`: the store was not available to it, which says nothing about the message. With `isOutage` its worker stops.
  * - `contended`: another delivery is at work on it
  * - `aborted`: its work has failed, or was refused
  * - `unconfirmed`: it may have committed, and we cannot ask
- * @typedef {{ kind: 'unserved' | 'contended' | 'aborted' | 'unconfirmed', reason?: string }} Obstacle
+ * @typedef {{ kind: 'unserved' | 'contended' | 'aborted' | 'unconfirmed', reason?: string, isOutage?: boolean }} Obstacle
  */
 
 /**

@@ -42,6 +42,7 @@ const NAMINGS_MAX = 3;
 class Sets {
   #hasStarted = false;
   #hasClaimed = false;
+  #isOutage = false;
   #busyClaims = 0;
   /** The last set that has failed with a message. @type {Map<Message, { size: number, attempt: Attempt }>} */
   #failedIn = new Map();
@@ -69,6 +70,7 @@ class Sets {
       // What is proven stays done.
       return log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
     }
+    if (this.#isOutage) return;
     const rest = this.messages.filter(isOpen);
     for (const message of rest.filter(canShare)) message.claimSql ??= claimOf(consumer, [message], settings.claimWaitMs);
     await new Lanes(this.invocation, rest, { parking, watch, followsSets: this.#hasStarted }).run();
@@ -117,7 +119,7 @@ class Sets {
     const claimSql = claimOf(consumer, members, part.waitMs);
     const left = ends - RESERVE_MS - Date.now();
     if (members.length === 1) members[0].claimSql = claimSql;
-    if (members.length < 2 || left < time / TURNS_MAX) return [];
+    if (members.length < 2 || this.#isOutage || left < time / TURNS_MAX) return [];
     // Half of the time stays for its parts, and for the others.
     const hasAll = part.isNew && this.messages.filter(canShare).length === members.length;
     const { record, raw, key } = members[0];
@@ -127,6 +129,11 @@ class Sets {
     this.#hasStarted = progress.hasAnyStarted = true;
     const attempt = await worker.attempt(standIn, hasAll ? left : left / 2, () => undefined).finally(worker.close);
     this.#hasClaimed ||= isPastClaim(attempt);
+    if (attempt.obstacle?.isOutage) {
+      this.#isOutage = true;
+      for (const { state } of members) state.noteAttempt(attempt);
+      return [];
+    }
     await this.#settle(attempt, members);
     const rest = members.filter(canShare);
     if (rest.length === members.length) return this.#halve(part, attempt);

@@ -1,0 +1,31 @@
+'use strict';
+
+const { watching } = require('../isolation');
+const { lendToOrm } = require('../lend');
+const { nodePostgres } = require('../node-postgres');
+const { checkVersion, postgresJs } = require('../postgres-js');
+
+/** @import { Client } from '../driver.js' */
+
+/** @type {(db: any) => Client} */
+function drizzle(db) {
+  const pool = db.$client ?? db.session?.client;
+  const watchLevels = watching('transaction', ([, config]) => config?.isolationLevel);
+  /** @type {import('../../../index.js').Adapter<any>} */
+  const adapter = { transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.execute(sql) };
+  const shared = { query: adapter.query, adapter, watchLevels };
+  /** @type {(client: unknown, work: (tx: any) => Promise<void>) => Promise<void>} */
+  const transactionOn = (client, work) => Object.assign(Object.create(db.session), { client }).transaction(work);
+  const isKnown = Boolean(db.session?.client && db.session.transaction);
+  if (typeof pool?.unsafe === 'function') {
+    checkVersion(pool);
+    // We must not bypass a user's wrapper. The driver's own `tx` refuses each query from its ROLLBACK on.
+    if (!isKnown || Object.hasOwn(db.$primary ?? db, 'transaction')) return { ...adapter, watchLevels, discard() {} };
+    return { ...postgresJs(pool, (sql, work) => transactionOn({ begin: (/** @type {Function} */ run) => run(sql) }, work)), ...shared };
+  }
+  // We do not know the connections of its other drivers.
+  if (!isKnown || typeof pool.connect !== 'function' || typeof pool.on !== 'function') return { ...adapter, watchLevels };
+  return { ...nodePostgres(pool, lendToOrm(transactionOn)), ...shared };
+}
+
+module.exports = { drizzle };

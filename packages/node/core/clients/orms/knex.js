@@ -1,0 +1,50 @@
+'use strict';
+
+const { watching } = require('../isolation');
+const { fenced, lendToOrm } = require('../lend');
+const { hold } = require('../node-postgres');
+
+/** @import { Client } from '../driver.js' */
+
+/** @type {(db: any) => Client} */
+function knex(db) {
+  const watchLevels = watching('transaction', (args) => args.at(-1)?.isolationLevel, (tx) => tx.context);
+  const adapter = fenced(
+    { transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.raw(sql) },
+    (tx) => (tx.isCompleted() ? undefined : tx.client.acquireConnection()),
+  );
+  if (db.client?.driverName !== 'pg') return { ...adapter, watchLevels };
+  const lend = lendToOrm((connection, work, hooks) => db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection }));
+  return {
+    query: adapter.query,
+    adapter,
+    watchLevels,
+    size: db.client.pool?.max ?? Infinity,
+    idle: () => db.client.pool?.numFree?.() ?? db.client.config.connectionPool?.idleCount ?? 0,
+    async connect() {
+      const pool = db.client;
+      const client = await pool.acquireConnection();
+      /** @param {boolean} closes */
+      const giveBack = (closes) => {
+        if (closes) client.__knex__disposed = 'lambda-inbox has closed it';
+        return pool.releaseConnection(client);
+      };
+      return hold(client, giveBack, lend);
+    },
+  };
+}
+
+/**
+ * Code waits for Knex's COMMIT by `executionPromise`, so reading that counts as a hook.
+ * @type {(tx: any, hooks: (() => unknown)[]) => any}
+ */
+function withHooks(tx, hooks) {
+  const { executionPromise } = tx;
+  const get = () => {
+    hooks.push(() => executionPromise);
+    return executionPromise;
+  };
+  return Object.defineProperty(tx, 'executionPromise', { get });
+}
+
+module.exports = { knex };

@@ -1,0 +1,74 @@
+'use strict';
+
+const { levelOf } = require('../isolation');
+const { atCheckout, fenced, lendToOrm } = require('../lend');
+const { hold } = require('../node-postgres');
+
+/** @import { Client } from '../driver.js' */
+
+/** @type {(db: any) => Client} */
+function sequelize(db) {
+  /** @type {import('../isolation.js').WatchLevels} */
+  const watchLevels = (tx, note) => onNested(tx, ({ options }) => note(options.isolationLevel));
+  const adapter = fenced(
+    {
+      transaction: (work) => db.transaction(work),
+      // It logs each query by default, and ours can have a message's body.
+      query: (sql, transaction = null) => db.query(sql, { transaction, logging: false, useMaster: true }),
+    },
+    (tx) => (tx.finished ? undefined : tx.connection),
+  );
+  if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) return { ...adapter, watchLevels };
+  const level = levelOf(db.options.isolationLevel);
+  const lend = lendToOrm((client, work, hooks) => {
+    const begin = () => db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)));
+    return atCheckout(db.connectionManager, 'getConnection', async () => client, begin);
+  }, level);
+  const pool = () => db.connectionManager.pool.write ?? db.connectionManager.pool;
+  return {
+    query: adapter.query,
+    adapter,
+    watchLevels,
+    level,
+    size: pool().maxSize ?? Infinity,
+    idle: () => pool().available,
+    async connect() {
+      const manager = db.connectionManager;
+      const client = await manager.getConnection({});
+      return hold(client, (closes) => (closes ? manager.destroyConnection(client) : manager.releaseConnection(client)), lend);
+    },
+  };
+}
+
+/**
+ * Sequelize would also run its hooks after a COMMIT that has failed, and at the end of a nested transaction.
+ * @type {(tx: any, hooks: (() => unknown)[]) => any}
+ */
+function withHooks(tx, hooks) {
+  // We give the connection back ourselves. After a failure CLS keeps the transaction, so that it refuses the handler's late queries.
+  tx.cleanup = () => tx.finished === 'commit' && tx._clearCls();
+  tx.forceCleanup = () => {};
+  tx.afterCommit = (/** @type {Function} */ hook) => void hooks.push(hook.bind(tx, tx));
+  // A wrapper of `transaction` may have added some.
+  tx._afterCommitHooks.splice(0).forEach(tx.afterCommit);
+  return onNested(tx, (nested) => {
+    const atItsEnd = nested.afterCommit.bind(nested);
+    nested.afterCommit = (/** @type {Function} */ hook) => atItsEnd(() => nested.parent.afterCommit(hook.bind(nested, nested)));
+  });
+}
+
+/**
+ * Calls `listener` for each nested transaction, at any depth. Each adds itself to its parent's savepoints.
+ * @type {(tx: any, listener: (nested: any) => void) => any}
+ */
+function onNested(tx, listener) {
+  if (!tx.savepoints) return tx;
+  const push = tx.savepoints.push.bind(tx.savepoints);
+  tx.savepoints.push = (/** @type {any} */ nested) => {
+    listener(nested);
+    return push(onNested(nested, listener));
+  };
+  return tx;
+}
+
+module.exports = { sequelize };

@@ -1,0 +1,71 @@
+'use strict';
+
+const { levelOf, watching } = require('../isolation');
+const { atCheckout, fenced, lendToOrm } = require('../lend');
+const { hold } = require('../node-postgres');
+
+/** @import { Client } from '../driver.js' */
+
+/** @type {(source: any) => Client} */
+function typeorm(source) {
+  /** @type {Promise<unknown> | undefined} */
+  let initializing;
+  // A function in CommonJS cannot await this at its start.
+  const ready = async () => {
+    if (!source.isInitialized) await (initializing ??= source.initialize().finally(() => (initializing = undefined)));
+    return source;
+  };
+  const watchLevels = watching('startTransaction', ([level]) => level, (tx) => tx.queryRunner);
+  const adapter = fenced(
+    {
+      transaction: async (work) => (await ready()).transaction((/** @type {any} */ tx) => work(tx).catch((error) => close(tx, error))),
+      query: async (sql, tx) => (tx ?? (await ready())).query(sql),
+    },
+    (tx) => tx.queryRunner.databaseConnection,
+  );
+  if (source.options?.type !== 'postgres' || !source.driver?.obtainMasterConnection) return { ...adapter, watchLevels };
+  const level = levelOf(source.options.isolationLevel);
+  const lend = lendToOrm((databaseConnection, work, hooks) => {
+    const runner = () => withHooks(source, Object.assign(source.createQueryRunner(), { databaseConnection }), hooks);
+    return atCheckout(source, 'createQueryRunner', runner, () => source.transaction(work));
+  }, level);
+  return {
+    query: adapter.query,
+    adapter,
+    watchLevels,
+    level,
+    size: source.options.extra?.max ?? source.options.poolSize ?? 10,
+    idle: () => source.driver.master?.idleCount ?? 0,
+    async connect() {
+      const [client, giveBack] = await (await ready()).driver.obtainMasterConnection();
+      return hold(client, giveBack, lend);
+    },
+  };
+}
+
+/**
+ * On a connection of its own, TypeORM sends a failed handler's queries until its ROLLBACK has ended.
+ * @type {(tx: any, error: unknown) => never}
+ */
+function close(tx, error) {
+  tx.queryRunner.databaseConnection?.end?.();
+  throw error;
+}
+
+/**
+ * TypeORM also reports the end of a nested transaction as a commit. Each such report waits for the real one.
+ * @type {(source: any, runner: any, hooks: (() => unknown)[]) => any}
+ */
+function withHooks(source, runner, hooks) {
+  if (!source.subscribers.some((/** @type {any} */ it) => it.afterTransactionCommit)) return runner;
+  const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster);
+  const report = () => broadcast('AfterTransactionCommit');
+  hooks.push(report);
+  runner.broadcaster.broadcast = async (/** @type {unknown[]} */ ...args) => {
+    if (args[0] !== 'AfterTransactionCommit') await broadcast(...args);
+    else if (runner.isTransactionActive) hooks.push(report);
+  };
+  return runner;
+}
+
+module.exports = { typeorm };

@@ -1,0 +1,80 @@
+'use strict';
+
+// Runs messages on a client that sends BEGIN and COMMIT itself.
+
+const { first } = require('../ground/sql');
+const { actionOf } = require('../outcome/actions');
+const { RESERVE_MS } = require('../record/messages');
+const { Steps } = require('./steps');
+
+/** @import { Adapter } from '../../index.js' */
+/** @import { PostgresInvocation, Worker } from '../batch/invocation.js' */
+/** @import { Handler } from './steps.js' */
+
+const CANNOT_DISCARD =
+  'the adapter cannot discard the connection of a handler that was stopped, so the pool lacks it until that handler ends; give the ' +
+  'adapter a function `discard`';
+
+/**
+ * That its transaction resolves proves nothing, so the table is asked afterwards.
+ * @type {(adapter: Adapter<any>, invocation: PostgresInvocation, handler: Handler) => Worker}
+ */
+function adapterWorker(adapter, invocation, handler) {
+  return {
+    async attempt(message, limit) {
+      const steps = new Steps(invocation, handler, message);
+      const { attempt } = steps;
+      let giveUp = () => {};
+      /** @type {{ error: unknown } | undefined} */
+      let failure;
+      /** @param {unknown} tx */
+      const work = async (tx) => {
+        if (attempt.wasStopped) throw attempt.error;
+        // It may fail because it has worked.
+        const discard = () => (async () => adapter.discard?.(tx))().catch(() => {});
+        const discarded = new Promise((_, reject) => {
+          giveUp = () => {
+            // A ROLLBACK would give the connection to others, while the handler can still use it.
+            if (adapter.discard) discard().then(() => reject(attempt.error));
+            else invocation.log('warn', CANNOT_DISCARD, { message_id: message.record.messageId });
+          };
+        });
+        const claim = async () => {
+          if (handler.level) await adapter.query(`SET TRANSACTION ISOLATION LEVEL ${handler.level}`, tx);
+          return first(await adapter.query(steps.claimSql(message, limit), tx));
+        };
+        const handle = async () => {
+          const id = await claim().catch(async (error) => {
+            if (actionOf('claim', error) === 'reconnect' && !attempt.wasStopped) await discard();
+            throw error;
+          });
+          steps.claimed(id);
+          await steps.handle(tx);
+        };
+        try {
+          await Promise.race([handle(), discarded]);
+          steps.proven(first(await adapter.query(steps.beginCommit(), tx)));
+        } catch (error) {
+          // If its ROLLBACK fails too, an ORM may report only that.
+          failure = { error };
+          throw error;
+        } finally {
+          giveUp = () => {};
+        }
+      };
+      const run = async () => {
+        failure = undefined;
+        try {
+          await adapter.transaction(work, { timeoutMs: Math.ceil(limit + RESERVE_MS) });
+        } catch (error) {
+          failure ??= { error };
+        }
+        if (failure) throw failure.error;
+      };
+      await steps.supervise(limit, steps.insist(run), () => giveUp());
+      return attempt;
+    },
+  };
+}
+
+module.exports = { adapterWorker };

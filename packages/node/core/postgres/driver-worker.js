@@ -1,0 +1,151 @@
+'use strict';
+
+// Runs messages on a connection that we hold. BEGIN goes with the claim, and the proof and the COMMIT go with the next message's claim.
+// If that query fails and the driver cannot tell which part did, the table is asked.
+
+const { hasEnded, renew } = require('../clients/driver');
+const { within } = require('../ground/deadline');
+const { first } = require('../ground/sql');
+const { isPlain } = require('../key/key');
+const { actionOf } = require('../outcome/actions');
+const { RESERVE_MS } = require('../record/messages');
+const { Steps } = require('./steps');
+
+/** @import { Next, PostgresInvocation, Worker } from '../batch/invocation.js' */
+/** @import { Connection, Driver, Loan } from '../clients/driver.js' */
+/** @import { Message } from '../record/messages.js' */
+/** @import { Handler } from './steps.js' */
+
+/** @typedef {{ message: Message, connection: Connection, id: unknown }} Carried A claim that was sent behind the last COMMIT. */
+
+/** How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it. */
+const NEXT_WAIT_MS = 5;
+
+/** @type {(driver: Driver, invocation: PostgresInvocation, handler: Handler) => Worker} */
+function driverWorker(driver, invocation, handler) {
+  /** @type {Carried | undefined} */
+  let carried;
+  const close = async () => {
+    const connection = carried?.connection;
+    carried = undefined;
+    await rollBack(connection);
+  };
+  return {
+    close,
+    async attempt(message, limit, next) {
+      if (carried?.message !== message) await close();
+      const steps = new Steps(invocation, handler, message);
+      carried = await new Transaction(driver, steps, carried).run(limit, next);
+      return steps.attempt;
+    },
+  };
+}
+
+class Transaction {
+  /** @type {Connection | undefined} */
+  #connection;
+  /** @type {Carried | undefined} */
+  #following;
+  #id;
+  #beginSql;
+
+  /**
+   * @param {Driver} driver
+   * @param {InstanceType<typeof Steps>} steps
+   * @param {Carried} [carried]
+   */
+  constructor(driver, steps, carried) {
+    const level = steps.handler.level ?? driver.level;
+    this.driver = driver;
+    this.steps = steps;
+    this.#connection = carried?.connection;
+    this.#id = carried?.id;
+    this.#beginSql = level ? `BEGIN ISOLATION LEVEL ${level}` : 'BEGIN';
+  }
+
+  /** @type {(limit: number, next: Next) => Promise<Carried | undefined>} */
+  async run(limit, next) {
+    const { steps } = this;
+    await steps.supervise(limit, this.#work(limit, next), () => (steps.attempt.stage === 'opening' ? this.#renew() : this.#take()?.discard()));
+    await rollBack(this.#take());
+    return this.#following;
+  }
+
+  /** @type {(limit: number, next: Next) => Promise<void>} */
+  async #work(limit, next) {
+    const { steps } = this;
+    if (!this.#connection) await steps.insist(() => this.#begin(limit));
+    steps.claimed(this.#id);
+    /** @type {Loan['hooks']} */
+    const hooks = [];
+    await this.#connection?.lend({
+      handle: (tx) => steps.handle(tx),
+      commit: () => this.#commit(hooks.length ? () => undefined : next),
+      rollBack: () => rollBack(this.#take()),
+      hooks,
+    });
+    for (const hook of hooks) await (async () => hook())().catch((error) => steps.logHook(error));
+  }
+
+  /** @param {number} limit */
+  async #begin(limit) {
+    const { steps } = this;
+    const connection = await this.driver.connect();
+    if (steps.attempt.wasStopped) return connection.release();
+    this.#connection = connection;
+    try {
+      this.#id = first(await connection.run(`${this.#beginSql}; ${steps.claimSql(steps.message, limit)}`));
+    } catch (error) {
+      if (actionOf('claim', error) === 'reconnect') this.#renew();
+      throw error;
+    }
+  }
+
+  /** @param {Next} next */
+  async #commit(next) {
+    const [steps, connection] = [this.steps, this.#connection];
+    if (!connection) throw hasEnded();
+    const proof = steps.beginCommit();
+    const following = chainable(next());
+    const claim = following ? `; ${this.#beginSql}; ${steps.claimSql(following.message, following.limit, NEXT_WAIT_MS)}` : '';
+    const rows = await connection.run(`${proof}; COMMIT${claim}`).catch((error) => {
+      if (!connection.hasCommitted?.()) throw error;
+    });
+    // We have stopped waiting, and have given the connection up.
+    if (!this.#take()) return;
+    steps.attempt.stage = 'committed';
+    if (!rows) return rollBack(connection);
+    steps.proven(first(rows[0]));
+    if (following) this.#following = { message: following.message, connection, id: first(rows[1]) };
+    else connection.release();
+  }
+
+  #renew() {
+    const connection = this.#take();
+    if (connection) renew(this.driver, connection);
+  }
+
+  /** Whoever takes the connection gives it back. */
+  #take() {
+    const connection = this.#connection;
+    this.#connection = undefined;
+    return connection;
+  }
+}
+
+/** @type {(connection?: Connection) => Promise<void>} */
+async function rollBack(connection) {
+  if (connection) await within(RESERVE_MS / 4, connection.run('ROLLBACK')).then(connection.release, connection.discard);
+}
+
+/**
+ * The server reads the whole query before it runs any of it. If its encoding lacked a character of the next key, the COMMIT
+ * would fail too.
+ * @type {(next: ReturnType<Next>) => ReturnType<Next>}
+ */
+function chainable(next) {
+  const { key, record } = next?.message ?? {};
+  return key && isPlain(key.source + key.id + record?.messageId) ? next : undefined;
+}
+
+module.exports = { driverWorker };

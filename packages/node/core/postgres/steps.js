@@ -1,0 +1,150 @@
+'use strict';
+
+// The steps of one attempt that are the same for all clients.
+
+const { RESERVE_MS } = require('../record/messages');
+const { actionOf } = require('../outcome/actions');
+const { Duplicate, reason, withFix } = require('../ground/errors');
+const { claimMessageSql } = require('./claim-sql');
+const { schema } = require('../ground/sql');
+const { hasTriedToCommit, isPastClaim } = require('../record/state');
+const { Late, within } = require('../ground/deadline');
+
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Message } from '../record/messages.js' */
+/** @import { Attempt } from '../record/state.js' */
+
+/**
+ * What one function of the user's keeps between its invocations.
+ * @typedef {object} Handler
+ * @property {(message: Message, tx: any, invocation: PostgresInvocation) => Promise<unknown>} run
+ * @property {boolean} looksForWrites Whether we still want to know if it writes through `tx`.
+ * @property {string} [level] The option isolationLevel.
+ * @property {boolean} [needsAdapter] Whether its ORM has not taken a connection that we have lent it.
+ */
+
+/** How often we try to claim. Connections of the pool may have died while the function was frozen. */
+const TRIES = 3;
+
+const NOTHING_WRITTEN =
+  'a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it ' +
+  'uses tx: a write through db can happen twice';
+
+const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
+
+class Steps {
+  /** @type {Attempt} */
+  attempt = { stage: 'opening' };
+  #transactionId = '';
+
+  /**
+   * @param {PostgresInvocation} invocation
+   * @param {Handler} handler
+   * @param {Message} message
+   */
+  constructor(invocation, handler, message) {
+    this.invocation = invocation;
+    this.handler = handler;
+    this.message = message;
+  }
+
+  /** @type {(message: Message, limit: number, waitMs?: number) => string} */
+  claimSql(message, limit, waitMs = this.invocation.settings.claimWaitMs) {
+    // The server ends the transaction a little later than we stop waiting.
+    return claimMessageSql(this.invocation.consumer, message, { leftMs: limit + RESERVE_MS, waitMs, callerCommits: false });
+  }
+
+  /**
+   * Calls `begin` again if its connection could not claim.
+   * @template T
+   * @param {() => PromiseLike<T>} begin
+   */
+  async insist(begin) {
+    const { attempt } = this;
+    for (let tries = 1; ; tries += 1) {
+      try {
+        return await begin();
+      } catch (error) {
+        if (isPastClaim(attempt) || attempt.wasStopped) throw error;
+        const action = actionOf('claim', error);
+        if (action === 'reconnect' && tries < TRIES) continue;
+        attempt.claimError = withFix(error);
+        if (action === 'reconnect' || action === 'outage') attempt.obstacle = { kind: 'unserved', reason: reason(error, 0), isOutage: true };
+        throw error;
+      }
+    }
+  }
+
+  /** Throws unless the claim has answered with its transaction's id. @param {unknown} id */
+  claimed(id) {
+    const { attempt } = this;
+    if (attempt.wasStopped) throw attempt.error;
+    if (!/^(\d+|duplicate)$/.test(String(id))) throw new TypeError("the adapter's `query` must return the query's result");
+    attempt.stage = id === 'duplicate' ? 'known' : 'claimed';
+    if (attempt.stage === 'known') throw new Duplicate();
+    this.#transactionId = String(id);
+  }
+
+  /** @param {unknown} tx */
+  async handle(tx) {
+    const { attempt, message } = this;
+    if (!message.isIgnored && !attempt.wasStopped) await this.handler.run(message, tx, this.invocation);
+    if (attempt.wasStopped) throw attempt.error;
+    if (this.invocation.context?.lambdaInbox?.failsBeforeCommit) throw new Error('the test has made it fail before the COMMIT');
+  }
+
+  /** From here on we cancel nothing, because a COMMIT may wait for a standby. Returns the SQL that proves the transaction. */
+  beginCommit() {
+    if (this.attempt.wasStopped) throw this.attempt.error;
+    this.attempt.stage = 'committing';
+    return `SELECT ${schema()}.prove('${this.#transactionId}', ${this.handler.looksForWrites && !this.message.isIgnored})`;
+  }
+
+  /** @param {unknown} error */
+  logHook(error) {
+    const why = error instanceof Late ? "it has not ended within the function's time" : reason(error);
+    this.invocation.log('error', 'a hook after the commit has failed', { message_id: this.message.record.messageId, reason: why });
+  }
+
+  /** @param {unknown} answer */
+  proven(answer) {
+    if (answer === 'nothing' && this.handler.looksForWrites) {
+      this.invocation.log('warn', NOTHING_WRITTEN, { message_id: this.message.record.messageId });
+    }
+    if (answer !== 'proven') this.handler.looksForWrites = false;
+  }
+
+  /**
+   * Waits for a message's work. The handler has `limit`, and a COMMIT that has begun has all the time that is left.
+   * @type {(limit: number, work: Promise<void>, giveUp: () => void) => Promise<void>}
+   */
+  async supervise(limit, work, giveUp) {
+    const { attempt } = this;
+    try {
+      await within(limit, work).catch(async (error) => {
+        if (!(error instanceof Late)) throw error;
+        if (hasTriedToCommit(attempt)) return within(this.invocation.ends - RESERVE_MS / 2 - Date.now(), work);
+        const what = isPastClaim(attempt) ? 'the handler was stopped' : 'the database or its pool gave no connection and claim';
+        Object.assign(attempt, { wasStopped: true, error: new Error(`${what} after ${Math.round(limit)} ms`) });
+        giveUp();
+        await this.#cancel();
+        throw attempt.error;
+      });
+    } catch (error) {
+      if (error instanceof Duplicate) return;
+      if (attempt.stage === 'committed') return this.logHook(error);
+      attempt.error = (attempt.stage === 'committing' ? withFix(error, PROOF_FIX) : error) ?? new Error('it was rejected without a reason');
+    }
+  }
+
+  /** The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks. */
+  async #cancel() {
+    const transactionId = this.#transactionId;
+    if (!transactionId) return;
+    const sql = `SELECT CAST(count(pg_cancel_backend(pid)) AS text) FROM pg_stat_activity WHERE backend_xid = xid(CAST('${transactionId}' AS xid8))`;
+    // If it fails, the transaction's own timeouts end the query.
+    await within(RESERVE_MS / 4, this.invocation.form.query(sql)).catch(() => {});
+  }
+}
+
+module.exports = { Steps };

@@ -1,0 +1,34 @@
+'use strict';
+
+// Our trigger refuses a handler's own COMMIT, and makes each COMMIT wait for the disk. Without it, a crash can lose messages.
+
+const { count } = require('../batch/report');
+const { literal, schema } = require('../ground/sql');
+const { insist } = require('./look-up');
+
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+
+const MISSING =
+  "the trigger inbox_commit on the inbox's table was dropped or disabled, so messages could be lost: `npx lambda-inbox migrate` restores it";
+
+/**
+ * Makes a check that asks until it has once found the trigger.
+ * @type {() => (invocation: PostgresInvocation) => Promise<void>}
+ */
+function triggerCheck() {
+  let isThere = false;
+  return async (invocation) => {
+    if (isThere) return;
+    const { consumer } = invocation;
+    // ENABLE TRIGGER ALL, as after a restore, leaves an O.
+    const fires = "tgenabled = 'A' OR tgenabled = 'O' AND current_setting('session_replication_role') <> 'replica'";
+    const ours = `tgrelid = CAST(${literal(`${schema()}.inbox`)} AS regclass) AND tgname = 'inbox_commit'`;
+    const sql = `SELECT coalesce((SELECT 'there' FROM pg_trigger WHERE ${ours} AND (${fires})), 'missing')`;
+    isThere = (await insist(invocation, sql)) !== 'missing';
+    if (isThere) return;
+    count(consumer, ['outages']);
+    throw new Error(`consumer ${consumer} cannot use its database: ${MISSING}`);
+  };
+}
+
+module.exports = { triggerCheck };
