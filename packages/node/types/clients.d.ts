@@ -15,7 +15,12 @@ export interface Adapter<Tx> {
 }
 
 /** What `createInbox` takes. We name each client by its methods, so that you need only the types of your own. */
-export type Client = { totalCount: number; connect: Function } | { reserve: Function } | { $connect: Function } | { transaction: Function } | { tx: Function; $pool: unknown };
+export type Client =
+  | { totalCount: number; connect: Function }
+  | { reserve: Function }
+  | { $connect: Function }
+  | { transaction: Function }
+  | { tx: Function; $pool: unknown };
 
 /** The type that a client gives its transactions. If a method has several signatures, TypeScript infers from the last. */
 export type TransactionOf<Db> =
@@ -41,4 +46,6 @@ export type TransactionOf<Db> =
                 Db extends { transaction(work: (tx: infer Tx) => any, options: any): any }
                 ? Tx
                 : // pg-promise
- Db extends { $pool: unknown; tx(options: any, work: (tx: infer Tx) => any): any } ? Tx : never;
+                  Db extends { $pool: unknown; tx(options: any, work: (tx: infer Tx) => any): any }
+                  ? Tx
+                  : never;

@@ -10,7 +10,7 @@ _ORMS = ["drizzle on pg", "prisma", "knex", "typeorm", "sequelize"]
 _SDK = ["typed values", "plain values", "typed values without retries", "plain values without retries"]
 CLIENTS = {
     ("node", "own"): ["pg", "pg", "postgres", "one client", "postgres3", *_ORMS],
-    ("node", "short"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", *_ORMS],
+    ("node", "short"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", "pg-promise", *_ORMS],
     ("node", "redis"): ["redis", "redis", "ioredis", "iovalkey", "redis cluster", "ioredis cluster"],
     ("node", "dynamodb"): _SDK,
     ("python", "own"): ["psycopg", "psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"],

@@ -47,13 +47,19 @@ for (const [name, hooksOf] of Object.entries(HOOKS)) {
     const { db, run } = await open(t, name);
     db.options.isolationLevel = 'REPEATABLE READ';
     for (const isolationLevel of [undefined, 'SERIALIZABLE']) {
-      await deliver(inboxOn(db, { isolationLevel }).handler((_, tx) => run(tx, NOTES_LEVEL)), orders('a', 'b'));
+      await deliver(
+        inboxOn(db, { isolationLevel }).handler((_, tx) => run(tx, NOTES_LEVEL)),
+        orders('a', 'b'),
+      );
     }
     assert.deepEqual(await shop.booked(), ['repeatable read', 'repeatable read', 'serializable', 'serializable']);
     assert.doesNotMatch(shop.logged, /connections of its own/);
   });
 
-  for (const [how, before, level] of [['waits', () => Promise.resolve()], ['sets a level', undefined, 'SERIALIZABLE']]) {
+  for (const [how, before, level] of [
+    ['waits', () => Promise.resolve()],
+    ['sets a level', undefined, 'SERIALIZABLE'],
+  ]) {
     test(`${name} runs the transactions itself if a wrapper ${how}`, async (t) => {
       const { db, run } = await open(t, name, 1);
       const original = db.transaction.bind(db, ...(level ? [name === 'typeorm' ? level : { isolationLevel: level }] : []));
@@ -69,7 +75,7 @@ for (const [name, hooksOf] of Object.entries(HOOKS)) {
   }
 }
 
-test("the hook of a nested transaction of Sequelize that rolls back never runs", async (t) => {
+test('the hook of a nested transaction of Sequelize that rolls back never runs', async (t) => {
   const { db, nest } = await open(t, 'sequelize');
   const seen = [];
   const handler = inboxOn(db).handler(async (_, tx) => {
@@ -85,7 +91,12 @@ test("Knex's executionPromise follows the real COMMIT", async (t) => {
   const { db, run } = await open(t, 'knex');
   const seen = [];
   const handler = inboxOn(db).handler(async ({ body: { id } }, tx) => {
-    seen.push(tx.executionPromise.then(async () => (await shop.booked()).includes(id), ({ code }) => code));
+    seen.push(
+      tx.executionPromise.then(
+        async () => (await shop.booked()).includes(id),
+        ({ code }) => code,
+      ),
+    );
     await run(tx, id === 'refused' ? FAILS_AT_COMMIT : insert(id));
   });
   await deliver(handler, orders('a', 'refused', 'b'));
@@ -121,7 +132,10 @@ for (const [name, listen] of Object.entries(LISTENERS)) {
   test(`what a listener of ${name} sets holds for each message`, async (t) => {
     const { db, run } = await open(t, name);
     listen(db);
-    await deliver(inboxOn(db).handler((_, tx) => run(tx, "INSERT INTO booking VALUES (current_setting('shop.tenant'))")), orders('a', 'b'));
+    await deliver(
+      inboxOn(db).handler((_, tx) => run(tx, "INSERT INTO booking VALUES (current_setting('shop.tenant'))")),
+      orders('a', 'b'),
+    );
     assert.deepEqual(await shop.booked(), ['north', 'north']);
   });
 }
@@ -145,7 +159,10 @@ for (const [name, ask] of Object.entries(ASKS)) {
   test(`a nested transaction of ${name} that does not get its level is named in one warning`, async (t) => {
     const { db, run } = await open(t, name);
     const warnings = async (options) => {
-      await deliver(inboxOn(db, options).handler((_, tx) => ask(tx, (inner) => run(inner, NOTES_LEVEL))), orders('a', 'b'));
+      await deliver(
+        inboxOn(db, options).handler((_, tx) => ask(tx, (inner) => run(inner, NOTES_LEVEL))),
+        orders('a', 'b'),
+      );
       return shop.logged.split("isolationLevel: 'serializable'").length - 1;
     };
     assert.deepEqual([await warnings({ isolationLevel: 'serializable' }), await warnings()], [0, 1]);
@@ -178,10 +195,18 @@ test("a publication is sent at once although Kysely's plugin parses results", as
   const { ParseJSONResultsPlugin } = await import(require.resolve('kysely'));
   const { db } = await open(t, 'kysely');
   const sent = [];
+  process.env.LAMBDA_INBOX_SEND_OUTBOX = 'on';
+  t.after(() => (process.env.LAMBDA_INBOX_SEND_OUTBOX = 'off'));
   const send = async ({ input: { Entries } }) => sent.push(...Entries) && { Successful: Entries };
-  const inbox = inboxOn(db.withPlugin(new ParseJSONResultsPlugin()), { sqs: Object.assign(new (require('@aws-sdk/client-sqs').SQSClient)({ region: 'eu-central-1' }), { send }) });
+  const inbox = inboxOn(db.withPlugin(new ParseJSONResultsPlugin()), {
+    sqs: Object.assign(new (require('@aws-sdk/client-sqs').SQSClient)({ region: 'eu-central-1' }), { send }),
+  });
   await inbox.handler((_, tx) => inbox.publish(tx, 'https://sqs.eu-central-1.amazonaws.com/123456789012/parcels', 'a parcel'))(orders('a'));
-  assert.deepEqual(sent.map((it) => it.MessageBody), ['a parcel'], shop.logged);
+  assert.deepEqual(
+    sent.map((it) => it.MessageBody),
+    ['a parcel'],
+    shop.logged,
+  );
 });
 
 test('a client for another database, or over HTTP, is refused with that reason', async () => {

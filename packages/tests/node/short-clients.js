@@ -9,7 +9,10 @@ const { Pool } = require('pg');
 const pool = (url, max) => new Pool({ connectionString: url, max });
 
 /** For a pool that the package cannot reach. Without the listeners, a connection that dies ends the process. */
-const listeningPool = (url, max) => pool(url, max).on('error', () => {}).on('connect', (client) => client.on('error', () => {}));
+const listeningPool = (url, max) =>
+  pool(url, max)
+    .on('error', () => {})
+    .on('connect', (client) => client.on('error', () => {}));
 
 const postgres = (url, max) => require('postgres').default(url, { max, onnotice: () => {} });
 

@@ -20,19 +20,26 @@ const TRACERS = {
     return (work) => {
       const segment = new xray.Segment('invocation');
       const run = () => xray.setSegment(segment) ?? work();
-      return xray.getNamespace().runPromise(run).finally(() => traced.push(JSON.stringify(segment)));
+      return xray
+        .getNamespace()
+        .runPromise(run)
+        .finally(() => traced.push(JSON.stringify(segment)));
     };
   },
   opentelemetry() {
     const { NodeTracerProvider } = require('@opentelemetry/sdk-trace-node');
-    new NodeTracerProvider({ spanProcessors: [{ onStart() {}, onEnd: ({ attributes }) => traced.push(JSON.stringify(attributes)) }] }).register();
+    new NodeTracerProvider({
+      spanProcessors: [{ onStart() {}, onEnd: ({ attributes }) => traced.push(JSON.stringify(attributes)) }],
+    }).register();
     new (require('@opentelemetry/instrumentation-pg').PgInstrumentation)({ addSqlCommenterCommentToQueries: true }).enable();
     return directly;
   },
   sentry() {
     const sentry = require('@sentry/node');
     const transport = () => ({ send: async () => ({}), flush: async () => true });
-    sentry.init({ dsn: 'http://key@127.0.0.1/1', tracesSampleRate: 1, transport }).on('spanEnd', (it) => traced.push(JSON.stringify(sentry.spanToJSON(it))));
+    sentry
+      .init({ dsn: 'http://key@127.0.0.1/1', tracesSampleRate: 1, transport })
+      .on('spanEnd', (it) => traced.push(JSON.stringify(sentry.spanToJSON(it))));
     return (work) => sentry.startSpan({ name: 'invocation' }, work);
   },
   datadog() {
@@ -58,7 +65,10 @@ for (const name of Object.keys(require('./short-clients')).filter((it) => it !==
       if (earlier) await assert.rejects(async () => run(earlier, insert('late')));
       earlier = tx;
       await run(tx, insert(id));
-      if (id === 'COMMIT' || id === 'ROLLBACK') await run(tx, id).catch(() => {}).then(() => UNFENCED.includes(name) || run(tx, insert('after')));
+      if (id === 'COMMIT' || id === 'ROLLBACK')
+        await run(tx, id)
+          .catch(() => {})
+          .then(() => UNFENCED.includes(name) || run(tx, insert('after')));
     });
     traced.length = 0;
     const results = await invoke(() => deliver(handler, orders('a', 'COMMIT', 'ROLLBACK', 'b')));

@@ -10,7 +10,7 @@ from support.create_inbox import SideBySide, for_each, message
 
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
 UNFENCED = {
-    "node": ["postgres", "drizzle on postgres", "prisma", "kysely", "own"],
+    "node": ["prisma", "kysely", "own"],
     "python": [],
 }
 # With a second in reserve, a handler that hangs gets about half of the rest.
@@ -57,7 +57,8 @@ class EachClient(SideBySide):
         self.assert_booked(function, before, waker, after)
         self.assertEqual(function.report(stuck)["outcome"], "failed", function.logged())
 
-    @for_each
+    # The errors of pg-promise have no frame of their caller.
+    @for_each(only=lambda function: function.client != "pg-promise")
     def test_the_log_shows_where_in_the_handler_a_query_has_failed(self, function):
         bad = message("fails in a query")
         self.assert_back(function, [bad], [bad])

@@ -29,7 +29,8 @@ function clientOf(db) {
 
 /** @type {(db: any, isTransaction: boolean) => any} */
 function outsideOfATransaction(db, isTransaction) {
-  if (isTransaction) throw new TypeError('createInbox begins and commits each transaction itself: give it the client, and not a transaction');
+  if (isTransaction)
+    throw new TypeError('createInbox begins and commits each transaction itself: give it the client, and not a transaction');
   return db;
 }
 

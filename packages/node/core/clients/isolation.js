@@ -13,7 +13,10 @@ const { first } = require('../ground/sql');
 const LEVELS = ['read committed', 'repeatable read', 'serializable'];
 
 /** @type {(name: unknown) => string} */
-const lettersOf = (name) => String(name).toLowerCase().replace(/[^a-z]/g, '');
+const lettersOf = (name) =>
+  String(name)
+    .toLowerCase()
+    .replace(/[^a-z]/g, '');
 
 /** Each client spells them differently. @type {(name: unknown) => string | undefined} */
 const levelOf = (name) => LEVELS.find((level) => lettersOf(name).includes(lettersOf(level)));
@@ -34,11 +37,17 @@ const watching = (method, levelIn, ownerOf = (tx) => tx) =>
     const owner = ownerOf(tx);
     const original = owner?.[method];
     /** @type {(work: Function) => (this: unknown, inner: unknown) => unknown} */
-    const nested = (work) => function (inner) { return work.call(this, inner === tx ? tx : watch(inner, note)); };
+    const nested = (work) =>
+      function (inner) {
+        return work.call(this, inner === tx ? tx : watch(inner, note));
+      };
     /** @type {(this: unknown, ...args: any[]) => unknown} */
     const noting = function (...args) {
       note(levelIn(args));
-      return original.apply(this, args.map((it) => (typeof it === 'function' ? nested(it) : it)));
+      return original.apply(
+        this,
+        args.map((it) => (typeof it === 'function' ? nested(it) : it)),
+      );
     };
     if (original) Reflect.set(owner, method, noting);
     return tx;

@@ -65,7 +65,11 @@ const lendToOrm = (transaction, level) => async (fence, loan) => {
   intercept(opening);
   try {
     // A wrapper may retry, on a connection that is not ours.
-    await transaction(Object.assign(fence.view, { release() {} }), (tx) => (handled ? Promise.reject(hasEnded()) : (handled = work(tx))), loan.hooks);
+    await transaction(
+      Object.assign(fence.view, { release() {} }),
+      (tx) => (handled ? Promise.reject(hasEnded()) : (handled = work(tx))),
+      loan.hooks,
+    );
   } catch (error) {
     // A listener has set the isolation level, which only works before the claim.
     throw !handled && hasState(error, /^25001$/) ? new NotLent() : error;

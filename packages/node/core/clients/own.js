@@ -36,7 +36,10 @@ async function inATransaction(client, work, ms) {
   const timely = async (tx) => {
     try {
       if (Date.now() >= ends) throw new Error('the pool gave no connection in time');
-      await within(ends - Date.now(), work(async (sql) => first(await client.query(sql, tx))));
+      await within(
+        ends - Date.now(),
+        work(async (sql) => first(await client.query(sql, tx))),
+      );
     } catch (error) {
       if (error instanceof Late) (async () => client.discard?.(tx))().catch(() => {});
       throw error;

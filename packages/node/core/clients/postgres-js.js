@@ -9,8 +9,11 @@ const { watching } = require('./isolation');
 
 /** @typedef {(sql: any, work: (tx: any) => Promise<void>) => Promise<void>} Wrap Makes an ORM's `tx` of the driver's. */
 
+/** @type {Wrap} */
+const asItIs = (sql, work) => work(sql);
+
 /** @type {(sql: any, wrap?: Wrap) => Driver & Client} */
-function postgresJs(sql, wrap = (tx, work) => work(tx)) {
+function postgresJs(sql, wrap = asItIs) {
   checkVersion(sql);
   return {
     size: sql.options.max,
@@ -68,14 +71,16 @@ function lend(reserved, connection) {
   // The handler may have sent COMMIT or ROLLBACK.
   const isOver = () => isClosed || connection?.status === 'I';
   /** @type {(call: Function) => (...args: any[]) => any} */
-  const fenced = (call) => (...args) => {
-    if (isClosed) throw hasEnded();
-    const query = call(...args);
-    // A query is sent only when it is awaited.
-    const send = query?.handler;
-    if (send) query.handler = Object.assign((/** @type {any} */ it) => (isOver() ? it.reject(hasEnded()) : send(it)), send);
-    return query;
-  };
+  const fenced =
+    (call) =>
+    (...args) => {
+      if (isClosed) throw hasEnded();
+      const query = call(...args);
+      // A query is sent only when it is awaited.
+      const send = query?.handler;
+      if (send) query.handler = Object.assign((/** @type {any} */ it) => (isOver() ? it.reject(hasEnded()) : send(it)), send);
+      return query;
+    };
   /** @param {any[]} args A name or a mode, perhaps, and a function. */
   const savepoint = async (...args) => {
     const name = `inbox_${(savepoints += 1)}`;
@@ -94,7 +99,12 @@ function lend(reserved, connection) {
   const queries = ['unsafe', 'batch', 'notify', 'file'].map((name) => [name, fenced(reserved[name])]);
   const ends = { rollback: isOurs('rollback'), prepare: isOurs('prepare') };
   /** @type {any} */
-  const tx = Object.assign(fenced(reserved), { types, typed, identifier, json, savepoint, begin: savepoint }, Object.fromEntries(queries), ends);
+  const tx = Object.assign(
+    fenced(reserved),
+    { types, typed, identifier, json, savepoint, begin: savepoint },
+    Object.fromEntries(queries),
+    ends,
+  );
   const close = () => {
     isClosed = true;
   };

@@ -24,7 +24,10 @@ const NAMES = {
 
 /** @param {unknown} db */
 function refuseUnfit(db) {
-  const names = Object.values(NAMES).flatMap((read) => read(db ?? {})).filter((name) => typeof name === 'string').join();
+  const names = Object.values(NAMES)
+    .flatMap((read) => read(db ?? {}))
+    .filter((name) => typeof name === 'string')
+    .join();
   const other = OTHER_DATABASE.exec(names)?.[0].toLowerCase();
   if (other) throw new TypeError(`the inbox needs Postgres, and this client is for ${other}`);
   if (!OVER_HTTP.test(names)) return;

@@ -25,7 +25,12 @@ const { checkSchema, decode } = require('../source/body');
 /** @import { Handler } from '../postgres/steps.js' */
 /** @import { Settings } from '../settings.js' */
 
-const OFFER = { name: 'createInbox', known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel'], decodesBodies: true, publishes: true };
+const OFFER = {
+  name: 'createInbox',
+  known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel'],
+  decodesBodies: true,
+  publishes: true,
+};
 
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;

@@ -22,7 +22,7 @@ const IN_THE_TABLE = 'an earlier delivery has parked it, or stored it';
 const SWALLOWED =
   'an SQL statement failed, and the handler went on; let its error through, or if it may fail use ON CONFLICT DO NOTHING or a nested transaction';
 const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
-const LEVEL = "the transaction has begun before the handler; to set its isolation level, give createInbox the option isolationLevel";
+const LEVEL = 'the transaction has begun before the handler; to set its isolation level, give createInbox the option isolationLevel';
 
 const ONE_EACH = 'make one function for each database, as the guide "Several databases" shows';
 const UNCOMMITTED =

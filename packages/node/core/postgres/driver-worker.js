@@ -66,7 +66,9 @@ class Transaction {
   /** @type {(limit: number, next: Next) => Promise<Carried | undefined>} */
   async run(limit, next) {
     const { steps } = this;
-    await steps.supervise(limit, this.#work(limit, next), () => (steps.attempt.stage === 'opening' ? this.#renew() : this.#take()?.discard()));
+    await steps.supervise(limit, this.#work(limit, next), () =>
+      steps.attempt.stage === 'opening' ? this.#renew() : this.#take()?.discard(),
+    );
     await rollBack(this.#take());
     return this.#following;
   }

@@ -69,7 +69,8 @@ class Steps {
         const action = actionOf('claim', error);
         if (action === 'reconnect' && tries < TRIES) continue;
         attempt.claimError = withFix(error);
-        if (action === 'reconnect' || action === 'outage') attempt.obstacle = { kind: 'unserved', reason: reason(error, 0), isOutage: true };
+        if (action === 'reconnect' || action === 'outage')
+          attempt.obstacle = { kind: 'unserved', reason: reason(error, 0), isOutage: true };
         throw error;
       }
     }

@@ -32,7 +32,9 @@ function workerOf(client, invocation, handler) {
       invocation.log('info', NOT_LENT);
     }
     await held?.close?.();
-    return require('./adapter-worker').adapterWorker(adapter, invocation, handler).attempt(...args);
+    return require('./adapter-worker')
+      .adapterWorker(adapter, invocation, handler)
+      .attempt(...args);
   };
   return {
     close: held?.close,

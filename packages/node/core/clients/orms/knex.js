@@ -8,13 +8,18 @@ const { hold } = require('../node-postgres');
 
 /** @type {(db: any) => Client} */
 function knex(db) {
-  const watchLevels = watching('transaction', (args) => args.at(-1)?.isolationLevel, (tx) => tx.context);
-  const adapter = fenced(
-    { transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.raw(sql) },
-    (tx) => (tx.isCompleted() ? undefined : tx.client.acquireConnection()),
+  const watchLevels = watching(
+    'transaction',
+    (args) => args.at(-1)?.isolationLevel,
+    (tx) => tx.context,
+  );
+  const adapter = fenced({ transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.raw(sql) }, (tx) =>
+    tx.isCompleted() ? undefined : tx.client.acquireConnection(),
   );
   if (db.client?.driverName !== 'pg') return { ...adapter, watchLevels };
-  const lend = lendToOrm((connection, work, hooks) => db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection }));
+  const lend = lendToOrm((connection, work, hooks) =>
+    db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection }),
+  );
   return {
     query: adapter.query,
     adapter,

@@ -10,7 +10,14 @@ const { hold, nodePostgres } = require('../node-postgres');
 function pgPromise(db) {
   /** @type {import('../../../index.js').Adapter<any>} */
   const adapter = { transaction: (work) => db.tx(work), query: (sql, tx = db) => tx.any(sql) };
-  const lend = lendToOrm((client, work) => atCheckout(db.$pool, 'connect', (done) => done(null, client), () => db.tx(work)));
+  const lend = lendToOrm((client, work) =>
+    atCheckout(
+      db.$pool,
+      'connect',
+      (done) => done(null, client),
+      () => db.tx(work),
+    ),
+  );
   return {
     ...nodePostgres(db.$pool),
     query: adapter.query,

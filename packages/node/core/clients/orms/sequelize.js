@@ -21,7 +21,7 @@ function sequelize(db) {
   if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) return { ...adapter, watchLevels };
   const level = levelOf(db.options.isolationLevel);
   const lend = lendToOrm((client, work, hooks) => {
-    const begin = () => db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)));
+    const begin = () => db.transaction((/** @type {any} */ tx) => work(tx.connection === client ? withHooks(tx, hooks) : tx));
     return atCheckout(db.connectionManager, 'getConnection', async () => client, begin);
   }, level);
   const pool = () => db.connectionManager.pool.write ?? db.connectionManager.pool;

@@ -15,7 +15,11 @@ function typeorm(source) {
     if (!source.isInitialized) await (initializing ??= source.initialize().finally(() => (initializing = undefined)));
     return source;
   };
-  const watchLevels = watching('startTransaction', ([level]) => level, (tx) => tx.queryRunner);
+  const watchLevels = watching(
+    'startTransaction',
+    ([level]) => level,
+    (tx) => tx.queryRunner,
+  );
   const adapter = fenced(
     {
       transaction: async (work) => (await ready()).transaction((/** @type {any} */ tx) => work(tx).catch((error) => close(tx, error))),
