@@ -50,6 +50,11 @@ function renew(driver, connection) {
   connection.discard();
 }
 
+/** If somebody cancels a COMMIT's wait for the standby, that COMMIT succeeds with a warning. @param {{ routine?: string }} notice */
+const isCancelledWait = ({ routine }) => routine === 'SyncRepWaitForLSN';
+
+const lacksStandby = () => new Error('the wait for the synchronous standby was cancelled');
+
 /** The connection of a transaction that has ended may already work for the next message. */
 function hasEnded() {
   const text = "this message's transaction has ended: await each query in the handler, and send no COMMIT or ROLLBACK of your own";
@@ -62,4 +67,4 @@ const isOurs = (name) => () => {
   throw new TypeError(`a handler must not call tx.${name}(): the inbox ends the transaction when the handler returns or throws`);
 };
 
-module.exports = { NotLent, hasEnded, isOurs, renew };
+module.exports = { NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, renew };

@@ -2,7 +2,7 @@
 
 // Keeps the queries of a node-postgres client within their message's transaction.
 
-const { hasEnded } = require('./driver');
+const { hasEnded, isCancelledWait } = require('./driver');
 
 /** @typedef {{ isIdle: boolean, hasCommitted: boolean, lacksStandby: boolean }} Session */
 
@@ -21,8 +21,7 @@ function sessionOf(client) {
   const server = client.connection;
   server?.on('readyForQuery', ({ status }) => (session.isIdle = status === 'I'));
   server?.on('commandComplete', ({ text }) => (session.hasCommitted ||= text === 'COMMIT'));
-  // If somebody cancels a COMMIT's wait for the standby, that COMMIT succeeds with a warning.
-  server?.on('notice', ({ routine }) => (session.lacksStandby ||= routine === 'SyncRepWaitForLSN'));
+  server?.on('notice', (notice) => (session.lacksStandby ||= isCancelledWait(notice)));
   return session;
 }
 

@@ -2,7 +2,7 @@
 
 // node-postgres, by itself and below the ORMs.
 
-const { isOurs } = require('./driver');
+const { isOurs, lacksStandby } = require('./driver');
 const { Fence, sessionOf } = require('./fence');
 
 /** @import { Connection, Driver, Loan } from './driver.js' */
@@ -37,7 +37,7 @@ function hold(client, giveBack, lend) {
       if (fence) await fence.drained;
       session.hasCommitted = session.lacksStandby = false;
       const results = [await client.query(sql)].flat();
-      if (session.lacksStandby) throw new Error('the wait for the synchronous standby was cancelled');
+      if (session.lacksStandby) throw lacksStandby();
       return results.flatMap(({ rows }) => rows);
     },
     hasCommitted: () => session.hasCommitted && !session.lacksStandby,

@@ -4,6 +4,7 @@
 
 const { first } = require('../ground/sql');
 const { Late, within } = require('../ground/deadline');
+const { hasState } = require('../ground/errors');
 const { actionOf } = require('../outcome/actions');
 const { renew } = require('./driver');
 
@@ -20,7 +21,22 @@ const isDriver = (client) => !('transaction' in client);
  * An adapter does not show us the connection of a query outside of a transaction.
  * @type {(client: Adapter<any> | Driver, sql: string, ms: number) => Promise<unknown>}
  */
-const query = (client, sql, ms) => (isDriver(client) ? onAConnection(client, ms, ({ run }) => run(sql)) : within(ms, client.query(sql)));
+function query(client, sql, ms) {
+  if (isDriver(client)) return onAConnection(client, ms, ({ run }) => run(sql));
+  return within(
+    ms,
+    Promise.resolve(client.query(sql)).catch((error) => endAborted(client, error)),
+  );
+}
+
+/**
+ * If other code has given a connection back in an aborted transaction, the pool usually hands that one out again. Throws `error`.
+ * @type {(adapter: Adapter<any>, error: unknown) => Promise<never>}
+ */
+async function endAborted(adapter, error) {
+  if (hasState(error, /^25P02$/)) await adapter.query('ROLLBACK');
+  throw error;
+}
 
 /** @type {(client: Adapter<any> | Driver, work: (run: (sql: string) => Promise<unknown>) => Promise<unknown>, ms: number) => Promise<unknown>} */
 async function inATransaction(client, work, ms) {
@@ -73,4 +89,4 @@ function onAConnection(driver, ms, work) {
   return Promise.all([used, within(ms, connecting)]).then(([result]) => result);
 }
 
-module.exports = { inATransaction, isDriver, query };
+module.exports = { endAborted, inATransaction, isDriver, query };

@@ -2,7 +2,7 @@
 
 // postgres.js. Its own `begin` sends BEGIN and COMMIT as queries of their own, so we reserve a connection instead.
 
-const { hasEnded, isOurs } = require('./driver');
+const { hasEnded, isCancelledWait, isOurs, lacksStandby } = require('./driver');
 const { watching } = require('./isolation');
 
 /** @import { Client, Connection, Driver } from './driver.js' */
@@ -15,6 +15,7 @@ const asItIs = (sql, work) => work(sql);
 /** @type {(sql: any, wrap?: Wrap) => Driver & Client} */
 function postgresJs(sql, wrap = asItIs) {
   checkVersion(sql);
+  listen(sql.options);
   return {
     size: sql.options.max,
     idle: () => sql.stats?.idle ?? 0,
@@ -24,13 +25,33 @@ function postgresJs(sql, wrap = asItIs) {
   };
 }
 
+/** The driver does not say which connection a notice is from. So each query that runs meanwhile is in doubt. */
+let cancelledWaits = 0;
+const heard = new WeakSet();
+
+/** @param {any} options */
+function listen(options) {
+  if (heard.has(options)) return;
+  heard.add(options);
+  const onnotice = options.onnotice ?? ((/** @type {unknown} */ notice) => console.log(notice));
+  options.onnotice = (/** @type {any} */ notice) => {
+    if (isCancelledWait(notice)) cancelledWaits += 1;
+    return onnotice && onnotice(notice);
+  };
+}
+
 /** @type {(reserved: any, wrap: Wrap) => Connection} */
 function hold(reserved, wrap) {
   /** Only a query that was sent shows us the connection. @type {any} */
   let last;
   let closeLoan = () => {};
   /** @type {Connection['run']} */
-  const run = async (text) => [await (last = reserved.unsafe(text))].flat(2);
+  const run = async (text) => {
+    const before = cancelledWaits;
+    const results = await (last = reserved.unsafe(text));
+    if (cancelledWaits !== before) throw lacksStandby();
+    return [results].flat(2);
+  };
   return {
     run,
     async lend(loan) {

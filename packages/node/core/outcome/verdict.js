@@ -2,7 +2,7 @@
 
 // The one place that names a message's outcome. It reads the message's state, and changes nothing.
 
-const { Duplicate, hasState, isDisconnect, isUnstorable, reason, unlisted } = require('../ground/errors');
+const { Duplicate, hasState, isDisconnect, isReadOnly, isUnstorable, reason, unlisted } = require('../ground/errors');
 const { hasTriedToCommit, isPastClaim } = require('../record/state');
 const { Permanent } = require('../source/item');
 
@@ -106,6 +106,7 @@ function ifHandlerCommits({ state, parking }, attempt) {
   const violation = (why) => ({ outcome: 'failed', reason: why, isBug: true, metrics: ['boundary_violations'] });
   if (parking && isHopeless(attempt)) return poison(attempt);
   if (isBusy(attempt)) return { outcome: 'busy', reason: BUSY };
+  if (isReadOnly(attempt.claimError)) return { outcome: 'not_started', reason: reason(attempt.claimError, 0) };
   if (attempt.isElsewhere) return violation(ELSEWHERE);
   if (error) return { outcome: 'failed', reason: reason(error) };
   return violation(isPastClaim(attempt) ? CLAIM_UNCOMMITTED : UNCLAIMED);

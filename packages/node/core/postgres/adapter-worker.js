@@ -2,6 +2,7 @@
 
 // Runs messages on a client that sends BEGIN and COMMIT itself.
 
+const { endAborted } = require('../clients/own');
 const { first } = require('../ground/sql');
 const { actionOf } = require('../outcome/actions');
 const { RESERVE_MS } = require('../record/messages');
@@ -67,9 +68,9 @@ function adapterWorker(adapter, invocation, handler) {
         try {
           await adapter.transaction(work, { timeoutMs: Math.ceil(limit + RESERVE_MS) });
         } catch (error) {
-          failure ??= { error };
+          if (!failure) await endAborted(adapter, error);
         }
-        if (failure) throw failure.error;
+        if (failure) throw /** @type {{ error: unknown }} */ (failure).error;
       };
       await steps.supervise(limit, steps.insist(run), () => giveUp());
       return attempt;
