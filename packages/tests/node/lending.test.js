@@ -120,20 +120,61 @@ test("with CLS, Sequelize's queries are in the message's transaction, and a fail
   assert.deepEqual(await shop.booked(), ['b']);
 });
 
+test('a subscriber of TypeORM can tell the real COMMIT from the end of a nested transaction', async (t) => {
+  const { db, nest } = await open(t, 'typeorm');
+  const seen = [];
+  db.subscribers.push({ afterTransactionCommit: ({ queryRunner }) => seen.push(queryRunner.isTransactionActive) });
+  await deliver(
+    inboxOn(db).handler((_, tx) => nest(tx, (inner) => nest(inner, ignore))),
+    orders('a'),
+  );
+  assert.deepEqual(seen, [true, true, false]);
+});
+
+test('a hook whose COMMIT gets no answer is named in the log', async (t) => {
+  const { db, run } = await open(t, 'sequelize');
+  const dies = `CREATE TEMP TABLE last (n int);
+    CREATE FUNCTION pg_temp.die() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_terminate_backend(pg_backend_pid()); END';
+    CREATE CONSTRAINT TRIGGER die AFTER INSERT ON last INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pg_temp.die();
+    INSERT INTO last VALUES (1)`;
+  await deliver(
+    inboxOn(db).handler((_, tx) => run(tx, dies).then(() => tx.afterCommit(ignore))),
+    orders('a'),
+  );
+  assert.match(shop.logged, /a hook after the commit.*COMMIT was not confirmed/s);
+});
+
+for (const name of ['knex', 'sequelize', 'typeorm']) {
+  test(`a wrapper of ${name} gets the pool's only connection after each transaction`, async (t) => {
+    const { db, run } = await open(t, name, 1);
+    const owner = db.context ?? db;
+    const original = owner.transaction.bind(owner);
+    owner.transaction = (...args) => original(...args).then(() => run(db, insert('after')));
+    await deliver(
+      inboxOn(db).handler(({ body }, tx) => run(tx, insert(body.id))),
+      orders('x', 'y'),
+    );
+    assert.deepEqual(await shop.booked(), ['after', 'after', 'x', 'y']);
+  });
+}
+
 const SETS = "SET shop.tenant = 'north'";
+const sets = (client) => void client.query(SETS);
 const LISTENERS = {
-  'drizzle on pg': (db) => db.$client.on('acquire', (client) => client.query(SETS)),
-  'pg-promise': (db) => (db.$config.options.connect = ({ client, useCount }) => useCount || client.query(SETS)),
-  sequelize: (db) => db.afterPoolAcquire((client) => client.query(SETS)),
-  typeorm: (db) => db.subscribers.push({ afterTransactionStart: ({ manager }) => manager.query(SETS.replace('SET', 'SET LOCAL')) }),
+  'drizzle on pg': (db) => db.$client.on('acquire', sets),
+  knex: (db) => db.client.pool.on('acquireSuccess', (_, client) => sets(client)),
+  'pg-promise': (db) => (db.$config.options.disconnect = ({ client }) => sets(client)),
+  sequelize: (db) => db.afterPoolAcquire(sets),
+  typeorm: (db) => db.subscribers.push({ afterTransactionStart: ({ manager }) => manager.query(SETS) }),
 };
 
 for (const [name, listen] of Object.entries(LISTENERS)) {
   test(`what a listener of ${name} sets holds for each message`, async (t) => {
-    const { db, run } = await open(t, name);
+    const { db, run } = await open(t, name, 1);
     listen(db);
+    const sql = "INSERT INTO booking VALUES (current_setting('shop.tenant')); SET shop.tenant = 'south'";
     await deliver(
-      inboxOn(db).handler((_, tx) => run(tx, "INSERT INTO booking VALUES (current_setting('shop.tenant'))")),
+      inboxOn(db).handler((_, tx) => run(tx, sql)),
       orders('a', 'b'),
     );
     assert.deepEqual(await shop.booked(), ['north', 'north']);

@@ -14,6 +14,7 @@
  * @property {(sql: string, tx: any) => PromiseLike<unknown>} query Runs SQL in a transaction of the user's.
  * @property {number} size How many connections the pool can have.
  * @property {() => number} idle How many of them wait in the pool.
+ * @property {() => boolean} [needsItBack] Whether the user has code that runs between two transactions, such as a checkout listener.
  * @property {string} [level] The isolation level that the user has set on the client.
  * @property {Adapter<any>} [adapter] Runs the transactions once the ORM has not taken a connection that we have lent it.
  */

@@ -81,4 +81,7 @@ function listen(emitter) {
   if (!emitter.listeners('error').includes(ignore)) emitter.on('error', ignore);
 }
 
-module.exports = { hold, nodePostgres };
+/** @type {(pool: import('node:events').EventEmitter) => boolean} */
+const hasListeners = (pool) => [...pool.listeners('acquire'), ...pool.listeners('release')].some((it) => it !== listen);
+
+module.exports = { hasListeners, hold, nodePostgres };

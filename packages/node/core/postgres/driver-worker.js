@@ -5,6 +5,7 @@
 
 const { hasEnded, renew } = require('../clients/driver');
 const { within } = require('../ground/deadline');
+const { isDisconnect } = require('../ground/errors');
 const { first } = require('../ground/sql');
 const { isPlain } = require('../key/key');
 const { actionOf } = require('../outcome/actions');
@@ -20,6 +21,8 @@ const { Steps } = require('./steps');
 
 /** How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it. */
 const NEXT_WAIT_MS = 5;
+
+const IN_DOUBT = 'it has not run, because the COMMIT was not confirmed; if the message has committed, it never will';
 
 /** @type {(driver: Driver, invocation: PostgresInvocation, handler: Handler) => Worker} */
 function driverWorker(driver, invocation, handler) {
@@ -80,12 +83,12 @@ class Transaction {
     steps.claimed(this.#id);
     /** @type {Loan['hooks']} */
     const hooks = [];
-    await this.#connection?.lend({
-      handle: (tx) => steps.handle(tx),
-      commit: () => this.#commit(hooks.length ? () => undefined : next),
-      rollBack: () => rollBack(this.#take()),
-      hooks,
-    });
+    const commit = () =>
+      this.#commit(hooks.length || this.driver.needsItBack?.() ? () => undefined : next).catch((error) => {
+        if (hooks.length && steps.attempt.stage === 'committing' && isDisconnect(error)) steps.logHook(IN_DOUBT);
+        throw error;
+      });
+    await this.#connection?.lend({ handle: (tx) => steps.handle(tx), commit, rollBack: () => rollBack(this.#take()), hooks });
     for (const hook of hooks) await (async () => hook())().catch((error) => steps.logHook(error));
   }
 

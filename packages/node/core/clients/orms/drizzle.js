@@ -2,7 +2,7 @@
 
 const { watching } = require('../isolation');
 const { lendToOrm } = require('../lend');
-const { nodePostgres } = require('../node-postgres');
+const { hasListeners, nodePostgres } = require('../node-postgres');
 const { checkVersion, postgresJs } = require('../postgres-js');
 
 /** @import { Client } from '../driver.js' */
@@ -25,7 +25,7 @@ function drizzle(db) {
   }
   // We do not know the connections of its other drivers.
   if (!isKnown || typeof pool.connect !== 'function' || typeof pool.on !== 'function') return { ...adapter, watchLevels };
-  return { ...nodePostgres(pool, lendToOrm(transactionOn)), ...shared };
+  return { ...nodePostgres(pool, lendToOrm(transactionOn)), ...shared, needsItBack: () => hasListeners(pool) };
 }
 
 module.exports = { drizzle };

@@ -2,7 +2,7 @@
 
 const { watching } = require('../isolation');
 const { fenced, lendToOrm } = require('../lend');
-const { hold } = require('../node-postgres');
+const { hasListeners, hold } = require('../node-postgres');
 
 /** @import { Client } from '../driver.js' */
 
@@ -24,6 +24,7 @@ function knex(db) {
     query: adapter.query,
     adapter,
     watchLevels,
+    needsItBack: () => Object.hasOwn(db.context ?? {}, 'transaction') || hasCheckoutCode(db.client),
     size: db.client.pool?.max ?? Infinity,
     idle: () => db.client.pool?.numFree?.() ?? db.client.config.connectionPool?.idleCount ?? 0,
     async connect() {
@@ -37,6 +38,12 @@ function knex(db) {
       return hold(client, giveBack, lend);
     },
   };
+}
+
+/** @type {(client: any) => boolean} */
+function hasCheckoutCode({ pool, config }) {
+  if (config.connectionPool?.listeners) return hasListeners(config.connectionPool);
+  return Boolean(config.pool?.validate) || ['acquireSuccess', 'release'].some((event) => pool?.emitter?.listenerCount(event));
 }
 
 /**

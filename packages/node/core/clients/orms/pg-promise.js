@@ -2,7 +2,7 @@
 
 const { watching } = require('../isolation');
 const { atCheckout, lendToOrm } = require('../lend');
-const { hold, nodePostgres } = require('../node-postgres');
+const { hasListeners, hold, nodePostgres } = require('../node-postgres');
 
 /** @import { Client } from '../driver.js' */
 
@@ -14,7 +14,7 @@ function pgPromise(db) {
     atCheckout(
       db.$pool,
       'connect',
-      (done) => done(null, client),
+      (done) => done(null, withQuietRelease(client)),
       () => db.tx(work),
     ),
   );
@@ -22,6 +22,7 @@ function pgPromise(db) {
     ...nodePostgres(db.$pool),
     query: adapter.query,
     adapter,
+    needsItBack: () => Boolean(db.$config.options.disconnect) || hasListeners(db.$pool),
     watchLevels: watching('tx', ([options]) => options?.mode?.begin()),
     // Unlike the pool's, this `connect` sets the option `schema`, and tells the user's listeners of a new connection.
     async connect() {
@@ -29,6 +30,19 @@ function pgPromise(db) {
       return hold(client, done, lend);
     },
   };
+}
+
+/**
+ * Right after `release`, pg-promise calls the listener `disconnect`. That has had the real client by then, so its queries are dropped.
+ * @param {any} client
+ */
+function withQuietRelease(client) {
+  const { query } = client;
+  client.release = () => {
+    client.query = async () => ({ rows: [] });
+    queueMicrotask(() => (client.query = query));
+  };
+  return client;
 }
 
 module.exports = { pgPromise };

@@ -12,7 +12,12 @@ function sequelize(db) {
   const watchLevels = (tx, note) => onNested(tx, ({ options }) => note(options.isolationLevel));
   const adapter = fenced(
     {
-      transaction: (work) => db.transaction(work),
+      async transaction(work) {
+        /** @type {(() => unknown)[]} */
+        const hooks = [];
+        await db.transaction((/** @type {any} */ tx) => work(tx._afterCommitHooks ? withHooks(tx, hooks) : tx));
+        for (const hook of hooks) await hook();
+      },
       // It logs each query by default, and ours can have a message's body.
       query: (sql, transaction = null) => db.query(sql, { transaction, logging: false, useMaster: true }),
     },
@@ -21,7 +26,8 @@ function sequelize(db) {
   if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) return { ...adapter, watchLevels };
   const level = levelOf(db.options.isolationLevel);
   const lend = lendToOrm((client, work, hooks) => {
-    const begin = () => db.transaction((/** @type {any} */ tx) => work(tx.connection === client ? withHooks(tx, hooks) : tx));
+    const begin = () =>
+      db.transaction((/** @type {any} */ tx) => work(tx.connection === client ? withHooks(withoutRelease(tx), hooks) : tx));
     return atCheckout(db.connectionManager, 'getConnection', async () => client, begin);
   }, level);
   const pool = () => db.connectionManager.pool.write ?? db.connectionManager.pool;
@@ -30,6 +36,7 @@ function sequelize(db) {
     adapter,
     watchLevels,
     level,
+    needsItBack: () => Object.hasOwn(db, 'transaction') || db.hasHook('afterPoolAcquire'),
     size: pool().maxSize ?? Infinity,
     idle: () => pool().available,
     async connect() {
@@ -40,14 +47,19 @@ function sequelize(db) {
   };
 }
 
+/** @param {any} tx */
+function withoutRelease(tx) {
+  // We give the connection back ourselves. After a failure CLS keeps the transaction, so that it refuses the handler's late queries.
+  tx.cleanup = () => tx.finished === 'commit' && tx._clearCls();
+  tx.forceCleanup = () => {};
+  return tx;
+}
+
 /**
  * Sequelize would also run its hooks after a COMMIT that has failed, and at the end of a nested transaction.
  * @type {(tx: any, hooks: (() => unknown)[]) => any}
  */
 function withHooks(tx, hooks) {
-  // We give the connection back ourselves. After a failure CLS keeps the transaction, so that it refuses the handler's late queries.
-  tx.cleanup = () => tx.finished === 'commit' && tx._clearCls();
-  tx.forceCleanup = () => {};
   tx.afterCommit = (/** @type {Function} */ hook) => void hooks.push(hook.bind(tx, tx));
   // A wrapper of `transaction` may have added some.
   tx._afterCommitHooks.splice(0).forEach(tx.afterCommit);

@@ -2,7 +2,7 @@
 
 const { levelOf, watching } = require('../isolation');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
-const { hold } = require('../node-postgres');
+const { hasListeners, hold } = require('../node-postgres');
 
 /** @import { Client } from '../driver.js' */
 
@@ -38,6 +38,7 @@ function typeorm(source) {
     adapter,
     watchLevels,
     level,
+    needsItBack: () => Object.hasOwn(source, 'transaction') || hasListeners(source.driver.master),
     size: source.options.extra?.max ?? source.options.poolSize ?? 10,
     idle: () => source.driver.master?.idleCount ?? 0,
     async connect() {
@@ -57,17 +58,22 @@ function close(tx, error) {
 }
 
 /**
- * TypeORM also reports the end of a nested transaction as a commit. Each such report waits for the real one.
+ * TypeORM also reports the end of a nested transaction as a commit. Each such report waits for the real one, and then shows the depth
+ * that it had, by which a subscriber tells them apart.
  * @type {(source: any, runner: any, hooks: (() => unknown)[]) => any}
  */
 function withHooks(source, runner, hooks) {
   if (!source.subscribers.some((/** @type {any} */ it) => it.afterTransactionCommit)) return runner;
   const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster);
-  const report = () => broadcast('AfterTransactionCommit');
-  hooks.push(report);
+  /** @param {number} transactionDepth */
+  const report = (transactionDepth) => () => {
+    Object.assign(runner, { transactionDepth, isTransactionActive: transactionDepth > 0 });
+    return broadcast('AfterTransactionCommit');
+  };
+  hooks.push(report(0));
   runner.broadcaster.broadcast = async (/** @type {unknown[]} */ ...args) => {
     if (args[0] !== 'AfterTransactionCommit') await broadcast(...args);
-    else if (runner.isTransactionActive) hooks.push(report);
+    else if (runner.isTransactionActive) hooks.splice(-1, 0, report(runner.transactionDepth));
   };
   return runner;
 }
