@@ -24,8 +24,8 @@ const STEP: Duration = Duration::from_secs(5);
 const PER_SECOND_MAX: u32 = 200;
 /// Messages keep coming during a failover, so that each function runs into it.
 const TRICKLE: Duration = Duration::from_millis(500);
-/// How often a reader may refuse one connection: for the claim, and for notes such as the failure log.
-const REFUSALS_MAX: usize = 5;
+/// How often a reader may refuse one connection: in one invocation, for the claim and the failure log of each message.
+const REFUSALS_MAX: usize = 20;
 
 pub(crate) async fn run(
     seed: u64,
