@@ -27,7 +27,7 @@ _login_thread = ThreadPoolExecutor(1)
 
 
 def connect(**options: Any) -> psycopg.Connection[Any]:
-    """Opens a connection of psycopg. `options` go to `psycopg.connect`.
+    """Opens a connection of psycopg. `options` go to `psycopg.connect`. It prepares no statements, so it is safe behind a pooler.
 
     Give the function itself to the inbox: `create_inbox("payments", connect)`. A remote server must prove who it is. Each call reads the
     secret or signs a token anew, so a warm function survives a rotation.
@@ -61,4 +61,5 @@ def _url() -> str:
 
 
 def _defaults(url: str) -> dict[str, Any]:
-    return {} if "connect_timeout=" in url else {"connect_timeout": CONNECT_SECONDS}
+    # Behind a pooler, the name of a prepared statement can lead to another client's statement.
+    return {"prepare_threshold": None, **({} if "connect_timeout=" in url else {"connect_timeout": CONNECT_SECONDS})}

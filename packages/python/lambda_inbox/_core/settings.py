@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Literal, NamedTuple
 
 from .ground.log import Log, log_of
+from .ground.sql import ISOLATION_LEVELS, level_of
 from .key.key import check_consumer
 from .record.reading import reading_of
 
@@ -46,6 +47,9 @@ class Settings:
         self.concurrency = _whole("concurrency", options.get("concurrency", 1), 1, 10_000)
         self.has_failure_log = bool(_switch("FAILURE_LOG") if options.get("failure_log") is None else options["failure_log"])
         self.claim_wait_ms = _whole(f"{PREFIX}CLAIM_WAIT_MS", _variable("CLAIM_WAIT_MS") or 250, 0, 900_000)
+        self.isolation_level = level_of(options.get("isolation_level"))
+        if options.get("isolation_level") is not None and self.isolation_level not in ISOLATION_LEVELS[1:]:
+            raise ValueError('isolation_level must be "read committed", "repeatable read" or "serializable"')
         sends = _switch("SEND_OUTBOX")
         self.sends_outbox = sends is not False
         self.senders = {name: options[name] for name in ("sqs", "sns") if options.get(name) is not None}

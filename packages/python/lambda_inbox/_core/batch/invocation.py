@@ -75,6 +75,7 @@ class Invocation:
         self.ends = time.monotonic() + self.total
         # The response acknowledges those of them that are not open. Another source than SQS has them here only once none is open.
         self.answers_for: list[Message] = []
+        self.has_counted_outage = False
         # The helper for tests sets it.
         self.is_a_test = getattr(context, "is_a_test", False) is True
         self.fails_before_commit = getattr(context, "fails_before_commit", False) is True

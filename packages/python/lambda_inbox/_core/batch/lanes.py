@@ -80,6 +80,8 @@ class Lanes:
                     self._invocation.log("warn", "starts no more messages, and they come back, because too little time is left")
                     return
                 await self._run_first(worker, lane, limit)
+                if message.state.attempt and message.state.attempt.is_outage:
+                    return
         finally:
             await worker.close()
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
-from ..ground.driver import _value, is_a
+from ..ground.driver import _value, close_now, is_a
 from ..ground.errors import Unusable
 from .base import Client, Link, is_asynchronous
+from .drivers import is_connection, link_of
+from .refusals import refuse_foreign, refuse_unsafe
 
 CLIENTS = (
-    "create_inbox takes a pool of psycopg or asyncpg, a function that connects with one of them, an engine or a sessionmaker of "
+    "create_inbox takes a pool of psycopg, psycopg2 or asyncpg, a function that connects with one of them, an engine or a sessionmaker of "
     "SQLAlchemy, Django's `connection`, or an adapter with the methods `transaction` and `query`"
 )
 
@@ -32,7 +34,12 @@ def client_of(db: Any) -> Client:
         from .asyncpg import AsyncpgPool
 
         return AsyncpgPool(db)
-    _refuse_unsafe(db)
+    if is_a(db, "psycopg2", "AbstractConnectionPool"):
+        from .psycopg2 import Psycopg2Pool
+
+        return Psycopg2Pool(db)
+    refuse_foreign(db)
+    refuse_unsafe(db)
     if hasattr(db, "transaction") and hasattr(db, "query"):
         from .adapter import Adapted
 
@@ -40,19 +47,6 @@ def client_of(db: Any) -> Client:
     if callable(db):
         return Connecting(db)
     raise Unusable(f"{CLIENTS}; it got a {type(db).__name__}")
-
-
-def _refuse_unsafe(db: Any) -> None:
-    if is_a(db, "sqlalchemy", "Session", "AsyncSession", "scoped_session", "async_scoped_session", "Connection", "AsyncConnection"):
-        raise Unusable("each message needs a session of its own: give create_inbox the engine, or a sessionmaker")
-    if is_a(db, "psycopg2", "connection", "AbstractConnectionPool"):
-        raise Unusable("create_inbox takes psycopg2 only below SQLAlchemy or Django: use one of them, psycopg 3, or an adapter")
-    if is_a(db, "psycopg", "BaseConnection") or is_a(db, "asyncpg", "Connection"):
-        # A copy from its parameters would lack what the user has set on it, such as a role or a search path.
-        raise Unusable(
-            "a single connection cannot be replaced after it has died, or after its handler was stopped: give create_inbox a pool, "
-            "or a function that connects, such as `lambda: psycopg.connect(url)` or `lambda: asyncpg.connect(url)`"
-        )
 
 
 class Connecting(Client):
@@ -82,18 +76,23 @@ class Connecting(Client):
                 self._loop, self._pool, self._idle, self._connections = asyncio.get_running_loop(), None, [], set()
         if self._pool:
             return await self._pool.open()
-        made = self._idle.pop() if self._idle else await self._make()
-        if is_a(made, "psycopg", "BaseConnection"):
-            from .psycopg import PsycopgLink
-
-            return await PsycopgLink(made, self._keep).prepared()
-        if is_a(made, "asyncpg", "Connection"):
-            from .asyncpg import AsyncpgLink
-
-            return AsyncpgLink(made, self._keep)
+        if self._idle:
+            return link_of(self._idle.pop(), self._keep)
+        if is_connection(made := await self._make()):
+            # The user's function may have run SET after connecting.
+            if hasattr(made, "commit"):
+                await _value(made.commit())
+            return link_of(made, self._keep)
         self._pool = client_of(made)
-        self.size = self._pool.size
+        self.size, self.tries = self._pool.size, self._pool.tries
         return await self._pool.open()
+
+    async def close_idle(self) -> None:
+        if self._pool:
+            await self._pool.close_idle()
+        while self._idle:
+            close_now(connection := self._idle.pop())
+            self._connections.discard(connection)
 
     async def _make(self) -> Any:
         made, self._peeked = self._connect() if self._peeked is None else self._peeked, None
@@ -102,14 +101,14 @@ class Connecting(Client):
                 made.close()
             raise Unusable.by_mode(not self.is_async)
         made = await _value(made)
-        if getattr(made, "closed", False) is True and not is_a(made, "psycopg_pool", "BasePool"):
+        if is_connection(made) and getattr(made, "closed", False):
             raise Unusable("the function that create_inbox got has returned a closed connection: let it connect anew at each call")
         if any(made is it for it in self._connections):
             raise Unusable(
                 "the function that create_inbox got has returned the same connection twice, and each message needs its own: let it "
                 "connect anew at each call, or give create_inbox a pool"
             )
-        if is_a(made, "psycopg", "BaseConnection") or is_a(made, "asyncpg", "Connection"):
+        if is_connection(made):
             self._connections.add(made)
         return made
 

@@ -8,12 +8,17 @@ from functools import partial
 from typing import Any
 
 from ..ground.driver import _first, _value, is_a
-from .base import Client, Link, enter, leave
+from .base import TRIES_MAX, Client, Link, enter, leave
+from .loan import Loan
+from .standby import uncancelled
 
 
 class Adapted(Client):
+    tries = TRIES_MAX
+
     def __init__(self, adapter: Any):
         self._adapter, self.is_async = adapter, inspect.iscoroutinefunction(adapter.query)
+        self.can_replace = hasattr(adapter, "discard")
 
     async def open(self) -> Link:
         transaction = self._adapter.transaction()
@@ -42,8 +47,14 @@ class AdaptedLink(Link):
     async def run(self, sql: str) -> Any:
         return await _query(self._adapter, self.tx, sql)
 
+    async def lend(self) -> Loan:
+        loan = Loan(lambda: False)
+        await loan.start(self.tx)
+        return loan
+
     async def commit(self) -> None:
-        await self._end(rolls_back=False)
+        with uncancelled(self.driver()):
+            await self._end(rolls_back=False)
 
     async def release(self) -> None:
         await self._end(rolls_back=True)

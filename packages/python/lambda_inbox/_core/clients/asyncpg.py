@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from ..ground.driver import _value
+from asyncpg.connection import _ConnectionProxy
+
+from ..ground.driver import _value, unwrapped
 from ..ground.errors import BoundaryViolation
-from .base import CLOSE, Client, Link, PlainLink
+from .base import CLOSE, Client, GiveBack, Link, PlainLink
+from .loan import Lent, Loan
+from .standby import on_asyncpg
 
 
 class AsyncpgPool(Client):
@@ -35,6 +38,11 @@ class AsyncpgPool(Client):
         link.reset_sql = _reset_sql(pool, link._connection)
         return link
 
+    async def close_idle(self) -> None:
+        for holder in self._pool._holders:
+            if holder._con and not holder._in_use:
+                holder.terminate()
+
 
 def _reset_sql(pool: Any, connection: Any) -> str | None:
     """A pool resets each connection that it gets back. We can send only the usual reset ourselves, and no function of the user's."""
@@ -42,41 +50,39 @@ def _reset_sql(pool: Any, connection: Any) -> str | None:
     return f"BEGIN; {connection.get_reset_query()}; COMMIT; " if is_usual and hasattr(connection, "get_reset_query") else None
 
 
+class _Lent(Lent, _ConnectionProxy):  # type: ignore[misc]
+    """By the second class, asyncpg takes it for a connection."""
+
+
 class AsyncpgLink(PlainLink):
-    def __init__(self, connection: Any, give_back: Callable[[Any, bool], Any]):
+    def __init__(self, connection: Any, give_back: GiveBack):
+        super().__init__(connection, give_back)
         # A pool wraps its connections.
-        self.tx, self._connection, self._give_back = connection, getattr(connection, "_con", connection), give_back
+        self._connection = unwrapped(getattr(connection, "_con", connection))
 
-    async def query(self, sql: str) -> Any:
-        return await self._connection.fetchval(sql)
+    def is_idle(self) -> bool:
+        return not self._connection.is_closed() and not self._connection.is_in_transaction()
 
-    run = query
+    async def run(self, sql: str) -> Any:
+        with on_asyncpg(self._connection):
+            # Behind a pooler, a name could lead to another client's statement.
+            return await (await self._connection.prepare(sql, name="")).fetchval()
 
     async def script(self, sql: str) -> bool:
-        return bool(await self._connection.execute(sql) == "SELECT 1")
+        with on_asyncpg(self._connection):
+            return bool(await self._connection.execute(sql) == "SELECT 1")
 
-    def set_open(self, is_open: bool) -> None:
-        # asyncpg has no public way to adopt a transaction, and its own BEGIN would cost a round trip.
-        self._connection._top_xact = self._connection.transaction() if is_open else None
-
-    def handles(self) -> list[Any]:
-        return [self.tx, self._connection]
-
-    @contextmanager
-    def guarded(self) -> Iterator[None]:
+    def fence(self, loan: Loan) -> Any:
+        connection = self._connection
+        # Its own transactions must become savepoints, and asyncpg has no public way to adopt ours.
+        connection._top_xact = connection.transaction()
         # Its methods cannot be replaced, because it has slots.
-        kind: Any = type(self._connection)
-        self._connection.__class__ = _fenced(kind)
-        try:
-            yield
-        finally:
-            self._connection.__class__ = kind
+        loan.fences.callback(setattr, connection, "__class__", connection.__class__)
+        connection.__class__ = _fenced(connection.__class__)
+        return _Lent(self._given, loan)
 
-    async def release(self) -> None:
-        self.set_open(False)
-        if self._connection.is_in_transaction() or self._connection.is_closed():
-            await self._connection.execute("ROLLBACK")
-        await _value(self._give_back(self.tx, True))
+    def restore(self) -> None:
+        self._connection._top_xact = None
 
     async def discard(self) -> None:
         try:
@@ -85,7 +91,7 @@ class AsyncpgLink(PlainLink):
                 await self._connection.close(timeout=CLOSE)
         finally:
             self._connection.terminate()
-        await _value(self._give_back(self.tx, False))
+        await _value(self._give_back(self._given, False))
 
 
 @cache

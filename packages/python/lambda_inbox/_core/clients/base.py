@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import inspect
-import os
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import contextmanager
 from typing import Any
 
-from ..ground.driver import PSYCOPG_ACTIVE, _below_session, _execute, _first, _value, is_a
-from ..ground.errors import BoundaryViolation, Unusable
+from ..ground.driver import _below_session, _execute, _first, _value, is_a, unwrapped
+from ..ground.errors import Unusable, sqlstate
+from .loan import Loan
 
-# A plain driver may return only the number of rows of a query's last statement. So the transaction keeps its own id.
-KEPT_ID = "current_setting('inbox.transaction', true)"
+# A plain driver may return only the number of rows of a query's last statement. The claim's setting ends with its transaction.
+CLAIMED_ID = "CASE WHEN current_setting('inbox.claimed', true) <> '' THEN CAST(pg_current_xact_id_if_assigned() AS text) END"
 
-PSYCOPG2_IDLE = 0
+# Takes a connection, and whether it is still usable.
+GiveBack = Callable[[Any, bool], Any]
+
+# How many connections we try if we cannot close a pool's idle ones. All may have died while the function was frozen.
+TRIES_MAX = 25
 
 # The time for the server to cancel the query of a connection that we close, in seconds.
 CLOSE = 0.2
@@ -23,21 +27,21 @@ CLOSE = 0.2
 class Link:
     """One connection, from the moment that we take it until `release` or `discard`."""
 
-    # What the handler gets.
-    tx: Any = None
+    # Of the open transaction.
+    loan: Loan | None = None
     can_discard = True
     # Whether a query ends on the server if we stop its handler and discard the connection.
     cancels_queries = True
-    # Why we have refused a call of the handler. It may have caught that error.
-    violation: BoundaryViolation | None = None
 
     async def query(self, sql: str) -> Any:
         """The first value of a query that commits by itself."""
         raise NotImplementedError
 
-    async def begin(self, claim: str) -> str | None:
+    async def begin(self, claim: str, level: str | None) -> str | None:
         """Begins a transaction with this call of claim_message. Returns SQL for the transaction's id, or None for a duplicate."""
         await self.start()
+        if level:
+            await self._set_level(level)
         id = await self.run(f"SELECT coalesce({claim}, '')")
         if not isinstance(id, str):
             raise Unusable("the adapter's `query` must return the query's result")
@@ -50,8 +54,9 @@ class Link:
         """The first value of a query in the transaction."""
         raise NotImplementedError
 
-    async def flush(self) -> None:
-        """Writes what the client has kept back. Raises if the client knows that the transaction cannot commit."""
+    async def lend(self) -> Loan:
+        """Makes the handler's `tx`."""
+        raise NotImplementedError
 
     async def commit(self) -> None:
         raise NotImplementedError
@@ -65,59 +70,99 @@ class Link:
         raise NotImplementedError
 
     def driver(self) -> Any:
-        """The driver's own connection, if we must watch it."""
+        """The driver's own connection, if we can reach it."""
 
-    def handles(self) -> list[Any]:
-        """The objects through which a task can use the transaction."""
-        return [self.tx]
+    def is_busy(self) -> bool:
+        """Whether a thread that has outlived its handler is still at work on the connection."""
+        return False
 
-    def guarded(self) -> AbstractContextManager[None]:
-        """Keeps the handler from ending the transaction. If it does so by SQL, its further writes must not commit without the key."""
-        return nullcontext()
-
-    def refuse_if_ended(self) -> None:
-        """psycopg2 and asyncpg do not notice a ROLLBACK that is sent as text, and then commit each query by itself."""
-        driver = self.driver()
-        if is_a(driver, "psycopg2", "connection") and driver.get_transaction_status() == PSYCOPG2_IDLE:
-            self.refuse()
-        if is_a(driver, "asyncpg", "Connection") and not driver.is_closed() and not driver.is_in_transaction():
-            self.refuse()
-
-    def refuse(self, *_: Any, **__: Any) -> Any:
-        self.violation = BoundaryViolation.ended()
-        raise self.violation
+    async def _set_level(self, level: str) -> None:
+        try:
+            await self.run(f"SET TRANSACTION ISOLATION LEVEL {level}")
+        except Exception as error:
+            # Some drivers raise if they are asked for the rows of a statement that has none.
+            if sqlstate(error) or await self.run("SELECT upper(current_setting('transaction_isolation'))") != level:
+                raise
 
 
 class PlainLink(Link):
-    """A driver that takes several statements in one query. BEGIN goes with the claim, and COMMIT with the next claim."""
+    """A driver's connection that we hold, also below an ORM. BEGIN goes with the claim, and COMMIT with the next claim."""
 
     # SQL that does between two messages what the pool would do. None if only the pool can do it, so that it must get the connection.
     reset_sql: str | None = ""
+    # The client's own isolation level.
+    level: str | None = None
+    # Makes the loan of an ORM.
+    orm: Callable[[PlainLink], Loan] | None = None
+    # Whether the ORM has listeners that must run between BEGIN and the first query.
+    lends_before_claim = False
+
+    def __init__(self, connection: Any, give_back: GiveBack):
+        self._given, self._connection, self._give_back = connection, unwrapped(connection), give_back
 
     async def script(self, sql: str) -> bool:
-        """Whether the last statement has returned a row."""
+        """Runs several statements in one query. Returns whether the last has returned a row."""
         raise NotImplementedError
 
-    def begin_sql(self) -> str:
-        return "BEGIN"
-
-    def set_open(self, is_open: bool) -> None:
-        """Tells the driver whether a transaction is open, so that its own transactions become savepoints."""
+    def is_idle(self) -> bool:
+        """Whether the server has said that no transaction is open."""
         raise NotImplementedError
 
-    async def begin(self, claim: str, before: str = "") -> str | None:
-        self.set_open(False)
-        kept = f"SELECT 1 WHERE set_config('inbox.transaction', coalesce({claim}, ''), true) <> ''"
-        is_new = await self.script(f"{before}{self.begin_sql()}; {kept}")
-        self.set_open(True)
-        return KEPT_ID if is_new else None
+    def fence(self, loan: Loan) -> Any:
+        """Makes each query pass the loan's check. Returns what stands for the connection."""
+        raise NotImplementedError
+
+    def restore(self) -> None:
+        """Gives the connection the settings with which it came."""
+
+    def driver(self) -> Any:
+        return self._connection
+
+    def begin_sql(self, level: str | None) -> str:
+        return f"BEGIN ISOLATION LEVEL {level or self.level}; " if level or self.level else "BEGIN; "
+
+    def opening(self, level: str | None) -> str:
+        """Prepares the first transaction, and returns its SQL. If a pool's listener has begun it, we go on, so that a SET LOCAL holds."""
+        return self.begin_sql(level) if level or self.is_idle() else ""
+
+    async def query(self, sql: str) -> Any:
+        value = await self.run(sql)
+        if not self.is_idle():
+            await self.commit()
+        return value
+
+    async def begin(self, claim: str, level: str | None, before: str = "") -> str | None:
+        sql = before + self.begin_sql(level) if before else self.opening(level)
+        if self.lends_before_claim:
+            # Unlike a SELECT, it leaves a listener free to set the level.
+            await self.script(sql or "SHOW transaction_isolation")
+            await self.lend()
+            sql = ""
+        is_new = await self.script(f"{sql}SELECT 1 WHERE {claim} IS NOT NULL")
+        if before:
+            self.loan = None
+        return CLAIMED_ID if is_new else None
 
     async def start(self) -> None:
-        await self.script(self.begin_sql())
+        # It also finds out whether the connection is dead.
+        await self.script(self.opening(None) or "SELECT 1")
+
+    async def lend(self) -> Loan:
+        loan = self.loan = self.orm(self) if self.orm else Loan(self.is_idle)
+        await loan.start(self.fence(loan))
+        return loan
 
     async def commit(self, before: str = "") -> None:
-        self.set_open(False)
         await self.script(f"{before}COMMIT")
+
+    async def roll_back(self) -> None:
+        if not self.is_idle():
+            await self.script("ROLLBACK")
+
+    async def release(self) -> None:
+        await self.roll_back()
+        self.restore()
+        await _value(self._give_back(self._given, True))
 
 
 class Client:
@@ -125,6 +170,10 @@ class Client:
     is_async: bool | None = None
     # How many connections its pool may have, if we know.
     size: int | None = None
+    # How many connections we try until one is surely new.
+    tries = 2
+    # Whether we can make it give up a connection.
+    can_replace = True
 
     def loop(self) -> Any:
         """The event loop to which the client is tied, if any."""
@@ -135,6 +184,9 @@ class Client:
 
     async def open(self) -> Link:
         raise NotImplementedError
+
+    async def close_idle(self) -> None:
+        """Closes the pool's idle connections, without waiting for the server."""
 
     def runner(self, tx: Any) -> Callable[[str], Awaitable[Any]]:
         """Runs SQL in a transaction of the user's, and returns its first value."""
@@ -153,33 +205,8 @@ class Client:
 
 def is_asynchronous(value: Any) -> bool:
     """For a connection, a session or a pool, or what will give one."""
-    names = (f"{kind.__module__}.{kind.__name__}" for kind in type(value).__mro__)
+    names = (f"{kind.__module__}.{kind.__name__}" for kind in value.__class__.__mro__)
     return inspect.isawaitable(value) or any(name.startswith("asyncpg.") or ".Async" in name for name in names)
-
-
-async def cancel_query(connection: Any) -> None:
-    """Call it before an asynchronous connection of psycopg is closed. Its query would keep its locks, and the task that waits for the
-    answer would use the closed connection, which can crash the process."""
-    if not is_a(connection, "psycopg", "AsyncConnection") or connection.pgconn.transaction_status != PSYCOPG_ACTIVE:
-        return
-    import asyncio
-    import socket
-
-    async def wait_for_turn() -> None:
-        async with connection.lock:
-            with suppress(OSError):
-                own.shutdown(socket.SHUT_RDWR)
-
-    with socket.socket(fileno=os.dup(connection.fileno())) as own:
-        # It queues before the handler's next query, which must fail.
-        turn = asyncio.ensure_future(wait_for_turn())
-        with suppress(Exception):
-            cancel = connection.cancel_safe() if hasattr(connection, "cancel_safe") else asyncio.to_thread(connection.cancel)
-            await asyncio.wait_for(cancel, CLOSE)
-        # This wakes the task also if the server does not answer.
-        with suppress(OSError):
-            own.shutdown(socket.SHUT_RDWR)
-        await asyncio.wait([turn], timeout=CLOSE)
 
 
 async def query_django(connection: Any, sql: str) -> Any:
@@ -191,12 +218,15 @@ async def query_django(connection: Any, sql: str) -> Any:
 @contextmanager
 def replaced(owner: Any, **methods: Any) -> Iterator[None]:
     """Replaces methods of one object for a while."""
+    own = vars(owner)
+    before = {name: own[name] for name in methods if name in own}
     try:
-        vars(owner).update(methods)
+        own.update(methods)
         yield
     finally:
         for name in methods:
-            vars(owner).pop(name, None)
+            own.pop(name, None)
+        own.update(before)
 
 
 async def enter(manager: Any) -> Any:

@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 from typing import Any
 
+from django.conf import settings
 from django.db import connections, transaction
 
 from ..ground.driver import is_a
 from ..ground.errors import BoundaryViolation, Unusable
-from .base import Client, Link, leave, query_django, replaced
+from .base import Client, Link, PlainLink, leave, query_django, replaced
+from .drivers import is_connection, link_of
+from .loan import Commit, Loan
+
+# The methods by which `atomic` reaches the driver.
+MUTED = ("_set_autocommit", "_commit", "_rollback")
 
 
 class Django(Client):
@@ -18,24 +25,44 @@ class Django(Client):
 
     def __init__(self, db: Any):
         self._alias = db._alias if is_a(db, "django", "ConnectionProxy") else db.alias
+        if settings.configured:
+            self._connection()
 
     async def open(self) -> Link:
-        # Each thread has its own.
-        connection = connections[self._alias]
-        if connection.vendor != "postgresql":
-            raise Unusable(f"the inbox needs Postgres, and the database {self._alias!r} is {connection.vendor}")
+        connection = self._connection()
         try:
+            if hasattr(connection, "close_if_health_check_failed"):
+                connection.close_if_health_check_failed()
             connection.ensure_connection()
         except BaseException:
             # If it is stopped while it sets a new connection up, Django keeps that one without autocommit.
-            await DjangoLink(connection).discard()
+            _close(connection)
             raise
         if connection.in_atomic_block or not connection.get_autocommit():
             raise Unusable(
                 "Django's connection is in a transaction, so the inbox cannot commit: call the function outside of `atomic`, leave "
                 "AUTOCOMMIT on, and test with TransactionTestCase or django_db(transaction=True)"
             )
-        return DjangoLink(connection)
+        if not is_connection(connection.connection) or not all(hasattr(connection, it) for it in (*MUTED, "run_and_clear_commit_hooks")):
+            return DjangoLink(connection)
+        link = link_of(connection.connection, lambda _, is_usable: None if is_usable else _close(connection))
+        link.orm = partial(HeldAtomicLoan, connection)
+        return link
+
+    async def close_idle(self) -> None:
+        if pool := getattr(self._connection(), "pool", None):
+            from .psycopg import PsycopgPool
+
+            client = PsycopgPool(pool)
+            self.tries = client.tries
+            await client.close_idle()
+
+    def _connection(self) -> Any:
+        """Each thread has its own."""
+        connection = connections[self._alias]
+        if connection.vendor != "postgresql":
+            raise Unusable(f"the inbox needs Postgres, and the database {self._alias!r} is {connection.vendor}")
+        return connection
 
 
 async def discard_unfinished() -> None:
@@ -44,52 +71,109 @@ async def discard_unfinished() -> None:
         if it.vendor == "postgresql" and (driver := it.connection):
             is_idle = it.autocommit and driver.autocommit and not driver.info.transaction_status
             if not is_idle or it.in_atomic_block or it.needs_rollback or it.run_on_commit:
-                await DjangoLink(it).discard()
+                _close(it)
 
 
-class DjangoLink(Link):
-    def __init__(self, connection: Any):
-        self.tx = connection
-        self._atomic: Any = None
+def _close(connection: Any) -> None:
+    # A stop may have landed before they were put back.
+    for name in (*MUTED, "_close", "commit", "rollback"):
+        vars(connection).pop(name, None)
+    # With a pool, Django's close() only gives the connection back.
+    if hasattr(connection.connection, "pgconn"):
+        connection.connection.pgconn.finish()
+    # Leaving `atomic` would query and connect. Django resets the rest of its state when it connects.
+    connection.in_atomic_block = connection.closed_in_transaction = False
+    connection.close()
 
-    async def query(self, sql: str) -> Any:
-        return await query_django(self.tx, sql)
 
-    run = query
+class AtomicLoan(Loan):
+    _atomic: Any = None
 
-    async def start(self) -> None:
-        self._atomic = transaction.atomic(using=self.tx.alias)
-        self._atomic.__enter__()
-
-    async def flush(self) -> None:
-        if self.tx.needs_rollback:
-            raise BoundaryViolation.swallowed()
-
-    async def commit(self) -> None:
-        """The hooks of on_commit run here. The proof has shown before that this COMMIT is no ROLLBACK."""
-        atomic, self._atomic = self._atomic, None
-        await leave(atomic)
-
-    async def release(self) -> None:
-        if self._atomic:
-            await leave(self._atomic, rolls_back=True)
-
-    async def discard(self) -> None:
-        # With a pool, Django's close() only gives the connection back.
-        if hasattr(self.driver(), "pgconn"):
-            self.driver().pgconn.finish()
-        # Leaving `atomic` would query and connect. Django resets the rest of its state when it connects.
-        self.tx.in_atomic_block = self.tx.closed_in_transaction = False
-        self.tx.close()
-
-    def driver(self) -> Any:
-        return self.tx.connection
+    async def start(self, connection: Any) -> None:
+        self.tx, atomic = connection, transaction.atomic(using=connection.alias)
+        atomic.__enter__()
+        self._atomic = atomic
 
     @contextmanager
     def guarded(self) -> Iterator[None]:
         def check(execute: Any, *query: Any) -> Any:
-            self.refuse_if_ended()
+            """For a cursor that is older than the loan."""
+            if not self.is_over:
+                self.check()
             return execute(*query)
 
-        with replaced(self.tx, commit=self.refuse, rollback=self.refuse), self.tx.execute_wrapper(check):
+        # After close() the message fails, and we close the connection.
+        with replaced(self.tx, commit=self.refuse, rollback=self.refuse, _close=lambda: None), self.tx.execute_wrapper(check):
             yield
+
+    async def flush(self) -> None:
+        self._check_block()
+        if self.tx.needs_rollback:
+            raise BoundaryViolation.swallowed()
+
+    async def end(self, rolls_back: bool = True) -> None:
+        atomic, self._atomic = self._atomic, None
+        if atomic:
+            self._check_block()
+            await leave(atomic, rolls_back)
+
+    def _check_block(self) -> None:
+        if self.tx.closed_in_transaction or self.tx.savepoint_ids:
+            raise BoundaryViolation("the handler has closed Django's connection, or has left an `atomic` open: remove that call")
+
+
+class HeldAtomicLoan(AtomicLoan):
+    """On a connection that we hold. The outermost `atomic` does only Django's book-keeping."""
+
+    def __init__(self, connection: Any, link: PlainLink):
+        super().__init__(link.is_idle)
+        self.tx, self._link = connection, link
+
+    async def start(self, connection: Any) -> None:
+        with self._muted():
+            await super().start(self.tx)
+
+    async def commit(self, send: Commit) -> None:
+        hooks, self.tx.run_on_commit = self.tx.run_on_commit, []
+        await send(bool(hooks))
+        await self.end(rolls_back=False)
+        if hooks:
+            self._link.restore()
+            self.tx.run_on_commit = hooks
+            self.tx.run_and_clear_commit_hooks()
+
+    async def end(self, rolls_back: bool = True) -> None:
+        with self._muted():
+            await super().end(rolls_back)
+
+    def _muted(self) -> AbstractContextManager[None]:
+        return replaced(self.tx, **dict.fromkeys(MUTED, lambda *_: None))
+
+
+class DjangoLink(Link):
+    """For a driver or a version that we do not know. Django runs the transaction."""
+
+    def __init__(self, connection: Any):
+        self._connection = connection
+        self.loan = self._atomic = AtomicLoan(lambda: False)
+
+    async def query(self, sql: str) -> Any:
+        return await query_django(self._connection, sql)
+
+    run = query
+
+    async def start(self) -> None:
+        await self._atomic.start(self._connection)
+
+    async def commit(self) -> None:
+        """The hooks of on_commit run here. The proof has shown before that this COMMIT is no ROLLBACK."""
+        await self._atomic.end(rolls_back=False)
+
+    async def release(self) -> None:
+        """Django keeps its connection."""
+
+    async def discard(self) -> None:
+        _close(self._connection)
+
+    def driver(self) -> Any:
+        return self._connection.connection

@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+import os
+import socket
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from psycopg import pq, rows
 
 from ..ground.deadline import postponed
-from ..ground.driver import _first, _value, is_a
+from ..ground.driver import PSYCOPG_ACTIVE, _first, _value, close_now, is_a, shut_socket, unwrapped
 from ..ground.errors import Unusable
-from .base import Client, Link, PlainLink, cancel_query, replaced
+from .base import CLOSE, TRIES_MAX, Client, GiveBack, Link, PlainLink, replaced
+from .loan import Lent, Loan
+from .standby import on_psycopg
 
 
 class PsycopgPool(Client):
     def __init__(self, pool: Any):
         self._pool, self.is_async = pool, is_a(pool, "psycopg_pool", "AsyncConnectionPool")
         self.size = pool.max_size
+        # The pool connects in the background, so one connection may be on its way while it is drained.
+        self.tries = 3 if hasattr(pool, "drain") else TRIES_MAX
 
     def loop(self) -> Any:
         loop = self._workers_loop()
@@ -36,7 +41,15 @@ class PsycopgPool(Client):
             )
         link = PsycopgLink(await _value(self._take()), lambda it, _: self._pool.putconn(it))
         link.reset_sql = None if self._pool._reset else ""
-        return await link.prepared()
+        return link
+
+    async def close_idle(self) -> None:
+        with postponed():
+            if hasattr(self._pool, "drain"):
+                await _value(self._pool.drain())
+            else:
+                for it in list(self._pool._pool):
+                    close_now(it)
 
     def _take(self) -> Any:
         if self.is_async:
@@ -51,25 +64,19 @@ class PsycopgPool(Client):
 
 
 class PsycopgLink(PlainLink):
-    def __init__(self, connection: Any, give_back: Callable[[Any, bool], Any]):
-        self.tx, self._give_back, self._had_autocommit = connection, give_back, connection.autocommit
+    def __init__(self, connection: Any, give_back: GiveBack):
+        super().__init__(connection, give_back)
+        self._had_autocommit, self._is_async = connection.autocommit, is_a(connection, "psycopg", "AsyncConnection")
+        self.level = connection.isolation_level and connection.isolation_level.name.replace("_", " ")
 
-    async def prepared(self) -> Link:
-        try:
-            # The user's function may have run SET after connecting.
-            if self.tx.pgconn.transaction_status == pq.TransactionStatus.INTRANS:
-                await _value(self.tx.commit())
-            if not self.tx.closed:
-                await self._set_autocommit(True)
-        except BaseException:
-            await self.discard()
-            raise
-        return self
+    def is_idle(self) -> bool:
+        return bool(self._connection.pgconn.transaction_status == pq.TransactionStatus.IDLE)
 
-    async def query(self, sql: str) -> Any:
+    def is_busy(self) -> bool:
+        return bool(self._connection.lock.locked() or self._connection._num_transactions or getattr(self._connection, "_pipeline", None))
+
+    async def run(self, sql: str) -> Any:
         return await _first(await self._execute(sql))
-
-    run = query
 
     async def script(self, sql: str) -> bool:
         cursor = await self._execute(sql)
@@ -77,35 +84,73 @@ class PsycopgLink(PlainLink):
             pass
         return bool(cursor.rowcount > 0)
 
-    def begin_sql(self) -> str:
-        level = self.tx.isolation_level
-        return f"BEGIN ISOLATION LEVEL {level.name.replace('_', ' ')}" if level else "BEGIN"
+    async def roll_back(self) -> None:
+        # A thread's last query may not have been sent yet, and this waits for the lock.
+        await _value(self._connection.rollback())
 
-    def set_open(self, is_open: bool) -> None:
-        # If the handler sends ROLLBACK, its further writes must not commit. The public setter refuses within a transaction.
-        self.tx._autocommit = not is_open
+    def fence(self, loan: Loan) -> Any:
+        connection, kind, new_cursor = self._connection, type(self._connection), self._connection.cursor
 
-    def guarded(self) -> AbstractContextManager[None]:
-        return replaced(self.tx, commit=self.refuse, rollback=self.refuse)
+        def wait(*arguments: Any, **options: Any) -> Any:
+            """Each query passes here, while it has the connection's lock."""
+            loan.check()
+            return kind.wait(connection, *arguments, **options)
 
-    async def release(self) -> None:
-        await _value(self.tx.rollback())
-        await self._set_autocommit(self._had_autocommit)
-        await _value(self._give_back(self.tx, True))
+        def cursor(*arguments: Any, **options: Any) -> Any:
+            made = new_cursor(*arguments, **options)
+            unwrapped(made)._conn = lent
+            return made
+
+        lent = Lent(self._given, loan, wait=wait, commit=loan.refuse, rollback=loan.refuse)
+        # What they make must refer to the loan too.
+        vars(lent).update(execute=partial(kind.execute, lent), transaction=partial(kind.transaction, lent))
+        loan.fences.enter_context(replaced(connection, wait=wait, cursor=cursor))
+        connection._autocommit = False
+        return lent
+
+    def restore(self) -> None:
+        self._connection._autocommit = self._had_autocommit
 
     async def discard(self) -> None:
         try:
-            await cancel_query(self.tx)
+            await cancel_query(self._connection)
         finally:
             # close() may only return it to its pool.
-            self.tx.pgconn.finish()
-            await _value(self._give_back(self.tx, False))
-
-    async def _set_autocommit(self, value: bool) -> None:
-        if inspect.iscoroutinefunction(self.tx.close):
-            await self.tx.set_autocommit(value)
-        else:
-            self.tx.autocommit = value
+            self._connection.pgconn.finish()
+            await _value(self._give_back(self._given, False))
 
     async def _execute(self, sql: str) -> Any:
-        return await _value(self.tx.cursor(row_factory=rows.tuple_row).execute(sql, prepare=False))
+        # Otherwise psycopg would send a BEGIN of its own. The public setter refuses within a transaction.
+        self._connection._autocommit = self.is_idle()
+        with on_psycopg(self._connection, self._is_async):
+            return await _value(self._connection.cursor(row_factory=rows.tuple_row).execute(sql, prepare=False))
+
+
+async def cancel_query(connection: Any) -> None:
+    """Call it before a connection is closed. A handler's query would keep its locks, and the thread or task that waits for the answer
+    would use the closed connection, which can crash the process."""
+    if connection.pgconn.transaction_status != PSYCOPG_ACTIVE or not connection.lock.locked():
+        return
+    if not is_a(connection, "psycopg", "AsyncConnection"):
+        with suppress(Exception):
+            connection.cancel_safe(timeout=CLOSE) if hasattr(connection, "cancel_safe") else connection.cancel()
+        shut_socket(connection)
+        if connection.lock.acquire(timeout=CLOSE):
+            connection.lock.release()
+        return
+
+    async def wait_for_turn() -> None:
+        async with connection.lock:
+            with suppress(OSError):
+                own.shutdown(socket.SHUT_RDWR)
+
+    with socket.socket(fileno=os.dup(connection.fileno())) as own:
+        # It queues before the handler's next query, which must fail.
+        turn = asyncio.ensure_future(wait_for_turn())
+        with suppress(Exception):
+            cancel = connection.cancel_safe() if hasattr(connection, "cancel_safe") else asyncio.to_thread(connection.cancel)
+            await asyncio.wait_for(cancel, CLOSE)
+        # This wakes the task also if the server does not answer.
+        with suppress(OSError):
+            own.shutdown(socket.SHUT_RDWR)
+        await asyncio.wait([turn], timeout=CLOSE)

@@ -1,115 +1,169 @@
-"""SQLAlchemy 2, with or without asyncio. The handler gets a session."""
+"""SQLAlchemy 1.4 and 2, and SQLModel, with or without asyncio. The handler gets a session."""
 
 from __future__ import annotations
 
+import re
+import sys
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
+from functools import cached_property, partial
+from importlib import import_module
 from typing import Any
 
-from sqlalchemy import event
+from sqlalchemy import __version__, event
 
 from ..ground.deadline import Stopped
-from ..ground.driver import _value, is_a
-from ..ground.errors import BoundaryViolation, Unusable
-from .base import Client, Link, cancel_query, enter, leave, replaced
+from ..ground.driver import _value, close_now, is_a
+from ..ground.errors import Unusable
+from ..ground.sql import level_of
+from .base import Client, Link, leave
+from .drivers import is_connection, link_of
+from .refusals import refuse_foreign
+from .session import HeldSessionLoan, SessionLoan
+
+VERSION = tuple(map(int, re.findall("[0-9]+", __version__)[:3]))
+
+# The versions whose Connection we can build on a connection that we hold.
+IS_KNOWN = (1, 4, 24) <= VERSION < (2, 2)
+
+# Their listeners only set the isolation level, or count connections.
+HARMLESS = ("sqlalchemy.engine.default", "opentelemetry.")
 
 
 class SqlAlchemy(Client):
     def __init__(self, db: Any):
+        if VERSION < (1, 4):
+            raise Unusable(f"the inbox needs SQLAlchemy 1.4 or later, and this is {__version__}")
         is_maker = is_a(db, "sqlalchemy", "sessionmaker", "async_sessionmaker")
         self._engine = db.kw.get("bind") if is_maker else db
         if not is_a(self._engine, "sqlalchemy", "Engine", "AsyncEngine"):
             raise Unusable("the sessionmaker must be bound to an engine: write sessionmaker(engine)")
         if self._engine.dialect.name != "postgresql":
             raise Unusable(f"the inbox needs Postgres, and this engine is for {self._engine.dialect.name}")
+        refuse_foreign(self._engine.dialect)
         self.is_async = is_a(self._engine, "sqlalchemy", "AsyncEngine")
-        self._new_session = db if is_maker else _session_class(self.is_async)
+        self._maker = db if is_maker else None
 
     async def open(self) -> Link:
+        session = self._sample
         with _pool_kept_whole(self._engine):
-            return SqlAlchemyLink(await _value(self._engine.connect()), self._new_session)
+            connection = await _value(self._engine.connect())
+            # Such a session does more than BEGIN at its start.
+            is_special = session.twophase or "isolation_level" in getattr(session, "execution_options", ())
+            if IS_KNOWN and not is_special and is_connection(_driver_of(connection)):
+                return self._hold(connection)
+            return SqlAlchemyLink(connection, self._new_session)
+
+    async def close_idle(self) -> None:
+        if not self.is_async:
+            self._engine.dispose()
+            return
+        # With asyncio, dispose() would wait for a silent server.
+        pool = self._engine.sync_engine.pool
+        pool._invalidate(None)
+        for entry in pool._pool._queue._queue:
+            close_now(entry.driver_connection)
+
+    @cached_property
+    def _new_session(self) -> Any:
+        """SQLModel has no engine of its own, and its sessions are also those of SQLAlchemy."""
+        if self._maker:
+            return self._maker
+        package = "sqlmodel" if "sqlmodel" in sys.modules else "sqlalchemy"
+        module = import_module(f"{package}.{'ext.asyncio' if self.is_async else 'orm'}.session")
+        return module.AsyncSession if self.is_async else module.Session
+
+    @cached_property
+    def _sample(self) -> Any:
+        """Shows the settings and listeners that each session has."""
+        session = self._new_session(bind=self._engine)
+        return getattr(session, "sync_session", session)
+
+    def _hold(self, connection: Any) -> Link:
+        held = getattr(connection, "sync_connection", connection)
+        pool, adapter, driver = held.engine.pool, held.connection.dbapi_connection, _driver_of(connection)
+        is_asyncpg, level = is_a(driver, "asyncpg", "Connection"), adapter.isolation_level
+
+        async def give_back(_: Any, is_usable: bool) -> None:
+            if is_asyncpg:
+                adapter.isolation_level = level
+            await _close(connection, is_usable)
+
+        link = link_of(driver, give_back)
+        if is_asyncpg:
+            # SQLAlchemy's adapter has the level, and would begin a transaction of its own.
+            link.level, adapter.isolation_level = level_of(level), "autocommit"
+        link.orm = partial(HeldSessionLoan, held=connection, new_session=self._new_session)
+        link.lends_before_claim = _has_any(held.dispatch.begin, self._sample.dispatch.after_begin)
+        resets = _has_any(pool.dispatch.checkout, pool.dispatch.checkin, pool.dispatch.reset, held.dispatch.engine_connect)
+        if resets or link.lends_before_claim or is_a(pool, "sqlalchemy", "NullPool"):
+            link.reset_sql = None
+        return link
 
 
 class SqlAlchemyLink(Link):
-    """The session is bound to a connection that we close, so it cannot be used after its handler."""
+    """For a driver or a version that we do not know. SQLAlchemy runs the transaction."""
 
     def __init__(self, connection: Any, new_session: Any):
-        self._connection, self._new_session = connection, new_session
-        self._sync_connection = getattr(connection, "sync_connection", connection)
-        self._transaction: Any = None
+        self._connection, driver = connection, _driver_of(connection)
+        self._driver, self._below = driver, link_of(driver, lambda *_: None) if is_connection(driver) else None
+        self.loan = self._session = SessionLoan(self._below.is_idle if self._below else lambda: False, new_session)
+        self.cancels_queries = bool(self._below)
 
     async def query(self, sql: str) -> Any:
+        # A listener of the pool may have begun a transaction, and psycopg then refuses autocommit.
+        if self._below and not self._below.is_idle():
+            await self._below.commit()
         # The pool restores the level.
         await _value(self._connection.execution_options(isolation_level="AUTOCOMMIT"))
-        return (await self._execute(self._connection, sql)).scalar()
+        return await self.run(sql)
 
     async def start(self) -> None:
-        self.tx = self._new_session(bind=self._connection)
-        event.listen(self._session(), "after_begin", self._refuse_another)
-        # Within this block SQLAlchemy lets no other transaction begin.
-        self._transaction = self.tx.begin()
-        await enter(self._transaction)
+        await self._session.start(self._connection)
+
+    async def begin(self, claim: str, level: str | None) -> str | None:
+        id = await super().begin(claim, level)
+        # The listener ends with this Connection, which we use for one transaction.
+        event.listen(getattr(self._connection, "sync_connection", self._connection), "before_cursor_execute", self._check)
+        return id
 
     async def run(self, sql: str) -> Any:
-        # The session's own `get_bind` might choose another. From now on it takes this one for all that is bound to our engine.
-        connection = await _value(self.tx.connection(bind_arguments={"bind": self._sync_connection}))
-        return (await self._execute(connection, sql)).scalar()
-
-    async def flush(self) -> None:
-        if not self._transaction.is_active:
-            raise BoundaryViolation.swallowed() if self.tx.in_transaction() else BoundaryViolation.ended()
-        await _value(self.tx.flush())
+        return (await _value(self._connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))).scalar()
 
     async def commit(self) -> None:
-        await leave(self._transaction)
+        await leave(self._session.transaction)
 
     async def release(self) -> None:
-        if self.tx is not None:
-            await _value(self.tx.close())
-        with _pool_kept_whole(self._connection.engine):
-            await _value(self._connection.close())
+        await _close(self._connection, is_usable=True)
 
     async def discard(self) -> None:
         try:
-            await cancel_query(self.driver())
+            if self._below:
+                await self._below.discard()
         finally:
-            await _value(self._connection.invalidate())
-            await _value(self._connection.close())
+            await _close(self._connection, is_usable=False)
 
     def driver(self) -> Any:
-        return None if self._sync_connection.invalidated else self._sync_connection.connection.driver_connection
+        return self._driver
 
-    def handles(self) -> list[Any]:
-        return [self.tx, self._sync_connection]
+    def _check(self, *_: Any) -> None:
+        self._session.check()
 
-    def guarded(self) -> AbstractContextManager[None]:
-        session = self._session()
 
-        def connection(bind_arguments: Any = None, execution_options: Any = None) -> Any:
-            # A session ignores the options after its first query, and that was the claim.
-            return type(session).connection(session, bind_arguments).execution_options(**execution_options or {})
+def _driver_of(connection: Any) -> Any:
+    pooled = getattr(connection, "sync_connection", connection).connection
+    return pooled.driver_connection if VERSION >= (1, 4, 24) else pooled.connection
 
-        def begin(nested: bool = False) -> Any:
-            return type(session).begin(session, nested=True) if nested else self.refuse()
 
-        # The listener ends with this Connection, which we use for one transaction.
-        event.listen(self._sync_connection, "before_cursor_execute", lambda *_: self.refuse_if_ended())
-        return replaced(session, commit=self.refuse, rollback=self.refuse, begin=begin, connection=connection)
+def _has_any(*events: Any) -> bool:
+    return any(not str(getattr(it, "__module__", "")).startswith(HARMLESS) for listeners in events for it in listeners)
 
-    def _session(self) -> Any:
-        return getattr(self.tx, "sync_session", self.tx)
 
-    def _refuse_another(self, _session: Any, _transaction: Any, connection: Any) -> None:
-        """The session would commit its connections one after the other, and the key could commit without the other's writes."""
-        if connection is not self._sync_connection:
-            self.violation = BoundaryViolation(
-                "the session has taken a second connection, which cannot commit together with the message's key: let `binds` and "
-                "`get_bind` choose only the inbox's engine, and read from another engine in a session of its own"
-            )
-            raise self.violation
-
-    async def _execute(self, connection: Any, sql: str) -> Any:
-        return await _value(connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))
+async def _close(connection: Any, is_usable: bool) -> None:
+    with _pool_kept_whole(connection.engine):
+        if not is_usable:
+            await _value(connection.invalidate())
+        await _value(connection.close())
 
 
 @contextmanager
@@ -120,13 +174,3 @@ def _pool_kept_whole(engine: Any) -> Iterator[None]:
         # The signal may have landed in the pool's book-keeping, which would then lack a connection for ever.
         engine.dispose()
         raise
-
-
-def _session_class(is_async: bool) -> Any:
-    if is_async:
-        from sqlalchemy.ext.asyncio import AsyncSession
-
-        return AsyncSession
-    from sqlalchemy.orm import Session
-
-    return Session

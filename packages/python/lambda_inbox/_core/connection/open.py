@@ -63,6 +63,9 @@ def _is_question(sql: str) -> bool:
 def _with_cursor(driver: Any, url: str, cleanups: ExitStack) -> Run:
     connection = cleanups.enter_context(closing(driver.connect(url, connect_timeout=CONNECT_SECONDS)))
     connection.autocommit = True
+    if hasattr(connection, "prepare_threshold"):
+        # Behind a pooler, the name of a prepared statement can lead to another client's statement.
+        connection.prepare_threshold = None
     cursor = connection.cursor()
 
     def run(sql: str) -> list[dict[str, Any]]:

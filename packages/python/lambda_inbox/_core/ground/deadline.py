@@ -104,14 +104,13 @@ def clean_up_after(stop: BaseException) -> None:
 
 
 @contextmanager
-def called_after(seconds: float, function: Callable[[], None], repeats: bool = False) -> Iterator[None]:
-    """For a query of psycopg2, which no signal stops: another thread must cancel it."""
+def called_after(seconds: float, function: Callable[[], float | None]) -> Iterator[None]:
+    """For a query of psycopg2, which no signal stops: another thread must cancel it. `function` may return when to call it again."""
     ended = threading.Event()
 
     def call(pause: float | None) -> None:
         while not ended.wait(pause):
-            function()
-            pause = GRACE if repeats else None
+            pause = function()
 
     thread = threading.Thread(target=call, args=[seconds], daemon=True)
     try:

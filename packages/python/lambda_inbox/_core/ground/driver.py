@@ -2,6 +2,8 @@
 
 import inspect
 import logging
+import os
+from contextlib import suppress
 from typing import Any
 
 # The status of a connection of psycopg that waits for an answer.
@@ -65,8 +67,33 @@ def _started(steps: Any) -> Any:
 
 
 def is_a(value: Any, package: str, *names: str) -> bool:
-    """Like isinstance, without an import."""
-    return any(kind.__name__ in names and kind.__module__.partition(".")[0] == package for kind in type(value).__mro__)
+    """Like isinstance, without an import. A tracer's wrapper has the `__class__` of what it wraps."""
+    return any(kind.__name__ in names and kind.__module__.partition(".")[0] == package for kind in value.__class__.__mro__)
+
+
+def unwrapped(value: Any) -> Any:
+    """The connection or cursor within the wrappers of tracers."""
+    return unwrapped(value.__wrapped__) if hasattr(value, "__wrapped__") else value
+
+
+def close_now(connection: Any) -> None:
+    """Closes a driver's connection without waiting for the server."""
+    with suppress(Exception):
+        if is_a(connection, "asyncpg", "Connection"):
+            connection.terminate()
+        elif is_a(connection, "psycopg2", "connection"):
+            connection.close()
+        # If another thread or task uses the connection, closing it could crash the process.
+        elif not connection.lock.locked():
+            connection.pgconn.finish()
+
+
+def shut_socket(connection: Any) -> None:
+    """Wakes the thread that waits for an answer on a connection of psycopg or psycopg2."""
+    import socket
+
+    with suppress(Exception), socket.socket(fileno=os.dup(connection.fileno())) as own:
+        own.shutdown(socket.SHUT_RDWR)
 
 
 async def _below_session(run: Any) -> Any:

@@ -21,6 +21,10 @@ class BoundaryViolation(Exception):
         )
 
     @classmethod
+    def late(cls) -> BoundaryViolation:
+        return cls("the message's transaction has ended, so its tx and cursors are closed: let the handler wait for its threads and tasks")
+
+    @classmethod
     def swallowed(cls) -> BoundaryViolation:
         return cls(
             "the handler has caught an SQL error and gone on, but its transaction had failed: let the error through, or run that "
@@ -48,7 +52,7 @@ def real_error(error: BaseException) -> BaseException:
 
 
 def sqlstate(error: BaseException | None) -> str:
-    states = (getattr(it, "sqlstate", None) or getattr(it, "pgcode", None) for it in _chain(error))
+    states = (getattr(it, "sqlstate", None) or getattr(it, "pgcode", None) or _fields(it).get("C") for it in _chain(error))
     return str(next(filter(None, states), ""))
 
 
@@ -82,7 +86,10 @@ def first_line(error: BaseException) -> str:
         text = str(error)
     except Exception:  # noqa: BLE001 - a handler can raise anything, and its record must still be parked
         text = "it has no text"
-    text = (text.splitlines() or [""])[0]
+    # pg8000 prints all fields of the server's error in one line. So does `repr` with the other drivers.
+    message = next((it["M"] for it in map(_fields, _chain(error)) if it), "...")
+    text = re.sub(r"\{'S': '.*", lambda _: message, text)
+    text = re.split(r"(?:\\n| )(?:DETAIL: |\[SQL: |\[parameters: )", (text.splitlines() or [""])[0])[0]
     # After a failed flush, SQLAlchemy repeats the first error.
     text = re.sub(r"(?i)(original exception was|due to an exception):.*", r"\1 ...", text) if is_sqlalchemy else text
     # The outbox's refusals have this SQLSTATE. They name the fix, and quote no body.
@@ -98,9 +105,19 @@ def printable(id: object) -> str:
 def name_the_fix(error: BaseException, fix: str = FIX) -> None:
     """For the errors of our own queries. The error keeps its type, because callers may catch it."""
     # No such schema, table, function or column; no right.
-    if sqlstate(error) in ("3F000", "42P01", "42883", "42703", "42501") and error.args:
+    if sqlstate(error) not in ("3F000", "42P01", "42883", "42703", "42501"):
+        return
+    if fields := _fields(error):
+        fields["M"] = f"{fix}: {fields['M']}"
+    elif error.args:
         reason = str(error.args[0]).partition("\n")[0]
         error.args = (f"{fix}: {reason}", *error.args[1:])
+
+
+def _fields(error: BaseException) -> dict[str, str]:
+    """pg8000 keeps the server's error as it came: C is the SQLSTATE, and M the message."""
+    fields = error.args[0] if error.args else None
+    return fields if isinstance(fields, dict) and fields.keys() >= {"S", "C", "M"} else {}
 
 
 def _chain(error: BaseException | None) -> list[BaseException]:
@@ -114,6 +131,11 @@ def _chain(error: BaseException | None) -> list[BaseException]:
 
 class Duplicate(Exception):
     """Raised by `claim`, so that your transaction is rolled back."""
+
+
+class Unconfirmed(ConnectionError):
+    def __init__(self) -> None:
+        super().__init__("the wait for the synchronous standby was cancelled, so the standby may lack the commit")
 
 
 class Outage(Exception):

@@ -10,6 +10,15 @@ WHICH_DATABASE = "concat(extract(epoch FROM pg_postmaster_start_time()), '/', cu
 
 NEEDS_ESCAPE = re.compile(r"[^A-Za-z0-9_ ./-]")
 
+# The weakest comes first.
+ISOLATION_LEVELS = ("READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
+
+
+def level_of(name: object) -> str | None:
+    """An isolation level as SQL writes it."""
+    level = str(name).upper().replace("_", " ")
+    return level if level in ISOLATION_LEVELS else None
+
 
 def from_hex(digits: str | None) -> str:
     return "CAST(NULL AS bytea)" if digits is None else f"decode('{digits}', 'hex')"

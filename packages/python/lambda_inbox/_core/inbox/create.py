@@ -7,21 +7,24 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine
 from contextvars import ContextVar
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, overload
 
-from ..batch.invocation import RESERVE, Form, Invocation, Worker
+from ..batch.invocation import RESERVE, Form, Invocation, Worker, end_process
 from ..clients import client_of
 from ..clients.base import is_asynchronous
 from ..ground.driver import _finish
-from ..ground.errors import Unusable
+from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.function import function_of, is_async_def
 from ..key.key import system_attribute
 from ..outbox.outbox import Outbox
+from ..outcome.actions import STAYS_OPEN
 from ..postgres.engine import Engine
-from ..postgres.lease import Lease
+from ..postgres.lease import ANSWER_MAX, Lease
 from ..postgres.look_up import settle
 from ..postgres.skip_look_up import Streak
-from ..postgres.transaction import Handling, TransactionWorker
+from ..postgres.transaction import Handling
+from ..postgres.trigger import Trigger
+from ..postgres.worker import TransactionWorker
 from ..record.inbox_message import InboxMessage, message_for
 from ..record.messages import Message
 from ..settings import POSTGRES_OPTIONS, Offer, Settings, check_variables
@@ -32,10 +35,7 @@ if TYPE_CHECKING:
 
     from .types import InboxFunction, PublishOptions
 
-OFFER = Offer("create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns"], decodes_bodies=True, publishes=True)
-
-# The longest that we wait for the answer to one of our own questions, in seconds. A connection may have died without a sign.
-ANSWER_MAX = 10.0
+OFFER = Offer("create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns", "isolation_level"], decodes_bodies=True, publishes=True)
 
 # How long `send` may take, in seconds.
 SEND = 5.0
@@ -104,7 +104,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
             raise Unusable.by_mode(not is_async)
         self._settings.check_concurrency(is_async)
         self._client.is_async = is_async
-        form = _InboxCommits(Handling(run, self._lease, is_async))
+        form = _InboxCommits(Handling(run, self._lease, is_async), self._client.can_replace)
 
         async def run_async(event: Any, context: Any = None) -> Any:
             # A worker that waited for a connection would use up its message's time.
@@ -167,8 +167,17 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
 
 class _InboxCommits(Form):
-    def __init__(self, handling: Handling):
-        self._handling = handling
+    def __init__(self, handling: Handling, can_replace: bool):
+        self._handling, self._can_replace, self._trigger = handling, can_replace, Trigger()
+
+    async def prepare(self, invocation: Invocation) -> None:
+        await self._trigger.check(invocation)
+
+    def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
+        """A pool replaces a dead connection by itself, but keeps one that is silent or leads to a reader."""
+        if not self._can_replace and not invocation.acknowledges and (isinstance(error, TimeoutError) or sqlstate(error) in STAYS_OPEN):
+            end_process(invocation.log, "cannot use its database, and ends to get new connections", {"reason": first_line(error)})
+        super().give_up(invocation, error)
 
     def new_worker(self, invocation: Invocation) -> Worker:
         return TransactionWorker(invocation, self._handling)

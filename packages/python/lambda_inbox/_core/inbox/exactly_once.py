@@ -12,11 +12,14 @@ from ..batch.invocation import Form, Invocation, Worker, end_process
 from ..batch.report import _text
 from ..batch.response import Function
 from ..ground.driver import _check, _finish
+from ..ground.errors import sqlstate
+from ..outcome.actions import STAYS_OPEN
 from ..outcome.outcomes import Verdict
 from ..outcome.verdict import if_handler_commits
 from ..postgres.engine import Engine
 from ..postgres.look_up import can_compare_bodies, settle
 from ..postgres.own_transaction import Handler, HandlerWorker, Shared, find_strays
+from ..postgres.trigger import Trigger
 from ..record.messages import Message
 from ..record.state import Attempt
 from ..settings import POSTGRES_OPTIONS, Offer, Settings
@@ -115,6 +118,7 @@ class _HandlerCommits(Form):
 
     async def prepare(self, invocation: Invocation) -> None:
         self.has_old_tables = await self._tables.are_old(invocation)
+        await self._tables.trigger.check(invocation)
 
     async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
         await settle(invocation, messages)
@@ -125,7 +129,9 @@ class _HandlerCommits(Form):
 
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
         """We cannot replace a connection, so on Lambda the process ends, unless we have messages to acknowledge first."""
-        if invocation.acknowledges:
+        if sqlstate(error) in STAYS_OPEN and not invocation.acknowledges:
+            end_process(invocation.log, "cannot use its database, and ends to get new connections", {"reason": _text(error)})
+        if invocation.acknowledges or sqlstate(error) in STAYS_OPEN:
             super().give_up(invocation, error)
         end_process(invocation.log, "cannot ask the database what has committed, and ends", {"reason": _text(error)})
         raise error
@@ -137,6 +143,7 @@ class _Tables:
 
     def __init__(self, is_required: bool):
         self._is_required, self._compare_bodies, self._ask_at = is_required, False, 0.0
+        self.trigger = Trigger()
 
     async def are_old(self, invocation: Invocation) -> bool:
         # The wall clock goes on while the environment is frozen.

@@ -99,8 +99,8 @@ def create_inbox(consumer: str, db: Any, *, schema: Any = None, **options: Any) 
 
     | `db` | the handler's `tx` |
     |---|---|
-    | SQLAlchemy's Engine, AsyncEngine, sessionmaker or async_sessionmaker | a Session or AsyncSession |
-    | a pool of psycopg or asyncpg, or a function that makes one | one of its connections |
+    | SQLAlchemy's Engine, AsyncEngine, sessionmaker or async_sessionmaker | a Session or AsyncSession; SQLModel's, if that is imported |
+    | a pool of psycopg, psycopg2 or asyncpg, or a function that makes one | one of its connections |
     | a function that connects, such as `lambda: psycopg.connect(url)` | that connection, which we keep while it works |
     | Django's `connection` or `connections[alias]` | the same, within `atomic` |
     | an Adapter or AsyncAdapter | what its `transaction` gives |

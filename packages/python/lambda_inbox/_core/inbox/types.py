@@ -87,6 +87,8 @@ class DynamoDBOptions(SharedOptions, total=False):
 class InboxOptions(Options, total=False):
     # boto3.client("sns"), to send what a handler publishes to a topic.
     sns: Any
+    # Of each message's transaction: "read committed", "repeatable read" or "serializable". The default is the client's.
+    isolation_level: str | None
     # If it is False, the body is not decoded.
     json: bool
 

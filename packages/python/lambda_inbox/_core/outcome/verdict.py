@@ -73,8 +73,9 @@ def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
             return DUPLICATE
         if message.is_ignored:
             return Verdict("ignored", "S3's test message: there is nothing to do")
-        # The error of a plain driver is that of the next claim. Below an ORM it may be from a hook of the user's.
-        return PROCESSED if error is None or attempt.is_chained or is_disconnect(error) else _failed_afterwards(error)
+        # On a connection that we hold, the error is that of the next claim. Otherwise it may be from a hook of the user's.
+        is_ours = attempt.is_chained or attempt.was_stopped or (is_disconnect(error) and not isinstance(error, OSError))
+        return PROCESSED if error is None or is_ours else _failed_afterwards(error)
     if error is not None and is_hopeless(message):
         return _poison(error)
     if is_busy(attempt):
@@ -88,7 +89,7 @@ def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
         return Verdict("unknown", f"{why}; the next delivery finds out")
     if error is None:
         return _violation(UNCOMMITTED, "failed")
-    return Verdict("failed", first_line(error), has_frames=stage == "claimed")
+    return Verdict("failed", first_line(error) + attempt.reason, has_frames=stage == "claimed")
 
 
 def if_handler_commits(message: Message, attempt: Attempt) -> Verdict:

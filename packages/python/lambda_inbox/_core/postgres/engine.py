@@ -12,7 +12,7 @@ from ..batch.turns import hold
 from ..ground.errors import printable
 from ..outcome.outcomes import Judged
 from ..record.messages import Message, read_event
-from .look_up import find_duplicates, insist
+from .look_up import count_outage, find_duplicates, insist
 from .shared_name import check_name
 
 if TYPE_CHECKING:
@@ -50,6 +50,7 @@ class Engine:
         if streak and are_probably_new:
             await streak.check_for_outage(invocation, messages)
         judged = await self._report(messages)
+        self._fail_in_an_outage(messages)
         if streak:
             streak.end_batch(messages)
         return await respond(invocation, judged)
@@ -70,6 +71,7 @@ class Engine:
         await parking.close()
         await starts.close(messages)
         await self._report(messages)
+        self._fail_in_an_outage(messages)
         _check_whole(self._invocation.consumer, messages)
         # From here on, an outage must not end the process before it has acknowledged them.
         self._invocation.answers_for = messages
@@ -108,6 +110,14 @@ class Engine:
             await Sets(self._invocation, messages, parking, watch).run()
         else:
             await Lanes(self._invocation, messages, parking, watch).run()
+
+    def _fail_in_an_outage(self, messages: list[Message]) -> None:
+        """If a message is done, the response must say so. A worker that gets no connection while others work is no outage."""
+        invocation, states = self._invocation, [it.state for it in messages]
+        error = next((it.attempt.claim_error for it in states if it.attempt and it.attempt.is_outage), None)
+        if error and not any(it.is_done or (it.is_past_claim and invocation.settings.concurrency > 1) for it in states):
+            count_outage(invocation)
+            invocation.form.give_up(invocation, error)
 
     async def _report(self, messages: list[Message]) -> Judged:
         judged = report(self._invocation, messages)

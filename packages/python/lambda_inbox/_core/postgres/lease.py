@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 import time
 from collections.abc import Awaitable, Callable
@@ -11,12 +10,16 @@ from typing import Any
 
 from ..batch.invocation import RESERVE
 from ..clients.base import Client, Link
-from ..ground.deadline import Deadline, called_after
-from ..ground.driver import is_a
+from ..ground.deadline import GRACE, Deadline, called_after
+from ..ground.driver import is_a, shut_socket
 from ..ground.errors import Unusable, sqlstate
+from ..outcome.actions import action_of
 
-# How many connections we try. All of a pool's may have died while the function was frozen.
-TRIES = 25
+# The longest that we wait for the answer to one of our own questions, in seconds. A connection may have died without a sign.
+ANSWER_MAX = 10.0
+
+# We connect again only if the first try has failed faster than this, in seconds. Otherwise a stop would hide its reason.
+QUICK = 0.5
 
 
 class Lease:
@@ -26,32 +29,46 @@ class Lease:
         self._driver: Any = None
 
     async def start(self, step: Callable[[Link], Awaitable[Any]]) -> Any:
-        """Runs the first step on a connection, and on another one if that was dead."""
-        for tries in range(1, TRIES + 1):
-            self.link = await self._client.open()
+        """Runs the first step on a connection, and on a new one if that was unfit."""
+        tries = 0
+        while True:
+            tries, began = tries + 1, time.monotonic()
             try:
+                self.link = await self._client.open()
                 self._driver = self.link.driver()
                 return await step(self.link)
             except Exception as error:
-                state = sqlstate(error)
-                if tries == TRIES or isinstance(error, Unusable) or (state and not state.startswith(("08", "57P"))):
+                if isinstance(error, Unusable) or action_of("claim", error) != "reconnect":
                     raise
+                cannot_connect = not self.link and (tries > 1 or time.monotonic() - began > QUICK)
                 await self.discard()
+                await self.close_idle()
+                if cannot_connect or tries >= self._client.tries:
+                    raise
 
     async def release(self) -> None:
-        try:
-            if self.link:
-                await self.link.release()
-            self.link = None
-        except Exception:  # noqa: BLE001 - each driver has its own errors
-            await self.discard()
+        with suppress(Exception):
+            if (link := self.link) and not link.is_busy():
+                if link.loan:
+                    await link.loan.end()
+                    link.loan.revoke()
+                await link.release()
+                self.link = None
+        await self.discard()
 
     async def discard(self) -> None:
         link, self.link = self.link, None
         if link:
+            if link.loan:
+                link.loan.revoke()
             # It may fail because the connection is closed already.
             with suppress(Exception):
                 await link.discard()
+
+    async def close_idle(self) -> None:
+        """Call it if a connection was unfit or silent. The pool's others have the same history."""
+        with suppress(Exception):
+            await self._client.close_idle()
 
     async def end(self) -> None:
         """Like `release`, with a time limit of its own."""
@@ -75,34 +92,34 @@ class Lease:
 
         return await self._once(seconds, begin, finish)
 
-    def watched(self, deadline: Deadline, cancels: bool) -> AbstractContextManager[None]:
-        """Python sees a signal only after a query of psycopg2 has ended. So another thread shuts the socket a moment later. With
-        `cancels` it first cancels the query, which frees a handler's locks, but blocks if the server is gone."""
-        shuts = not cancels
+    def watched(self, deadline: Deadline, cancels: Callable[[], bool] = lambda: False) -> AbstractContextManager[None]:
+        """Python sees a signal only after a query of psycopg2 has ended. So another thread shuts the socket a moment later. If
+        `cancels` says so, it first cancels the query, which frees a handler's locks, but blocks if the server is gone."""
+        has_cancelled = False
 
-        def interrupt() -> None:
-            nonlocal shuts
-            if self.link and is_a(self._driver, "psycopg2", "connection") and time.monotonic() >= deadline.until:
-                import socket
-
-                with suppress(Exception):
-                    if cancels:
+        def interrupt() -> float:
+            nonlocal has_cancelled
+            if (left := deadline.until - time.monotonic()) > 0:
+                return left + 0.01
+            if self.link and is_a(self._driver, "psycopg2", "connection"):
+                if cancels():
+                    with suppress(Exception):
                         self._driver.cancel()
-                    if shuts:
-                        with socket.socket(fileno=os.dup(self._driver.fileno())) as own:
-                            own.shutdown(socket.SHUT_RDWR)
-                shuts = True
+                if has_cancelled or not cancels():
+                    shut_socket(self._driver)
+                has_cancelled = True
+            return GRACE
 
-        is_needed = not self._is_async and "psycopg2" in sys.modules
-        return called_after(deadline.until - time.monotonic() + 0.01, interrupt, repeats=True) if is_needed else nullcontext()
+        is_needed = not self._is_async and "psycopg2" in sys.modules and (not self.link or is_a(self._driver, "psycopg2", "connection"))
+        return called_after(deadline.until - time.monotonic() + 0.01, interrupt) if is_needed else nullcontext()
 
     async def _once(self, seconds: float, first: Callable[[Link], Awaitable[Any]], then: Any = None) -> Any:
         async def steps() -> Any:
             try:
                 result = await self.start(first)
                 result = await then(self.link) if then else result
-            except Exception:
-                await self.release()
+            except Exception as error:
+                await (self.discard() if sqlstate(error) and action_of("claim", error) == "reconnect" else self.release())
                 raise
             await self.release()
             return result
@@ -112,8 +129,10 @@ class Lease:
     async def _within(self, seconds: float, steps: Any) -> Any:
         deadline = Deadline(seconds, self._is_async)
         try:
-            with self.watched(deadline, cancels=False):
+            with self.watched(deadline):
                 return await deadline.run(steps)
         finally:
             # We still hold the connection only if the steps were stopped.
             await self.discard()
+            if deadline.has_stopped:
+                await self.close_idle()

@@ -87,6 +87,12 @@ async def can_compare_bodies(invocation: Invocation) -> bool:
     return bool(await insist(invocation, can_compare_sql()) == "true")
 
 
+def count_outage(invocation: Invocation) -> None:
+    if not invocation.has_counted_outage:
+        invocation.has_counted_outage = True
+        _count(invocation.consumer, ["outages"])
+
+
 async def insist(invocation: Invocation, sql: str, fix: str = FIX, query: Any = None) -> Any:
     """The first value of a query. Asks twice, because the connection may have died."""
     query = query or invocation.query
@@ -100,5 +106,5 @@ async def insist(invocation: Invocation, sql: str, fix: str = FIX, query: Any = 
             return await _first(await _execute(query, sql))
         except Exception as error:  # noqa: BLE001 - the form raises
             name_the_fix(error, fix)
-            _count(invocation.consumer, ["outages"])
+            count_outage(invocation)
             invocation.form.give_up(invocation, error)

@@ -10,11 +10,13 @@ from typing import Any, Protocol
 
 from ..batch.invocation import RESERVE, Invocation, Next, end_process
 from ..batch.turns import SUSPECT
+from ..clients.standby import uncancelled
 from ..ground.deadline import GRACE, Deadline, called_after, clean_up_after, time_to_clean_up
 from ..ground.driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
-from ..ground.errors import Duplicate, name_the_fix
+from ..ground.errors import Duplicate, first_line, name_the_fix, sqlstate
 from ..ground.sql import WHICH_DATABASE
 from ..key.key import idempotency_key
+from ..outcome.actions import STAYS_OPEN
 from ..record.messages import Message
 from ..record.state import Attempt
 from .claim_sql import claim_message_sql, claim_sql
@@ -112,12 +114,16 @@ class Shared:
             return None
         deadline = Deadline(max(invocation.left, (invocation.left + RESERVE) * 3 / 4), invocation.is_async)
         try:
-            result = await deadline.run(_execute(self._query, sql))
+            result = await deadline.run(self._ask(sql))
         finally:
             if deadline.has_stopped and not self.running:
                 await self.connections.close_after_stop()
         self.connections.note("query", result)
         return result
+
+    async def _ask(self, sql: str) -> Any:
+        with uncancelled(None if self.running else self.connections.of_query()):
+            return await _execute(self._query, sql)
 
 
 class HandlerWorker:
@@ -134,6 +140,8 @@ class HandlerWorker:
             attempt = await self._run(message, limit)
         finally:
             shared.running -= 1
+        if attempt.stage == "claiming" and (error := attempt.claim_error) and sqlstate(error) in STAYS_OPEN:
+            attempt.is_outage, attempt.obstacle, attempt.reason = True, "unserved", f"the database gave no claim: {first_line(error)}"
         if attempt.was_stopped:
             shared.is_in_doubt = self._has_stopped = True
             if not shared.running:

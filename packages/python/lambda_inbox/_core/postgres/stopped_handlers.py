@@ -10,7 +10,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
-from ..ground.driver import PSYCOPG_ACTIVE, is_a
+from ..ground.driver import PSYCOPG_ACTIVE, close_now, is_a
 
 
 class Connections:
@@ -28,11 +28,14 @@ class Connections:
             if _has_state(value := getattr(value, "connection", value)):
                 self._drivers[name] = value
 
+    def of_query(self) -> Any:
+        return self._drivers.get("query")
+
     async def close_after_stop(self) -> None:
         """Closes what will be replaced, and what can run no further query."""
         for it in self._drivers.values():
             if is_a(it, "psycopg", "BaseConnection") and it.pgconn.transaction_status == PSYCOPG_ACTIVE:
-                _close(it)
+                close_now(it)
         if self._engine:
             with suppress(Exception):
                 self._engine.dispose()
@@ -46,19 +49,10 @@ class Connections:
         """Closes what still counts a transaction as open, although no handler runs. It could answer a query, but never commit."""
         for it in self._drivers.values():
             if _has_state(it) and any(getattr(it, name, None) for name in ("_num_transactions", "_pipeline", "_top_xact")):
-                _close(it)
+                close_now(it)
 
 
 def _has_state(value: Any) -> bool:
     """Whether it is a connection that keeps its own count of transactions."""
     # A pool of asyncpg hands out proxies, and resets their connections itself.
     return is_a(value, "psycopg", "BaseConnection") or is_a(value, "asyncpg", "Connection")
-
-
-def _close(connection: Any) -> None:
-    with suppress(Exception):
-        if is_a(connection, "asyncpg", "Connection"):
-            connection.terminate()
-        # If another thread or task uses the connection, closing it could crash the process.
-        elif not connection.lock.locked():
-            connection.pgconn.finish()

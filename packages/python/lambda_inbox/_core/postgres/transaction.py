@@ -4,19 +4,24 @@ without the proof, so a handler that we have stopped can never commit."""
 from __future__ import annotations
 
 import inspect
+import re
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from ..batch.invocation import RESERVE, Invocation, Next
+from ..batch.report import _text
 from ..clients.base import Link, PlainLink
+from ..clients.loan import Loan
 from ..ground.deadline import Deadline
 from ..ground.driver import _value
 from ..ground.errors import BoundaryViolation, Unusable, first_line, name_the_fix, real_error, sqlstate
 from ..key.key import is_plain
+from ..outcome.actions import Action, action_of
 from ..record.messages import Message
 from ..record.state import Attempt
+from ..source.item import Permanent
 from .claim_sql import cancel_sql, claim_message_sql, prove_sql
 from .lease import Lease
 
@@ -35,6 +40,8 @@ TASK_LEFT = (
     "should write, await it"
 )
 PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
+LEVEL_FIX = "; if the handler needs another isolation level, give create_inbox the option isolation_level"
+HOOK_FAILED = "a hook after the commit has failed"
 CANNOT_DISCARD = (
     "the adapter cannot discard the connection of a handler that was stopped or has left a task running, so its transaction stays "
     "open until they end; give the adapter a method `discard`"
@@ -51,48 +58,35 @@ class Handling:
         self.has_warned_of_task = False
 
 
-class TransactionWorker:
-    """Runs one message after the other. Between two it holds a connection only if the second has been claimed on it."""
-
-    def __init__(self, invocation: Invocation, handling: Handling):
-        self._invocation, self._handling = invocation, handling
-        self._carried: _Transaction | None = None
-
-    async def attempt(self, message: Message, limit: float, next: Next) -> Attempt:
-        if self._carried and self._carried.message is not message:
-            await self.close()
-        transaction, self._carried = self._carried or _Transaction(self._invocation, self._handling, message), None
-        self._carried = await transaction.run(limit, next)
-        return transaction.attempt
-
-    async def close(self) -> None:
-        carried, self._carried = self._carried, None
-        if carried:
-            await carried.lease.end()
-
-
-class _Transaction:
+class Transaction:
     def __init__(self, invocation: Invocation, handling: Handling, message: Message):
         self._invocation, self._handling, self.message = invocation, handling, message
         self.lease, self.attempt = handling.new_lease(), Attempt("opening")
         # SQL for the id of the claim's transaction. A duplicate has none.
         self._id: str | None = None
-        self._following: _Transaction | None = None
+        self._following: Transaction | None = None
         self._begun: Begun | None = None
-        self._has_returned = self._needs_cancel = False
+        self._has_returned = self._has_hooks = self._needs_cancel = False
+        # What should follow its error.
+        self.action: Action | None = None
 
-    async def run(self, limit: float, next: Next) -> _Transaction | None:
-        """Returns the transaction of the next message, if its claim went with this COMMIT."""
-        message, deadline = self.message, Deadline(limit, self._handling.is_async)
+    @property
+    def is_silent(self) -> bool:
+        """Whether the claim has had no answer."""
+        return self.attempt.was_stopped and not self.attempt.is_past_claim
+
+    async def run(self, limit: float, patience: float, next: Next) -> Transaction | None:
+        """`patience` is the time for the claim. Returns the transaction of the next message, if its claim went with this COMMIT."""
+        message, deadline = self.message, Deadline(limit if self.lease.link else patience, self._handling.is_async)
         try:
-            with self.lease.watched(deadline, cancels=True):
-                await deadline.run(self._work(deadline, next))
+            with self.lease.watched(deadline, cancels=lambda: self.attempt.stage in ("claimed", "committed")):
+                await deadline.run(self._work(deadline, time.monotonic() + limit, next))
         except BaseException as error:
             if not deadline.has_stopped or not isinstance(error, TimeoutError):
                 await self.lease.discard()
                 raise
             self.attempt.was_stopped = True
-            if self.attempt.stage != "committed" and self.attempt.error is None:
+            if self.attempt.error is None:
                 self._note(error)
             if self._following:
                 await self._following.lease.discard()
@@ -100,24 +94,29 @@ class _Transaction:
                 self._invocation.log("warn", CANNOT_DISCARD, {"message_id": message.record["messageId"]})
             else:
                 await self.lease.discard()
-            if self._id and self._needs_cancel:
+            if self.is_silent:
+                await self.lease.close_idle()
+            if self._id and self._needs_cancel and not self.attempt.has_tried_to_commit:
                 # The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks.
                 with suppress(Exception):
                     await self._handling.new_lease().query(cancel_sql(self._id), RESERVE / 4)
             return None
         return self._following
 
-    async def _work(self, deadline: Deadline, next: Next) -> None:
+    async def _work(self, deadline: Deadline, until: float, next: Next) -> None:
         """With asyncio all of this runs in one task, because some clients tie their transaction to it."""
         try:
-            link = await self._claim(deadline)
+            link = await self._claim(until)
             if self._id and not deadline.has_stopped:
-                await self._handle(link, deadline)
+                if until > deadline.until:
+                    deadline.extend(until)
+                loan = link.loan or await link.lend()
+                await self._handle(link, loan, deadline)
                 # The handler may have caught the exception that stopped it.
                 if not deadline.has_stopped:
                     self._has_returned = True
                     deadline.extend(self._invocation.ends - RESERVE / 2)
-                    await self._commit(link, self._id, next)
+                    await self._commit(link, loan, self._id, next)
         except BaseException as error:
             # A person's Ctrl-C, or an exit.
             if deadline.has_stopped or type(error) in (KeyboardInterrupt, SystemExit):
@@ -129,11 +128,11 @@ class _Transaction:
             deadline.extend(time.monotonic() + RESERVE / 4)
             await self._end(deadline)
 
-    async def _claim(self, deadline: Deadline) -> Link:
-        message = self.message
+    async def _claim(self, until: float) -> Link:
+        message, settings = self.message, self._invocation.settings
         if not self.lease.link:
-            claim = self._claim_sql(message, deadline.until - time.monotonic(), self._invocation.settings.claim_wait_ms)
-            self._id = await self.lease.start(lambda link: link.begin(claim))
+            claim = self._claim_sql(message, until - time.monotonic(), settings.claim_wait_ms)
+            self._id = await self.lease.start(lambda link: link.begin(claim, settings.isolation_level))
         self.attempt.stage = "known" if self._id is None else "claimed"
         assert self.lease.link
         self._needs_cancel = not self.lease.link.cancels_queries
@@ -143,20 +142,20 @@ class _Transaction:
         # The server ends the transaction a little later than we do.
         return claim_message_sql(self._invocation.consumer, message, limit + RESERVE, wait_ms, caller_commits=False)
 
-    async def _handle(self, link: Link, deadline: Deadline) -> None:
+    async def _handle(self, link: Link, loan: Loan, deadline: Deadline) -> None:
         if not self.message.is_ignored:
-            with link.guarded():
-                await (self._run_async(link, deadline) if self._handling.is_async else self._run(link))
+            with loan.guarded():
+                await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run(loan))
         if deadline.has_stopped:
             return
-        if link.violation:
-            raise link.violation
-        await link.flush()
+        if loan.violation:
+            raise loan.violation
+        await loan.flush()
         if self._invocation.fails_before_commit:
             raise RuntimeError("the test has made it fail before the COMMIT")
 
-    async def _run(self, link: Link) -> None:
-        result = self._handling.run(self.message, link.tx, self._invocation)
+    async def _run(self, loan: Loan) -> None:
+        result = self._handling.run(self.message, loan.tx, self._invocation)
         result = await _value(result) if self._handling.is_async else result
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise BoundaryViolation("the handler returned work that has not run: is an await missing, or does it have a yield?")
@@ -164,12 +163,12 @@ class _Transaction:
         if isinstance(result, dict) and result.get("batchItemFailures"):
             raise BoundaryViolation("the handler has returned batchItemFailures; raise an error instead")
 
-    async def _run_async(self, link: Link, deadline: Deadline) -> None:
+    async def _run_async(self, link: Link, loan: Loan, deadline: Deadline) -> None:
         from ..ground.tasks import Begun
 
-        self._begun = Begun(link.handles())
+        self._begun = Begun([*loan.handles(), link.driver()])
         with self._begun.noting():
-            await self._run(link)
+            await self._run(loan)
             if deadline.has_stopped:
                 return
             await self._begun.finish()
@@ -177,7 +176,23 @@ class _Transaction:
             self._handling.has_warned_of_task = True
             self._invocation.log("warn", TASK_LEFT, {"message_id": self.message.record["messageId"]})
 
-    async def _commit(self, link: Link, id: str, next: Next) -> None:
+    async def _commit(self, link: Link, loan: Loan, id: str, next: Next) -> None:
+        if not isinstance(link, PlainLink):
+            await self._prove(link, id)
+            # That this returns proves nothing, so the table is asked afterwards.
+            return await link.commit()
+
+        async def send(has_hooks: bool) -> None:
+            self._has_hooks = has_hooks
+            if not loan.revoke():
+                loan.refuse()
+            await self._prove(link, id)
+            await self._send_commit(link, id, next)
+
+        await loan.commit(send)
+
+    async def _prove(self, link: Link, id: str) -> None:
+        """On a connection that we hold, the proof needs a query of its own only while we look for writes."""
         message, handling = self.message, self._handling
         looks = handling.looks_for_writes and not message.is_ignored
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
@@ -185,15 +200,15 @@ class _Transaction:
             self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
         handling.looks_for_writes &= answer == "proven"
         self.attempt.stage = "committing"
-        if not isinstance(link, PlainLink):
-            # That this returns proves nothing, so the table is asked afterwards.
-            return await link.commit()
+
+    async def _send_commit(self, link: PlainLink, id: str, next: Next) -> None:
         # If the query fails, we do not know which part did, so the table is asked.
         self.attempt.is_chained = True
         proof = f"{prove_sql(id, False)}; "
-        if link.reset_sql is not None and not self._has_tasks() and (following := next()) and _is_chainable(following[0]):
-            chained = _Transaction(self._invocation, handling, following[0])
-            chained._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), before=f"{proof}COMMIT; {link.reset_sql}")
+        goes_alone = link.reset_sql is None or self._has_hooks or self._has_tasks() or link.is_busy()
+        if not goes_alone and (following := next()) and _is_chainable(following[0]):
+            chained, level = Transaction(self._invocation, self._handling, following[0]), self._invocation.settings.isolation_level
+            chained._id = await link.begin(self._claim_sql(*following, NEXT_WAIT_MS), level, before=f"{proof}COMMIT; {link.reset_sql}")
             self._following, chained.lease, self.lease = chained, self.lease, chained.lease
         else:
             await link.commit(before=proof)
@@ -212,16 +227,26 @@ class _Transaction:
 
     def _note(self, error: BaseException) -> None:
         attempt, error = self.attempt, real_error(error)
+        if attempt.stage == "committed":
+            if self._has_hooks:
+                self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": _text(error)})
+            return
         state = sqlstate(error)
+        if not isinstance(error, Permanent):
+            self.action = action_of("commit" if attempt.has_tried_to_commit else "handler" if attempt.is_past_claim else "claim", error)
         if not attempt.is_past_claim:
             attempt.claim_error = error if isinstance(error, Exception) else None
             name_the_fix(error)
             if state == "2D000":
                 error = Unusable("the client commits each query by itself: do not give create_inbox an engine or adapter with autocommit")
-            if not state or state.startswith(("08", "53300", "57P")):
+            if self.action in ("reconnect", "outage"):
+                attempt.is_outage = not attempt.was_stopped
                 attempt.obstacle, attempt.reason = "unserved", f"the database or its pool gave no claim: {first_line(error)}"
         elif state in ("2D000", "25P02"):
             error = BoundaryViolation.ended() if state == "2D000" else BoundaryViolation.swallowed()
+        # A driver's own refusal has no SQLSTATE. Only the advice depends on its text.
+        elif state == "25001" or (not state and re.search("isolation.level|set_session", first_line(error))):
+            attempt.reason = LEVEL_FIX
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
         attempt.error = error

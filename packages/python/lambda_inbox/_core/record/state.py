@@ -35,9 +35,11 @@ class Attempt:
     # Why the database refused the claim.
     claim_error: Exception | None = None
     obstacle: Obstacle | None = None
-    # It explains the obstacle.
+    # It explains the obstacle, or names the fix for the error.
     reason = ""
     was_stopped = False
+    # Whether no other message would get a claim either, so that its worker starts no more.
+    is_outage = False
     # Whether the COMMIT was in one query with other statements.
     is_chained = False
     # Where a handler of exactly_once has claimed the message, and whether that is another database than the one that we ask.

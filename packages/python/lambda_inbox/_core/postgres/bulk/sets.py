@@ -34,6 +34,10 @@ SEARCH_MAX = 200
 NAMINGS_MAX = 3
 
 
+class _Unserved(Exception):
+    """No set can get a claim."""
+
+
 class _Set(NamedTuple):
     members: list[Message]
     wait_ms: int
@@ -65,6 +69,8 @@ class Sets:
         try:
             if not self._watch and not (self._parking and self._parking.runs_due):
                 await self._run_waves()
+        except _Unserved:
+            return
         except Outage as error:
             if not self._has_claimed:
                 raise
@@ -120,6 +126,10 @@ class Sets:
             attempt = await worker.attempt(stand_in, invocation.left / (1 if has_all else 2), lambda: None)
         finally:
             await worker.close()
+        if attempt.is_outage:
+            for message in members:
+                message.state.note_attempt(attempt)
+            raise _Unserved
         self._has_claimed |= attempt.is_past_claim
         await self._settle(attempt, members)
         rest = [it for it in members if _can_share(it)]

@@ -1,0 +1,30 @@
+"""What follows an error of Postgres. tests/conformance/errors has the cases."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from ..ground.errors import sqlstate
+
+Stage = Literal["claim", "handler", "commit"]
+Action = Literal["reconnect", "outage", "busy", "again", "fail"]
+
+# The session or its server is unfit, so another connection may work. Two characters stand for a class.
+UNFIT = ("08", "28", "53", "57", "3D000", "25000", "25001", "25006", "25P02", "25P03", "26000", "42P05", "55000")
+
+# After these the connection stays open, so no pool replaces it by itself.
+STAYS_OPEN = ("25006", "26000", "42P05", "55000")
+
+# No such schema, table, column or function; no right; no primary key.
+NOT_SET_UP = ("3F000", "42P01", "42703", "42883", "42501", "42P10")
+
+
+def action_of(stage: Stage, error: BaseException) -> Action:
+    state = sqlstate(error)
+    if state in ("40001", "40P01") or (stage, state) == ("commit", "55P03"):
+        return "again"
+    if stage != "claim":
+        return "fail"
+    if not state or state.startswith(UNFIT):
+        return "reconnect"
+    return "outage" if state in NOT_SET_UP else "busy" if state == "55P03" else "fail"

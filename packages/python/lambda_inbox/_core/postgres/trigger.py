@@ -1,0 +1,27 @@
+"""Checks the inbox's trigger. Without it the server accepts a COMMIT that has no proof, and may confirm one that is not on disk."""
+
+from __future__ import annotations
+
+from ..batch.invocation import Invocation
+from ..ground.errors import Outage
+from ..ground.sql import _literal, _schema
+from .look_up import count_outage, insist
+
+MISSING = "the trigger of the inbox's table is missing or disabled, so messages could be lost: run `python -m lambda_inbox migrate`"
+
+
+class Trigger:
+    _has_passed = False
+
+    async def check(self, invocation: Invocation) -> None:
+        if self._has_passed:
+            return
+        fires = "tgenabled = 'A' OR tgenabled = 'O' AND current_setting('session_replication_role') <> 'replica'"
+        ours = f"pg_trigger JOIN pg_proc ON pg_proc.oid = tgfoid WHERE tgrelid = inbox AND proname = 'refuse_other_commits' AND ({fires})"
+        # If the table itself is missing, the next query says so.
+        cases = f"CASE WHEN inbox IS NULL THEN 'unknown' WHEN EXISTS (SELECT FROM {ours}) THEN 'fires' ELSE 'missing' END"
+        answer = await insist(invocation, f"SELECT {cases} FROM to_regclass({_literal(f'{_schema()}.inbox')}) AS inbox")
+        if answer == "missing":
+            count_outage(invocation)
+            raise Outage(f"consumer {invocation.consumer} cannot use its database: {MISSING}")
+        self._has_passed = answer == "fires"

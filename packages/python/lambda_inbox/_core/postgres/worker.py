@@ -1,0 +1,57 @@
+"""Gives each message of create_inbox its transaction, and another one after a conflict or on a silent connection."""
+
+from __future__ import annotations
+
+import sys
+import time
+
+from ..batch.invocation import Invocation, Next
+from ..ground.deadline import LEAST
+from ..ground.driver import _value
+from ..record.messages import Message
+from ..record.state import Attempt
+from .lease import ANSWER_MAX
+from .transaction import Handling, Transaction
+
+# Before a message runs again after a deadlock or a serialization failure, in seconds.
+PAUSES = (0.01, 0.02, 0.04)
+
+# A connection is silent only if a claim has had no answer for at least this long, in seconds.
+SILENCE_MIN = 1.0
+
+
+class TransactionWorker:
+    """Runs one message after the other. Between two it holds a connection only if the second has been claimed on it."""
+
+    def __init__(self, invocation: Invocation, handling: Handling):
+        self._invocation, self._handling = invocation, handling
+        self._carried: Transaction | None = None
+
+    async def attempt(self, message: Message, limit: float, next: Next) -> Attempt:
+        if self._carried and self._carried.message is not message:
+            await self.close()
+        until = time.monotonic() + limit
+        patience = min(max(limit / 3, SILENCE_MIN), ANSWER_MAX) + self._invocation.settings.claim_wait_ms / 1000
+        last = await self._run(message, limit, next, patience if patience + SILENCE_MIN <= limit else limit)
+        if last.is_silent and until - time.monotonic() > LEAST:
+            last = await self._run(message, until - time.monotonic(), next)
+            last.attempt.is_outage |= last.is_silent
+        for pause in PAUSES:
+            if last.action != "again" or until - time.monotonic() < pause + LEAST:
+                break
+            await _value(sys.modules["asyncio" if self._handling.is_async else "time"].sleep(pause))
+            before, last = last, await self._run(message, until - time.monotonic(), next)
+            # The COMMIT may have succeeded, and only the next message's claim has failed.
+            if before.attempt.has_tried_to_commit and last.attempt.stage in ("known", "opening"):
+                return before.attempt
+        return last.attempt
+
+    async def close(self) -> None:
+        carried, self._carried = self._carried, None
+        if carried:
+            await carried.lease.end()
+
+    async def _run(self, message: Message, limit: float, next: Next, patience: float | None = None) -> Transaction:
+        transaction, self._carried = self._carried or Transaction(self._invocation, self._handling, message), None
+        self._carried = await transaction.run(limit, patience or limit, next)
+        return transaction
