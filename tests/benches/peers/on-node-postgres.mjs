@@ -1,10 +1,9 @@
-// The benchmark's consumers with node-postgres. Reads one SQS event a line, and answers each with the seconds that it took, or with
-// how many messages have failed.
-import { createInterface } from 'node:readline';
+// The benchmark's consumers with node-postgres.
 import { createInbox, exactlyOnce } from 'lambda-inbox';
 import pg from 'pg';
+import { accountOf, serve } from './peer.mjs';
 
-/** @typedef {(event: any, context: typeof CONTEXT) => Promise<{ batchItemFailures: unknown[] }>} Consumer */
+/** @import { Consumer } from './peer.mjs' */
 
 const CLAIM = { name: 'claim', text: "INSERT INTO inbox (consumer, message_id) VALUES ('bench', $1) ON CONFLICT DO NOTHING" };
 const CREDIT = { name: 'credit', text: 'UPDATE account SET balance = balance + 1 WHERE id = $1' };
@@ -14,14 +13,10 @@ const CREDIT_ALL = {
          FROM (SELECT id, count(*) AS amount FROM unnest($1::bigint[]) AS id GROUP BY id) AS credit
          WHERE account.id = credit.id`,
 };
-const CONTEXT = { getRemainingTimeInMillis: () => 300_000 };
 
 const concurrency = Number(process.env.CONCURRENCY);
 // The package asks for one connection more than it runs messages. Connections stay open while the other variants run.
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, max: concurrency + 1, idleTimeoutMillis: 0 });
-
-/** @type {(body: any) => number} */
-const accountOf = (body) => body.account;
 
 /** @returns {Promise<Consumer>} */
 async function byHand() {
@@ -72,12 +67,4 @@ function bulk() {
 /** @type {Record<string, () => Consumer | Promise<Consumer>>} */
 const CONSUMERS = { by_hand: byHand, create_inbox: withCreateInbox, exactly_once: withExactlyOnce, bulk };
 
-const consume = await CONSUMERS[process.argv[2]]();
-for await (const line of createInterface({ input: process.stdin })) {
-  const began = performance.now();
-  const { batchItemFailures } = await consume(JSON.parse(line), CONTEXT);
-  const seconds = (performance.now() - began) / 1000;
-  console.log(batchItemFailures.length > 0 ? `failed ${batchItemFailures.length}` : String(seconds));
-}
-// The open connections would keep the process alive.
-process.exit();
+await serve(await CONSUMERS[process.argv[2]]());

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 
 pub(crate) const USUAL: &str = "usual";
 pub(crate) const ALL: &str = "all";
+pub(crate) const ORMS: &str = "orms";
 
 pub(crate) struct Choice(pub(crate) Vec<String>);
 

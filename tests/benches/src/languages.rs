@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use anyhow::Result;
 
@@ -33,6 +34,18 @@ pub(crate) fn install_node() -> Result<PathBuf> {
     }
     std::os::unix::fs::symlink(source("packages/node"), link)?;
     Ok(folder)
+}
+
+/// The ORMs are those of the packages' tests, so we measure the versions that we test. Returns the folder that has `node` and `python`.
+pub(crate) fn install_orms() -> Result<&'static Path> {
+    static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+    if let Some(folder) = FOLDER.get() {
+        return Ok(folder);
+    }
+    let target = std::path::absolute(target())?;
+    let mut install = Command::new(source("scripts/dev/test-packages"));
+    run(install.arg("--install").env("CARGO_TARGET_DIR", &target))?;
+    Ok(FOLDER.get_or_init(|| target.join("packages")))
 }
 
 fn unless_installed(

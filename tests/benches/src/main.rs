@@ -24,14 +24,15 @@ use anyhow::{Context, Result};
 use clap::Parser;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use crate::choice::{ALL, Choice, USUAL};
+use crate::choice::{ALL, Choice, ORMS, USUAL};
 use crate::figures::Summary;
 use crate::server::NotOnce;
 
 /// Measures what users run in Rust, Node and Python: the speed of handlers, and the cold start. Name variants for tuning with --only.
 ///
 /// A loop is what people write by hand: BEGIN, INSERT INTO inbox .. ON CONFLICT DO NOTHING, UPDATE, COMMIT, with prepared
-/// statements on one held connection. Each row is compared with the loop that has its language and client.
+/// statements on one held connection. Each row is compared with the loop that has its language and client. An ORM's
+/// loop uses that ORM's transaction and pool, and prepares a statement only if the ORM does.
 ///
 /// The limit is the least that is possible: one round trip, a plain INSERT, the UPDATE and one flush. A floor adds the round
 /// trips and the table that our promises need. Floors are written in Rust. Each row is compared with the floor that has as
@@ -79,7 +80,8 @@ struct Arguments {
 
 /// The names that are no variant of a handler.
 #[rustfmt::skip]
-const OTHER_NAMES: [(&str, &str); 9] = [
+const OTHER_NAMES: [(&str, &str); 10] = [
+    (ORMS, "* each ORM, against a loop with the same ORM"),
     ("cold_rust", "* start, first commit, size and memory in Rust"),
     ("cold_node", "* the same in Node, bundled by esbuild"),
     ("cold_python", "* the same in Python, with bytecode"),

@@ -39,12 +39,16 @@ pub(super) enum Program {
     PythonOnRedis,
 }
 
-/// Node uses node-postgres, and the others use psycopg.
+/// A language with its client. Node uses node-postgres and Python uses psycopg, also below an ORM.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Language {
     Node,
     Python,
     Asyncio,
+    /// By its name in `on-orms.mjs`.
+    NodeOrm(&'static str),
+    /// It has a program of its own, such as `on_django.py`.
+    PythonOrm(&'static str),
 }
 
 /// The hand-written loop, or one of the ways to use our package.
@@ -57,6 +61,14 @@ pub(super) enum Form {
 }
 
 impl Kind {
+    pub(super) fn has_orm(self) -> bool {
+        use Language::{NodeOrm, PythonOrm};
+        matches!(
+            self,
+            Self::Peer(Program::OnPostgres(NodeOrm(_) | PythonOrm(_), _))
+        )
+    }
+
     /// The hand-written loop with the same language and client.
     pub(super) fn own_loop(self) -> Self {
         let Self::Peer(program) = self else {
@@ -130,6 +142,8 @@ impl fmt::Display for Program {
             Language::Node => ("Node", "createInbox", "exactlyOnce"),
             Language::Python => ("Python", "create_inbox", "exactly_once"),
             Language::Asyncio => ("asyncio", "create_inbox", "exactly_once"),
+            Language::NodeOrm(name) => (*name, "createInbox", "exactlyOnce"),
+            Language::PythonOrm(name) => (*name, "create_inbox", "exactly_once"),
         };
         match form {
             Form::ByHand => write!(f, "{language}, hand-written loop"),

@@ -1,5 +1,6 @@
 //! The consumers in Node and Python: our packages, and what people would use instead. The programs are in `tests/benches/peers`.
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 
 use super::arena::Arena;
 use super::kind::{Form, Language, Program};
-use crate::languages::{install_node, install_python};
+use crate::languages::{install_node, install_orms, install_python};
 use crate::server::NotOnce;
 use crate::tools::source;
 
@@ -74,9 +75,18 @@ fn on_postgres(language: Language, form: Form) -> Result<Command> {
         Form::WholeBatch => ("bulk", 1),
     };
     let mut command = match language {
-        Language::Node => node("on-node-postgres.mjs", peer)?,
+        Language::Node => node(&install_node()?, "on-node-postgres.mjs", peer)?,
         Language::Python => python("on_psycopg.py", peer)?,
         Language::Asyncio => python("on_asyncio.py", peer)?,
+        Language::NodeOrm(name) => {
+            let mut command = node(&install_orms()?.join("node"), "on-orms.mjs", peer)?;
+            command.arg(name);
+            command
+        }
+        Language::PythonOrm(name) => {
+            let file = format!("on_{}.py", name.to_lowercase());
+            python_at(&install_orms()?.join("python/bin/python"), &file, peer)
+        }
     };
     command.env("CONCURRENCY", concurrency.to_string());
     Ok(command)
@@ -89,17 +99,22 @@ async fn with_redis(peer: &str, arena: &mut Arena) -> Result<Command> {
 }
 
 pub(crate) fn python(file: &str, peer: &str) -> Result<Command> {
-    let mut command = Command::new(install_python()?);
+    Ok(python_at(&install_python()?, file, peer))
+}
+
+fn python_at(interpreter: &Path, file: &str, peer: &str) -> Command {
+    let mut command = Command::new(interpreter);
     command.arg("-B").arg(source(PEERS).join(file)).arg(peer);
     command.env("PYTHONPATH", source("packages/python"));
-    Ok(command)
+    command
 }
 
 /// Node looks for packages beside the program, so that is copied.
-fn node(file: &str, peer: &str) -> Result<Command> {
-    let copy = install_node()?.join(file);
-    std::fs::copy(source(PEERS).join(file), &copy)?;
+fn node(folder: &Path, file: &str, peer: &str) -> Result<Command> {
+    for name in [file, "peer.mjs"] {
+        std::fs::copy(source(PEERS).join(name), folder.join(name))?;
+    }
     let mut command = Command::new("node");
-    command.arg(copy).arg(peer);
+    command.arg(folder.join(file)).arg(peer);
     Ok(command)
 }

@@ -7,7 +7,7 @@ use super::kind::Kind::{
 };
 use super::kind::Program::{Executemany, OnPostgres, Powertools, PythonOnRedis};
 use super::kind::{DEFAULTS, Language};
-use crate::choice::Choice;
+use crate::choice::{Choice, ORMS};
 
 #[rustfmt::skip]
 pub(crate) const VARIANTS: &[Variant] = &[
@@ -60,6 +60,25 @@ pub(crate) const VARIANTS: &[Variant] = &[
     usual("python_bulk_1000", python(WholeBatch), 1_000),
     usual("psycopg_executemany_1000", Peer(Executemany), 1_000),
     fresh("psycopg_executemany_10", Peer(Executemany), 10),
+
+    fresh("drizzle_loop", node_orm("Drizzle", ByHand), 10),
+    usual("drizzle", node_orm("Drizzle", CreateInbox(1)), 10),
+    fresh("knex_loop", node_orm("Knex", ByHand), 10),
+    usual("knex", node_orm("Knex", CreateInbox(1)), 10),
+    fresh("typeorm_loop", node_orm("TypeORM", ByHand), 10),
+    usual("typeorm", node_orm("TypeORM", CreateInbox(1)), 10),
+    fresh("sequelize_loop", node_orm("Sequelize", ByHand), 10),
+    usual("sequelize", node_orm("Sequelize", CreateInbox(1)), 10),
+    fresh("prisma_loop", node_orm("Prisma", ByHand), 10),
+    usual("prisma", node_orm("Prisma", CreateInbox(1)), 10),
+    fresh("kysely_loop", node_orm("Kysely", ByHand), 10),
+    usual("kysely", node_orm("Kysely", CreateInbox(1)), 10),
+    fresh("pg_promise_loop", node_orm("pg-promise", ByHand), 10),
+    usual("pg_promise", node_orm("pg-promise", CreateInbox(1)), 10),
+    fresh("sqlalchemy_loop", python_orm("SQLAlchemy", ByHand), 10),
+    usual("sqlalchemy", python_orm("SQLAlchemy", CreateInbox(1)), 10),
+    fresh("django_loop", python_orm("Django", ByHand), 10),
+    usual("django", python_orm("Django", CreateInbox(1)), 10),
 
     fresh("powertools_redis", Peer(Powertools), 10),
     fresh("redis_python", Peer(PythonOnRedis), 10),
@@ -133,7 +152,7 @@ impl Variant {
 pub(super) fn select(choice: &Choice) -> Vec<&'static Variant> {
     let mut needed = Vec::new();
     for one in VARIANTS {
-        if choice.wants(one.name, one.is_usual) {
+        if choice.wants(one.name, one.is_usual) || (one.kind.has_orm() && choice.names(ORMS)) {
             needed.extend([Some(one.name), one.baseline(), one.own_loop()]);
             needed.extend([one.floor(), one.rival()]);
         }
@@ -155,6 +174,14 @@ const fn python(form: Form) -> Kind {
 
 const fn asyncio(form: Form) -> Kind {
     Peer(OnPostgres(Language::Asyncio, form))
+}
+
+const fn node_orm(name: &'static str, form: Form) -> Kind {
+    Peer(OnPostgres(Language::NodeOrm(name), form))
+}
+
+const fn python_orm(name: &'static str, form: Form) -> Kind {
+    Peer(OnPostgres(Language::PythonOrm(name), form))
 }
 
 const fn fresh(name: &'static str, kind: Kind, batch: usize) -> Variant {
