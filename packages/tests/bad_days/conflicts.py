@@ -37,8 +37,9 @@ class Conflicts:
             return delivery.result()
 
     def runs_again(self, function, contested, act, **setup):
-        """The message is between two others of its group, which a failure would hold up."""
-        records = [message(None, "hall"), contested, message(None, "hall")]
+        """The message is between two others of its group, which a failure would hold up. A set has only one of each group."""
+        groups = ("left", "right") if setup.get("form") == "bulk" else ("hall", "hall")
+        records = [message(None, groups[0]), contested, message(None, groups[1])]
         self.assertEqual(self.deliver_against(function, records, act, **setup), [], function.logged())
         self.assert_booked(function, *records)
         self.assertEqual(function.column("SELECT last_value FROM runs"), [2])

@@ -3,6 +3,9 @@
 # The inbox cannot close these clients' connections. On Lambda it may end the process instead, and the next process must work.
 UNREACHABLE = ["node prisma", "node kysely", "node own", "python own"]
 
+# psycopg2 sends a batch's first BEGIN and last COMMIT itself, which are two more round trips.
+ON_PSYCOPG2 = ["python psycopg2", "python psycopg2 by a function", "python sqlalchemy on psycopg2", "python sqlalchemy 1.4"]
+
 GAPS = {
     "reader": {},
     "silence": {},
@@ -19,11 +22,11 @@ GAPS = {
     "round trips": dict.fromkeys(UNREACHABLE, "the client sends BEGIN and COMMIT itself"),
 }
 
-# What pins a session of RDS Proxy, and is sent by the user's client also without the inbox. Each is a pattern for a whole query.
+# What pins a session of RDS Proxy, and is sent by the user's client also without the inbox. Each is a pattern.
 OWN_PINS = {
     # On each new connection.
     "node sequelize": r"(SET (standard_conforming_strings|client_min_messages|TIME ZONE)[^;]*;\s*)+",
-    # Whenever its pool gets a connection back.
+    # Whenever its pool gets a connection back. Between two messages, the inbox sends it in the pool's place.
     "python asyncpg": r"SELECT pg_advisory_unlock_all\(\);\sCLOSE ALL;\sUNLISTEN \*;\sRESET ALL;",
     # After a rollback, if psycopg has prepared a statement of the handler.
     "python sqlalchemy on psycopg": "DEALLOCATE ALL",

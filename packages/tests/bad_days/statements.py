@@ -4,7 +4,7 @@ import re
 import uuid
 
 import psycopg
-from bad_days.gaps import OWN_PINS
+from bad_days.gaps import ON_PSYCOPG2, OWN_PINS
 from bad_days.stage import batch, row
 from support import PgBouncer
 from support.create_inbox import message
@@ -41,7 +41,7 @@ class Statements:
             self.assert_back(function, batch(10), [])
             counted.append([trip[:90] for trip in function.wire.trips])
         self.assertEqual(function.column("SELECT count(*) FROM effect"), [30])
-        self.assertIn(min(map(len, counted)), range(10, 23), counted[-1])
+        self.assertIn(min(map(len, counted)) - 2 * (function.name in ON_PSYCOPG2), range(10, 23), counted[-1])
 
     def assert_no_pin(self, function, sql=()):
         def order(does):
@@ -60,7 +60,7 @@ class Statements:
 
         sent = function.wire.statements()
         self.assertIn("SELECT * FROM missing", sent)
-        found = [it for it in sent if pins(it) and not re.fullmatch(OWN_PINS.get(function.name, ""), it)]
+        found = [it for it in sent if pins(re.sub(OWN_PINS.get(function.name, ""), "", it))]
         self.assertFalse([f"{len(it)} bytes: {it[:600]}" for it in found[:3]])
 
     @row("RDS Proxy")

@@ -16,6 +16,7 @@ CLIENTS = {
     ("python", "own"): ["psycopg", "psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"],
     ("python", "short"): [
         *["psycopg", "psycopg by a function", "sqlalchemy on psycopg", "sqlalchemy on psycopg2", "django", "own"],
+        *["psycopg2", "sqlalchemy 1.4", "sqlmodel"],
         *["asyncpg", "async psycopg", "async sqlalchemy on asyncpg", "async sqlalchemy on psycopg"],
     ],
     ("python", "redis"): ["redis", "redis", "valkey", "redis.asyncio", "redis.asyncio", "redis cluster"],

@@ -31,5 +31,5 @@ class Blame(SideBySide):
             CREATE TRIGGER refuse BEFORE INSERT ON lambda_inbox.inbox FOR EACH ROW EXECUTE FUNCTION refuse()""")
         function = self.start(like, database, LAMBDA_INBOX_PARK_AFTER_S="0")
         for _ in range(4):
-            self.assertIn("1 record(s) are not done", function.invoke(kinesis(("good", "a", "{}"))).get("error", ""))
+            self.assertIn("cannot use its database", function.invoke(kinesis(("good", "a", "{}"))).get("error", ""))
         self.assertEqual(statuses(function), [])

@@ -2,6 +2,8 @@
 
 `size` is the size of the pool. The methods of an asynchronous client return awaitables."""
 
+import sys
+from contextlib import contextmanager
 from functools import partial
 
 
@@ -33,6 +35,34 @@ class PsycopgByFunction(Client):
         import psycopg
 
         self.db = partial(psycopg.connect, url)
+
+
+class Psycopg2(Client):
+    def __init__(self, url, size):
+        from psycopg2.pool import ThreadedConnectionPool
+
+        self.db = ThreadedConnectionPool(0, size, url)
+        # It keeps only so many. Given above, it would connect at once.
+        self.db.minconn = size
+
+    def run(self, tx, sql):
+        tx.cursor().execute(sql)
+
+    @contextmanager
+    def nest(self, tx):
+        self.run(tx, "SAVEPOINT inner_work")
+        try:
+            yield
+        except Exception:
+            self.run(tx, "ROLLBACK TO inner_work")
+            raise
+
+
+class Psycopg2ByFunction(Psycopg2):
+    def __init__(self, url, size):
+        import psycopg2
+
+        self.db = partial(psycopg2.connect, url)
 
 
 class AsyncPsycopg(Client):
@@ -85,6 +115,25 @@ class SqlAlchemy(Client):
 
 class AsyncSqlAlchemy(SqlAlchemy):
     is_async = True
+
+
+class OldSqlAlchemy(SqlAlchemy):
+    def __init__(self, url, size):
+        sys.path.insert(0, f"{sys.prefix}/sqlalchemy-1.4")
+        super().__init__("psycopg2", url, size)
+        assert sys.modules["sqlalchemy"].__version__.startswith("1.4")
+
+
+class SqlModel(SqlAlchemy):
+    def __init__(self, url, size):
+        sys.path.insert(0, f"{sys.prefix}/sqlmodel")
+        from sqlmodel import text
+
+        super().__init__("psycopg", url, size)
+        self.text = text
+
+    def run(self, tx, sql):
+        return tx.exec(self.text(sql))
 
 
 class Django(Client):
@@ -149,6 +198,10 @@ CLIENTS = {
     "sqlalchemy on psycopg2": partial(SqlAlchemy, "psycopg2"),
     "async sqlalchemy on asyncpg": partial(AsyncSqlAlchemy, "asyncpg"),
     "async sqlalchemy on psycopg": partial(AsyncSqlAlchemy, "psycopg"),
+    "psycopg2": Psycopg2,
+    "psycopg2 by a function": Psycopg2ByFunction,
+    "sqlalchemy 1.4": OldSqlAlchemy,
+    "sqlmodel": SqlModel,
     "django": Django,
     "own": Own,
     "one connection": partial(Unsafe, "connection"),

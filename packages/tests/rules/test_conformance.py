@@ -12,6 +12,7 @@ sys.path.insert(0, str(ROOT / "packages/python"))
 from lambda_inbox._core.key.key import idempotency_key
 from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
 from lambda_inbox._core.postgres.parking.table import row_id
+from lambda_inbox._core.outcome.actions import action_of
 from lambda_inbox._core.record.messages import read_event
 from lambda_inbox._core.record.reading import reading_of
 
@@ -148,6 +149,11 @@ class Conformance(unittest.TestCase):
         event = {"Records": [{"messageId": "m"}]}
         self.assertEqual(differences({"event": event, "records": [{"key": ["sqs", "m"], "ignored": False}]}), [])
         self.assertEqual(differences({"event": event, "records": []}), [("records", "the event has 1, the case expects 0")])
+
+    def test_an_error_of_postgres_has_its_action(self):
+        for case in json.loads((FOLDER / "errors/actions.json").read_bytes()):
+            error = type("DriverError", (Exception,), {"sqlstate": case["sqlstate"]})()
+            self.assertEqual(action_of(case["stage"], error), case["action"], case["name"])
 
 
 if __name__ == "__main__":

@@ -190,8 +190,8 @@ class Client:
 
     def runner(self, tx: Any) -> Callable[[str], Awaitable[Any]]:
         """Runs SQL in a transaction of the user's, and returns its first value."""
-        if is_a(tx, "django", "ConnectionProxy", "BaseDatabaseWrapper"):
-            return lambda sql: query_django(tx, sql)
+        if is_a(tx, "django", "ConnectionProxy", "BaseDatabaseWrapper") or is_a(tx, "psycopg2", "connection"):
+            return lambda sql: query_by_cursor(tx, sql)
         if is_a(tx, "asyncpg", "Connection", "PoolConnectionProxy"):
             return lambda sql: tx.fetchval(sql)
         if is_a(tx, "asyncpg", "Pool") or not hasattr(tx, "execute"):
@@ -209,7 +209,7 @@ def is_asynchronous(value: Any) -> bool:
     return inspect.isawaitable(value) or any(name.startswith("asyncpg.") or ".Async" in name for name in names)
 
 
-async def query_django(connection: Any, sql: str) -> Any:
+async def query_by_cursor(connection: Any, sql: str) -> Any:
     with connection.cursor() as cursor:
         cursor.execute(sql)
         return await _first(cursor) if cursor.description else None

@@ -12,7 +12,7 @@ from django.db import connections, transaction
 
 from ..ground.driver import is_a
 from ..ground.errors import BoundaryViolation, Unusable
-from .base import Client, Link, PlainLink, leave, query_django, replaced
+from .base import Client, Link, PlainLink, leave, query_by_cursor, replaced
 from .drivers import is_connection, link_of
 from .loan import Commit, Loan
 
@@ -158,7 +158,7 @@ class DjangoLink(Link):
         self.loan = self._atomic = AtomicLoan(lambda: False)
 
     async def query(self, sql: str) -> Any:
-        return await query_django(self._connection, sql)
+        return await query_by_cursor(self._connection, sql)
 
     run = query
 

@@ -9,11 +9,11 @@ from ..ground.errors import Unusable
 from .drivers import is_connection
 
 MYSQL = ("pymysql", "MySQLdb", "mysql", "aiomysql", "asyncmy", "mariadb")
-OVER_HTTP = ("aurora_data_api", "sqlalchemy_aurora_data_api", "pydataapi")
+OVER_HTTP = ("aurora_data_api", "pydataapi")
 
 
 def refuse_foreign(db: Any) -> None:
-    """For a client, a function that connects, or a dialect of SQLAlchemy."""
+    """For a client, or a function that connects."""
     packages = {str(getattr(it, "__module__", "")).partition(".")[0] for it in (getattr(db, "func", db), *type(db).__mro__)}
     if packages.intersection(MYSQL):
         raise Unusable("the inbox needs Postgres, and this client is for MySQL")

@@ -96,6 +96,8 @@ class HeldSessionLoan(SessionLoan):
         own = type(held)(held.engine, pooled, _has_events=False, _allow_revalidate=False)
         own.dispatch, own._has_events, own._execution_options = own.dispatch._join(held.dispatch), held._has_events, held._execution_options
         await super().start(type(self._held)(self._held.engine, own) if self._is_async else own)
+        events = self._session.dispatch
+        events.after_commit = _AfterRealCommit(events.after_commit.for_modify(events), self)
 
     async def commit(self, send: Commit) -> None:
         self._send = send
@@ -112,3 +114,20 @@ class HeldSessionLoan(SessionLoan):
 
     def _wait(self, steps: Awaitable[None]) -> None:
         (getattr(util, "await_", None) or vars(util)["await_only"] if self._is_async else _finish)(steps)
+
+
+class _AfterRealCommit:
+    """A session's listeners for `after_commit`. SQLAlchemy would also call them at the end of a nested transaction."""
+
+    def __init__(self, listeners: Any, loan: Loan):
+        self._listeners, self._loan = listeners, loan
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._listeners, name)
+
+    def __bool__(self) -> bool:
+        return bool(self._listeners)
+
+    def __call__(self, session: Any) -> None:
+        if self._loan.is_over:
+            self._listeners(session)

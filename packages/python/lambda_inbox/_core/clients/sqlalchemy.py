@@ -18,7 +18,6 @@ from ..ground.errors import Unusable
 from ..ground.sql import level_of
 from .base import Client, Link, leave
 from .drivers import is_connection, link_of
-from .refusals import refuse_foreign
 from .session import HeldSessionLoan, SessionLoan
 
 VERSION = tuple(map(int, re.findall("[0-9]+", __version__)[:3]))
@@ -40,7 +39,6 @@ class SqlAlchemy(Client):
             raise Unusable("the sessionmaker must be bound to an engine: write sessionmaker(engine)")
         if self._engine.dialect.name != "postgresql":
             raise Unusable(f"the inbox needs Postgres, and this engine is for {self._engine.dialect.name}")
-        refuse_foreign(self._engine.dialect)
         self.is_async = is_a(self._engine, "sqlalchemy", "AsyncEngine")
         self._maker = db if is_maker else None
 
@@ -82,7 +80,7 @@ class SqlAlchemy(Client):
     def _hold(self, connection: Any) -> Link:
         held = getattr(connection, "sync_connection", connection)
         pool, adapter, driver = held.engine.pool, held.connection.dbapi_connection, _driver_of(connection)
-        is_asyncpg, level = is_a(driver, "asyncpg", "Connection"), adapter.isolation_level
+        is_asyncpg, level = is_a(driver, "asyncpg", "Connection"), getattr(adapter, "isolation_level", None)
 
         async def give_back(_: Any, is_usable: bool) -> None:
             if is_asyncpg:

@@ -44,6 +44,9 @@ class Unusable(TypeError):
 
 def real_error(error: BaseException) -> BaseException:
     """The first error within an ExceptionGroup, or within the BatchProcessingError of Powertools."""
+    # SQLAlchemy wraps what a fence raises.
+    if isinstance(refusal := getattr(error, "orig", None), BoundaryViolation):
+        return refusal
     inner = getattr(error, "child_exceptions", None) or getattr(error, "exceptions", None)
     first = inner[0] if isinstance(inner, (list, tuple)) and inner else None
     # Powertools keeps what sys.exc_info() returns.

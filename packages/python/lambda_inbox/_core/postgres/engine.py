@@ -112,10 +112,11 @@ class Engine:
             await Lanes(self._invocation, messages, parking, watch).run()
 
     def _fail_in_an_outage(self, messages: list[Message]) -> None:
-        """If a message is done, the response must say so. A worker that gets no connection while others work is no outage."""
+        """If a message is done, the response must say so. The next invocation then meets the outage."""
         invocation, states = self._invocation, [it.state for it in messages]
         error = next((it.attempt.claim_error for it in states if it.attempt and it.attempt.is_outage), None)
-        if error and not any(it.is_done or (it.is_past_claim and invocation.settings.concurrency > 1) for it in states):
+        # The other sources acknowledge no single record, so their duplicates must not hide it.
+        if error and not any(it.state.is_done and (not it.item or it.state.attempt) for it in messages):
             count_outage(invocation)
             invocation.form.give_up(invocation, error)
 

@@ -27,7 +27,9 @@ class Streak:
     async def check_for_outage(self, invocation: Invocation, messages: list[Message]) -> None:
         """Without the look-up, nothing else would fail the invocation in an outage."""
         has_answered = any(it.state.is_done or it.state.is_past_claim for it in messages)
-        if not has_answered and any(it.state.attempt and it.state.attempt.claim_error and not it.state.attempt.is_outage for it in messages):
+        if not has_answered and any(
+            it.state.attempt and it.state.attempt.claim_error and not it.state.attempt.is_outage for it in messages
+        ):
             await insist(invocation, "SELECT 'up'")
 
     def end_batch(self, messages: list[Message]) -> None:

@@ -16,7 +16,7 @@ from ..clients.base import Link, PlainLink
 from ..clients.loan import Loan
 from ..ground.deadline import Deadline
 from ..ground.driver import _value
-from ..ground.errors import BoundaryViolation, Unusable, first_line, name_the_fix, real_error, sqlstate
+from ..ground.errors import BoundaryViolation, Unusable, first_line, is_disconnect, name_the_fix, real_error, sqlstate
 from ..key.key import is_plain
 from ..outcome.actions import Action, action_of
 from ..record.messages import Message
@@ -42,6 +42,7 @@ TASK_LEFT = (
 PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
 LEVEL_FIX = "; if the handler needs another isolation level, give create_inbox the option isolation_level"
 HOOK_FAILED = "a hook after the commit has failed"
+IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
 CANNOT_DISCARD = (
     "the adapter cannot discard the connection of a handler that was stopped or has left a task running, so its transaction stays "
     "open until they end; give the adapter a method `discard`"
@@ -231,6 +232,8 @@ class Transaction:
             if self._has_hooks:
                 self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": _text(error)})
             return
+        if self._has_hooks and is_disconnect(error):
+            self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": IN_DOUBT})
         state = sqlstate(error)
         if not isinstance(error, Permanent):
             self.action = action_of("commit" if attempt.has_tried_to_commit else "handler" if attempt.is_past_claim else "claim", error)

@@ -1,0 +1,43 @@
+"""Below a tracer, each client works, and so do its guards."""
+
+import json
+import os
+import subprocess
+import sys
+import unittest
+
+from support import ROOT, TESTS, Database
+from support.clients import PYTHON
+
+# One process has one version of SQLAlchemy, and an adapter has no guards.
+CLIENTS = [it for it in PYTHON if it not in ("sqlalchemy 1.4", "sqlmodel", "own")]
+
+
+class Tracers(unittest.TestCase):
+    def works_below(self, tracer, traces="psycopg by a function"):
+        database = Database()
+        self.addCleanup(database.drop)
+        database.connection.execute("CREATE TABLE traced (client text, does text)")
+        command = [sys.executable, "-B", TESTS / "python/traced.py", tracer, database.url, *CLIENTS]
+        variables = os.environ | {"PYTHONPATH": str(ROOT / "packages/python")}
+        ran = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=180, check=False)
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        seen = json.loads(ran.stdout.splitlines()[-1])
+        for client in CLIENTS:
+            with self.subTest(client):
+                results = seen[client][0]
+                self.assertEqual([it for it, _ in results], ["processed", "failed", "failed", "processed", "processed"], results)
+                self.assertEqual(database.one(f"SELECT array_agg(does ORDER BY does) FROM traced WHERE client = '{client}'"), list("abc"))
+        self.assertGreaterEqual(seen[traces][1], 3, "the tracer must see the handlers' queries")
+
+    def test_the_tracer_of_powertools(self):
+        self.works_below("xray", traces="psycopg2")
+
+    def test_opentelemetry(self):
+        self.works_below("opentelemetry")
+
+    def test_datadog(self):
+        self.works_below("datadog")
+
+    def test_sentry(self):
+        self.works_below("sentry", traces="sqlalchemy on psycopg")
