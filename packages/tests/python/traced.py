@@ -6,6 +6,8 @@ import os
 import sys
 from contextlib import suppress
 
+from short_clients import CLIENTS
+
 # What the tracer has seen.
 spans = []
 
@@ -86,8 +88,6 @@ def outcomes_with(name, client):
 
 tracer, url, *names = sys.argv[1:]
 globals()[tracer]()
-
-from short_clients import CLIENTS  # noqa: E402 - a tracer must patch the drivers first
 
 seen = {}
 for name in names:

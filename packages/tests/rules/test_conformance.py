@@ -11,8 +11,8 @@ sys.path.insert(0, str(ROOT / "packages/python"))
 
 from lambda_inbox._core.key.key import idempotency_key
 from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
-from lambda_inbox._core.postgres.parking.table import row_id
 from lambda_inbox._core.outcome.actions import action_of
+from lambda_inbox._core.postgres.parking.table import row_id
 from lambda_inbox._core.record.messages import read_event
 from lambda_inbox._core.record.reading import reading_of
 

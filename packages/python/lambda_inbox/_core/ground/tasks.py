@@ -80,7 +80,9 @@ class Begun:
             await asyncio.wait(running)
 
     def _holders(self) -> list[Any]:
-        return [task for task in self.running() if _holds(_frames(task), self._handles)]
+        # asyncpg cancels a query in a task of its own, which must go on.
+        tasks = (it for it in self.running() if getattr(it.get_coro(), "__qualname__", "") != "Connection._cancel")
+        return [task for task in tasks if _holds(_frames(task), self._handles)]
 
 
 def note_publication(stored: Any) -> None:
