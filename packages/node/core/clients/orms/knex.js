@@ -17,14 +17,18 @@ function knex(db) {
     tx.isCompleted() ? undefined : tx.client.acquireConnection(),
   );
   if (db.client?.driverName !== 'pg') return { ...adapter, watchLevels };
-  const lend = lendToOrm((connection, work, hooks) =>
-    db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection }),
-  );
+  let isWrapped = false;
+  const lend = lendToOrm((connection, work, hooks) => {
+    const transaction = db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection });
+    // A wrapper returns a promise in place of Knex's own object.
+    isWrapped = !transaction.txid;
+    return transaction;
+  });
   return {
     query: adapter.query,
     adapter,
     watchLevels,
-    needsItBack: () => Object.hasOwn(db.context ?? {}, 'transaction') || hasCheckoutCode(db.client),
+    needsItBack: () => isWrapped || hasCheckoutCode(db.client),
     size: db.client.pool?.max ?? Infinity,
     idle: () => db.client.pool?.numFree?.() ?? db.client.config.connectionPool?.idleCount ?? 0,
     async connect() {
