@@ -2,7 +2,7 @@
 
 import json
 import sys
-from itertools import cycle
+from itertools import chain, cycle
 from types import SimpleNamespace
 
 import psycopg
@@ -23,8 +23,8 @@ def own(url, sql):
 
 
 def adapted(url, sql):
-    # A delivery has a question, the message's transaction, and another question.
-    urls = cycle([asked, url, asked])
+    # After the check of the trigger, each delivery has a question, the message's transaction, and another question.
+    urls = chain([asked], cycle([asked, url, asked]))
     adapter = SimpleNamespace(transaction=lambda: psycopg.connect(next(urls)), query=lambda sql, tx: tx.execute(sql))
     return create_inbox("a", adapter).handler(lambda message, tx: tx.execute(sql))
 

@@ -160,7 +160,8 @@ def for_each(test=None, *, only=lambda function: True):
         chosen = [position for position, function in enumerate(self.functions) if only(function)]
         if not chosen:
             self.skipTest("it applies to none of these clients")
-        with ThreadPoolExecutor(len(chosen)) as threads:
+        # If more of them connect at once on two cores, a message can miss a turn of one second.
+        with ThreadPoolExecutor(13) as threads:
             runs = [(self.clients[position], threads.submit(run, self, position)) for position in chosen]
         for client, result in runs:
             with self.subTest(client):
