@@ -69,7 +69,7 @@ deploy: ## The template's two stacks, into your AWS account; never tried on AWS 
 package: ## Release builds as zips for `sam deploy`, checked against the template (ARGS="--arch arm64")
 	@scripts/package $(ARGS)
 
-bench: ## Rust, Node and Python against what one writes by hand (about five minutes, after the release builds); ARGS=--help lists more
+bench: ## Rust, Node and Python against what one writes by hand (about nine minutes, after the release builds); ARGS=--help lists more
 	@scripts/with-postgres cargo run --quiet --profile release-bench -p lambda-inbox-benches -- $(ARGS)
 
 lint: ## Format, linters and type checkers, docs, dependencies, spelling, unchanged migrations (needs npm; ARGS=python runs one part)
