@@ -57,10 +57,11 @@ class Guards:
             message("writes a value", value="diagnosis measles"),
             message("writes a value", value="marisol@example.org"),
             message("runs", sql=["INSERT INTO deferred SELECT 918273640 + 5 FROM account"]),
+            message("runs", sql=["UPDATE account SET balance = CAST(id || reverse('selsaem') AS int)"]),
         ]
         for form in "short", "bulk":
             self.assert_back(function, records, records, form=form, options={"failureLog": True})
-            for record, constraint in zip(records, ["no_diagnosis", "one_address", "deferred_id_key"]):
+            for record, constraint in zip(records, ["no_diagnosis", "one_address", "deferred_id_key", "for type integer"]):
                 self.assertIn(constraint, function.report(record)["reason"])
         failures = function.column("SELECT CAST(it AS text) FROM lambda_inbox.inbox_failure AS it")
         self.assertTrue(failures)

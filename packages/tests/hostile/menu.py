@@ -46,7 +46,7 @@ DEFECTS = {"throws": 5, "refuses": 5, "lacks a column": 0}
 _WITHOUT_SQL = ["throws", "exits", "hangs", "is late", "catches the stop", "blocks", "blocks for a while"]
 
 # The guide says that with these, a write commits if it follows the handler's own ROLLBACK.
-_UNGUARDED = {"node": ["postgres", "drizzle on postgres", "prisma", "kysely"], "python": ["own"]}
+_UNGUARDED = {"node": ["prisma", "kysely"], "python": ["own"]}
 
 
 def acts_for(form):
@@ -68,6 +68,6 @@ def is_users_fault(case, fault):
     if case.form == "own":
         return fault.act in ENDING + LEAVING or (fault.act, case.client) == ("kills its session", "postgres3")
     if fault.act in LEAVING:
-        # A synchronous handler leaves its work to a thread, which no package can see.
-        return case.language == "python" and "async" not in case.client
+        # A thread has its own connection in Django, and an adapter has no fence.
+        return case.language == "python" and case.client in ("django", "own")
     return fault.act in ENDING and case.client in _UNGUARDED[case.language]

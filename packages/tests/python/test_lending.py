@@ -4,6 +4,7 @@ import io
 from contextlib import redirect_stdout
 from functools import partial
 
+import psycopg2.sql
 import pymysql
 from python.short_clients import Django
 from python.test_python import BOOKED, Case, Effect, create_inbox
@@ -104,6 +105,15 @@ class Lending(Case):
         function = create_inbox("payments", engine).handler(lambda message, tx: tx.add(Effect(id=message.body or message.id)))
         _, (outcome, reason, _), last = self.deliver(function, "s3cret", "s3cret", "")
         self.assertEqual((outcome, "effect_pkey" in reason, "s3cret" in reason, last), ("failed", True, False, BOOKED), reason)
+
+    def test_a_function_of_psycopg2_that_needs_the_real_connection_names_the_fix(self):
+        @create_inbox("payments", partial(psycopg2.connect, self.database.url)).handler
+        def function(message, tx):
+            table = psycopg2.sql.Identifier("effect").as_string(tx.cursor() if message.body else tx)
+            tx.cursor().execute(f"INSERT INTO {table} VALUES (%s)", [message.id])
+
+        refused, fixed = self.deliver(function, False, True)
+        self.assertEqual(("give it `tx.cursor()`" in refused[1], fixed), (True, BOOKED))
 
     def test_mysql_is_refused_at_the_start(self):
         for db in pymysql.connect, partial(pymysql.connect, database="shop"), create_engine("mysql+pymysql://"):

@@ -53,6 +53,11 @@ class Fence {
     this.view = Object.assign(Object.create(client), events, { query: this.#query.bind(this) });
   }
 
+  /** Whether the server has said that the transaction is over. */
+  get hasEnded() {
+    return this.#session.isIdle;
+  }
+
   /** @param {any[]} args */
   #query(...args) {
     if (args[0]?.submit) return this.#submit(args);
@@ -63,7 +68,7 @@ class Fence {
 
   /** For a cursor or a stream, which the driver returns at once. @param {any[]} args */
   #submit(args) {
-    if (this.isClosed || this.#session.isIdle) throw hasEnded();
+    if (this.isClosed || this.hasEnded) throw hasEnded();
     this.#inTurn(args).catch((error) => args[0].handleError(error, this.view.connection));
     return args[0];
   }
@@ -80,7 +85,7 @@ class Fence {
       // The driver reports an error before it knows whether that has ended the transaction, as a refused COMMIT does.
       if (this.#hasFailed) await this.#send('');
       this.#hasFailed = false;
-      if (this.#session.isIdle) throw hasEnded();
+      if (this.hasEnded) throw hasEnded();
       return await this.#send(...args);
     } catch (error) {
       this.#hasFailed = true;

@@ -55,6 +55,7 @@ const lendToOrm = (transaction, level) => async (fence, loan) => {
       if (!hasBegun || fence.isClosed) throw new NotLent();
       fence.intercept = undefined;
       await loan.handle(tx);
+      if (fence.hasEnded) throw hasEnded();
     } catch (error) {
       fence.isClosed = true;
       throw error;

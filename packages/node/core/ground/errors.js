@@ -98,11 +98,21 @@ function reason(thrown, depth = 20) {
     const text = cause instanceof SyntaxError ? 'a text is not valid JSON' : (errors.at(-1).originalMessage ?? cause.message ?? cause);
     // The stack begins with the message, in which a line of a query's value can look like a frame.
     const frames = String(error.stack).replace(String(error.message), '').match(/^ +at .*$/gm) ?? [];
-    return [`${cause.name ?? 'Error'}: ${text}`, ...frames.slice(0, depth)].join('\n');
+    return [`${cause.name ?? 'Error'}: ${withoutValue(error, `${text}`)}`, ...frames.slice(0, depth)].join('\n');
   } catch {
     // A handler can throw anything, and its record must still be parked.
     return 'Error: it has no text';
   }
+}
+
+/**
+ * Postgres quotes a value that does not fit its type. The outbox's refusals have the SQLSTATE 22023, and quote no body.
+ * @type {(error: unknown, text: string) => string}
+ */
+function withoutValue(error, text) {
+  if (!hasState(error, /^22(?!023)...$/)) return text;
+  // Knex puts its statement first.
+  return text.replace(/^\s*(select|insert|update|delete|with)\b.*? - /is, '').replace(/[:"'].*/s, '...');
 }
 
 /**

@@ -6,6 +6,9 @@ const { hasListeners, hold, nodePostgres } = require('../node-postgres');
 
 /** @import { Client } from '../driver.js' */
 
+/** @param {any[]} args */
+const modeIn = ([options]) => options?.mode?.begin();
+
 /** @type {(db: any) => Client} */
 function pgPromise(db) {
   /** @type {import('../../../index.js').Adapter<any>} */
@@ -23,7 +26,7 @@ function pgPromise(db) {
     query: adapter.query,
     adapter,
     needsItBack: () => Boolean(db.$config.options.disconnect) || hasListeners(db.$pool),
-    watchLevels: watching('tx', ([options]) => options?.mode?.begin()),
+    watchLevels: (tx, note) => watching('txIf', modeIn)(watching('tx', modeIn)(tx, note), note),
     // Unlike the pool's, this `connect` sets the option `schema`, and tells the user's listeners of a new connection.
     async connect() {
       const { client, done } = await db.connect();

@@ -41,6 +41,8 @@ TASK_LEFT = (
 )
 PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
 LEVEL_FIX = "; if the handler needs another isolation level, give create_inbox the option isolation_level"
+LISTENER_FIX = "; a listener has run a query before the level could be set, so set isolation_level on the engine instead"
+CURSOR_FIX = "; this function of psycopg2 does not take `tx`, so give it `tx.cursor()`"
 HOOK_FAILED = "a hook after the commit has failed"
 IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
 CANNOT_DISCARD = (
@@ -71,17 +73,12 @@ class Transaction:
         # What should follow its error.
         self.action: Action | None = None
 
-    @property
-    def is_silent(self) -> bool:
-        """Whether the claim has had no answer."""
-        return self.attempt.was_stopped and not self.attempt.is_past_claim
-
-    async def run(self, limit: float, patience: float, next: Next) -> Transaction | None:
-        """`patience` is the time for the claim. Returns the transaction of the next message, if its claim went with this COMMIT."""
-        message, deadline = self.message, Deadline(limit if self.lease.link else patience, self._handling.is_async)
+    async def run(self, limit: float, next: Next) -> Transaction | None:
+        """Returns the transaction of the next message, if its claim went with this COMMIT."""
+        message, deadline = self.message, Deadline(limit, self._handling.is_async)
         try:
             with self.lease.watched(deadline, cancels=lambda: self.attempt.stage in ("claimed", "committed")):
-                await deadline.run(self._work(deadline, time.monotonic() + limit, next))
+                await deadline.run(self._work(deadline, next))
         except BaseException as error:
             if not deadline.has_stopped or not isinstance(error, TimeoutError):
                 await self.lease.discard()
@@ -95,7 +92,7 @@ class Transaction:
                 self._invocation.log("warn", CANNOT_DISCARD, {"message_id": message.record["messageId"]})
             else:
                 await self.lease.discard()
-            if self.is_silent:
+            if not self.attempt.is_past_claim:
                 await self.lease.close_idle()
             if self._id and self._needs_cancel and not self.attempt.has_tried_to_commit:
                 # The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks.
@@ -104,13 +101,11 @@ class Transaction:
             return None
         return self._following
 
-    async def _work(self, deadline: Deadline, until: float, next: Next) -> None:
+    async def _work(self, deadline: Deadline, next: Next) -> None:
         """With asyncio all of this runs in one task, because some clients tie their transaction to it."""
         try:
-            link = await self._claim(until)
+            link = await self._claim(deadline.until)
             if self._id and not deadline.has_stopped:
-                if until > deadline.until:
-                    deadline.extend(until)
                 loan = link.loan or await link.lend()
                 await self._handle(link, loan, deadline)
                 # The handler may have caught the exception that stopped it.
@@ -245,11 +240,15 @@ class Transaction:
             if self.action in ("reconnect", "outage"):
                 attempt.is_outage = not attempt.was_stopped
                 attempt.obstacle, attempt.reason = "unserved", f"the database or its pool gave no claim: {first_line(error)}"
+            if state == "25001" and self._invocation.settings.isolation_level:
+                attempt.reason += LISTENER_FIX
         elif state in ("2D000", "25P02"):
             error = BoundaryViolation.ended() if state == "2D000" else BoundaryViolation.swallowed()
         # A driver's own refusal has no SQLSTATE. Only the advice depends on its text.
         elif state == "25001" or (not state and re.search("isolation.level|set_session", first_line(error))):
             attempt.reason = LEVEL_FIX
+        elif isinstance(error, TypeError) and "must be a connection" in first_line(error):
+            attempt.reason = CURSOR_FIX
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
         attempt.error = error

@@ -1,4 +1,4 @@
-"""Gives each message of create_inbox its transaction, and another one after a conflict or on a silent connection."""
+"""Gives each message of create_inbox its transaction, and another one after a conflict."""
 
 from __future__ import annotations
 
@@ -10,14 +10,10 @@ from ..ground.deadline import LEAST
 from ..ground.driver import _value
 from ..record.messages import Message
 from ..record.state import Attempt
-from .lease import ANSWER_MAX
 from .transaction import Handling, Transaction
 
 # Before a message runs again after a deadlock or a serialization failure, in seconds.
 PAUSES = (0.01, 0.02, 0.04)
-
-# A connection is silent only if a claim has had no answer for at least this long, in seconds.
-SILENCE_MIN = 1.0
 
 
 class TransactionWorker:
@@ -31,11 +27,7 @@ class TransactionWorker:
         if self._carried and self._carried.message is not message:
             await self.close()
         until = time.monotonic() + limit
-        patience = min(max(limit / 3, SILENCE_MIN), ANSWER_MAX) + self._invocation.settings.claim_wait_ms / 1000
-        last = await self._run(message, limit, next, patience if patience + SILENCE_MIN <= limit else limit)
-        if last.is_silent and until - time.monotonic() > LEAST:
-            last = await self._run(message, until - time.monotonic(), next)
-            last.attempt.is_outage |= last.is_silent
+        last = await self._run(message, limit, next)
         for pause in PAUSES:
             if last.action != "again" or until - time.monotonic() < pause + LEAST:
                 break
@@ -51,7 +43,7 @@ class TransactionWorker:
         if carried:
             await carried.lease.end()
 
-    async def _run(self, message: Message, limit: float, next: Next, patience: float | None = None) -> Transaction:
+    async def _run(self, message: Message, limit: float, next: Next) -> Transaction:
         transaction, self._carried = self._carried or Transaction(self._invocation, self._handling, message), None
-        self._carried = await transaction.run(limit, patience or limit, next)
+        self._carried = await transaction.run(limit, next)
         return transaction
