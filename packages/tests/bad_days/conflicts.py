@@ -43,6 +43,7 @@ class Conflicts:
         self.assertEqual(self.deliver_against(function, records, act, **setup), [], function.logged())
         self.assert_booked(function, *records)
         self.assertEqual(function.column("SELECT last_value FROM runs"), [2])
+        self.assertIn("run again after a conflict", function.logged())
         self.assertEqual([function.metric(it) for it in ("processed", "failed", "outages")], [3, 0, 0], function.logged())
 
     def deadlocks(self, function, second, **setup):

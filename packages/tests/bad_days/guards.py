@@ -50,6 +50,14 @@ class Guards:
     def test_what_outlives_a_handler_that_has_failed_cannot_write(self, function):
         self.outlives(function, "leaves a writer and fails", fails=True)
 
+    @row("trigger", only=is_plain)
+    def test_a_running_process_names_a_message_whose_own_commit_was_not_refused(self, function):
+        function.warm_up()
+        function.sql("ALTER TABLE lambda_inbox.inbox DISABLE TRIGGER inbox_commit")
+        self.addCleanup(function.sql, "ALTER TABLE lambda_inbox.inbox ENABLE ALWAYS TRIGGER inbox_commit")
+        function.deliver(halved := message("commits and goes on"))
+        self.assertIn("ONLY A PART", function.report(halved)["reason"])
+
     @row("values in the log")
     def test_the_log_has_no_values_of_a_row_that_a_constraint_refuses(self, function):
         function.sql("INSERT INTO effect VALUES ('marisol@example.org')")

@@ -22,6 +22,9 @@ const IN_THE_TABLE = 'an earlier delivery has parked it, or stored it';
 const SWALLOWED =
   'an SQL statement failed, and the handler went on; let its error through, or if it may fail use ON CONFLICT DO NOTHING or a nested transaction';
 const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
+const UNGUARDED =
+  "the handler has ended the transaction itself, and yet its key is stored. If the inbox's trigger is off, ONLY A PART OF ITS WORK " +
+  'MAY HAVE COMMITTED: check its effect, and run the migrations';
 const LEVEL = 'the transaction has begun before the handler; to set its isolation level, give createInbox the option isolationLevel';
 
 const ONE_EACH = 'make one function for each database, as the guide "Several databases" shows';
@@ -64,6 +67,7 @@ function judge(message, judgeAttempt) {
 function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
   const { stage, error, wasStopped } = attempt;
   if (isDone) {
+    if (hasState(error, /^2D000$/)) return { outcome: 'duplicate', reason: UNGUARDED, isBug: true };
     if (!hasTriedToCommit(attempt)) return DUPLICATE;
     return isIgnored ? { outcome: 'ignored', reason: "S3's test message: there is nothing to do" } : { outcome: 'processed' };
   }

@@ -5,9 +5,11 @@
 
 const { NotLent } = require('../clients/driver');
 const { isDriver } = require('../clients/own');
+const { reason } = require('../ground/errors');
 const { actionOf } = require('../outcome/actions');
 const { driverWorker } = require('./driver-worker');
 
+/** @import { Adapter } from '../../index.js' */
 /** @import { PostgresInvocation, Worker } from '../batch/invocation.js' */
 /** @import { Client } from '../clients/driver.js' */
 /** @import { Attempt } from '../record/state.js' */
@@ -22,7 +24,7 @@ const NOT_LENT =
 /** @type {(client: Client, invocation: PostgresInvocation, handler: Handler) => Worker} */
 function workerOf(client, invocation, handler) {
   const held = isDriver(client) ? driverWorker(client, invocation, handler) : undefined;
-  const adapter = /** @type {import('../../index.js').Adapter<any>} */ (isDriver(client) ? client.adapter : client);
+  const adapter = /** @type {Adapter<any>} */ (isDriver(client) ? client.adapter : client);
   /** @type {Worker['attempt']} */
   const once = async (...args) => {
     if (held && !handler.needsAdapter) {
@@ -47,6 +49,10 @@ function workerOf(client, invocation, handler) {
         const again = await once(message, ends - Date.now(), next);
         // The COMMIT had worked, and the next message's claim behind it had failed.
         if (attempt.stage === 'committing' && again.stage === 'known') break;
+        invocation.log('info', 'it has run again after a conflict', {
+          message_id: message.record.messageId,
+          reason: reason(attempt.error, 0),
+        });
         attempt = again;
       }
       return attempt;

@@ -5,13 +5,14 @@ const { lendToOrm } = require('../lend');
 const { hasListeners, nodePostgres } = require('../node-postgres');
 const { checkVersion, postgresJs } = require('../postgres-js');
 
+/** @import { Adapter } from '../../../index.js' */
 /** @import { Client } from '../driver.js' */
 
 /** @type {(db: any) => Client} */
 function drizzle(db) {
   const pool = db.$client ?? db.session?.client;
   const watchLevels = watching('transaction', ([, config]) => config?.isolationLevel);
-  /** @type {import('../../../index.js').Adapter<any>} */
+  /** @type {Adapter<any>} */
   const adapter = { transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.execute(sql) };
   const shared = { query: adapter.query, adapter, watchLevels };
   /** @type {(client: unknown, work: (tx: any) => Promise<void>) => Promise<void>} */

@@ -4,6 +4,7 @@ const { watching } = require('../isolation');
 const { atCheckout, lendToOrm } = require('../lend');
 const { hasListeners, hold, nodePostgres } = require('../node-postgres');
 
+/** @import { Adapter } from '../../../index.js' */
 /** @import { Client } from '../driver.js' */
 
 /** @param {any[]} args */
@@ -11,7 +12,7 @@ const modeIn = ([options]) => options?.mode?.begin();
 
 /** @type {(db: any) => Client} */
 function pgPromise(db) {
-  /** @type {import('../../../index.js').Adapter<any>} */
+  /** @type {Adapter<any>} */
   const adapter = { transaction: (work) => db.tx(work), query: (sql, tx = db) => tx.any(sql) };
   const lend = lendToOrm((client, work) =>
     atCheckout(

@@ -21,6 +21,10 @@ BEHIND = "it waits behind an earlier record of its group, and runs after it"
 KEEPS_ENDING = "its batch keeps ending the process, and its broker would soon give it up"
 NOT_STARTED = "too little time was left to start it, or an earlier message of its group did not finish"
 
+UNGUARDED = (
+    "the handler has ended the transaction itself, and yet its key is stored. If the inbox's trigger is off, ONLY A PART OF ITS WORK "
+    "MAY HAVE COMMITTED: check its effect, and run the migrations"
+)
 ONE_EACH = 'make one function for each database, as the guide "Several databases" shows'
 UNCOMMITTED = (
     "BoundaryViolation: the transaction has ended without an error, but has not committed; does the adapter commit? If the client chooses "
@@ -69,6 +73,8 @@ def judge(message: Message, judge_attempt: JudgeAttempt) -> Verdict:
 def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
     state, stage, error = message.state, attempt.stage, attempt.error
     if state.is_done:
+        if isinstance(error, BoundaryViolation) and error.args == BoundaryViolation.ended().args:
+            return Verdict("duplicate", UNGUARDED, is_bug=True)
         if not attempt.has_tried_to_commit:
             return DUPLICATE
         if message.is_ignored:

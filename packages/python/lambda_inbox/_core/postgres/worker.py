@@ -8,6 +8,7 @@ import time
 from ..batch.invocation import Invocation, Next
 from ..ground.deadline import LEAST
 from ..ground.driver import _value
+from ..ground.errors import first_line
 from ..record.messages import Message
 from ..record.state import Attempt
 from .transaction import Handling, Transaction
@@ -36,6 +37,8 @@ class TransactionWorker:
             # The COMMIT may have succeeded, and only the next message's claim has failed.
             if before.attempt.has_tried_to_commit and last.attempt.stage in ("known", "opening"):
                 return before.attempt
+            fields = {"message_id": message.record["messageId"], "reason": before.attempt.error and first_line(before.attempt.error)}
+            self._invocation.log("info", "it has run again after a conflict", fields)
         return last.attempt
 
     async def close(self) -> None:
