@@ -2,14 +2,14 @@
 
 import io
 from contextlib import redirect_stdout
-from functools import partial
+from functools import cache, partial
 
 import psycopg2.sql
 import pymysql
 from python.short_clients import Django
 from python.test_python import BOOKED, Case, Effect, create_inbox
 from sqlalchemy import create_engine, event, text
-from sqlalchemy.orm import sessionmaker
+from sqlalchemy.orm import Session, sessionmaker
 
 FAILS_AT_COMMIT = "CREATE TEMP TABLE twice (n int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO twice VALUES (1), (1)"
 
@@ -114,6 +114,30 @@ class Lending(Case):
 
         refused, fixed = self.deliver(function, False, True)
         self.assertEqual(("give it `tx.cursor()`" in refused[1], fixed), (True, BOOKED))
+
+    def test_a_hook_may_open_a_session_on_the_same_bind(self):
+        def audit(session):
+            with Session(session.get_bind()) as own, own.begin():
+                own.add(Effect(id=session.info["id"]))
+
+        for maker in map(sessionmaker, self.engines()):
+            event.listen(maker, "after_commit", audit)
+            function = create_inbox("payments", maker).handler(lambda message, tx: tx.info.update(id=message.id))
+            self.assertEqual(self.deliver(function, "", ""), [BOOKED] * 2)
+
+    def test_a_cache_with_tx_as_its_key_gives_each_message_its_own_cursor(self):
+        cursor_of = cache(lambda tx: tx.cursor())
+        inbox = create_inbox("payments", self.connecting())
+        function = inbox.handler(lambda message, tx: cursor_of(tx).execute("INSERT INTO effect VALUES (%s)", [message.id]))
+        self.assertEqual(self.deliver(function, "", ""), [BOOKED] * 2)
+
+    def test_a_rollback_below_an_asynchronous_session_fails_the_message(self):
+        @create_inbox("payments", self.async_engine()).handler
+        async def function(message, tx):
+            tx.add(Effect(id=message.id))
+            await tx.run_sync(lambda session: session.connection().connection.dbapi_connection.rollback())
+
+        self.assertEqual(self.deliver(function, "")[0][::2], ("failed", False))
 
     def test_mysql_is_refused_at_the_start(self):
         for db in pymysql.connect, partial(pymysql.connect, database="shop"), create_engine("mysql+pymysql://"):

@@ -18,7 +18,7 @@ function pgPromise(db) {
     atCheckout(
       db.$pool,
       'connect',
-      (done) => done(null, withQuietRelease(client)),
+      (done) => done(null, withQuietRelease(client, db.$config.options)),
       () => db.tx(work),
     ),
   );
@@ -37,14 +37,13 @@ function pgPromise(db) {
 }
 
 /**
- * Right after `release`, pg-promise calls the listener `disconnect`. That has had the real client by then, so its queries are dropped.
- * @param {any} client
+ * Right after `release`, pg-promise calls the listener `disconnect`. That has had the real client by then, so we skip it once.
+ * @type {(client: any, options: { disconnect?: Function }) => any}
  */
-function withQuietRelease(client) {
-  const { query } = client;
+function withQuietRelease(client, options) {
   client.release = () => {
-    client.query = async () => ({ rows: [] });
-    queueMicrotask(() => (client.query = query));
+    const { disconnect } = options;
+    if (disconnect) options.disconnect = () => (options.disconnect = disconnect);
   };
   return client;
 }

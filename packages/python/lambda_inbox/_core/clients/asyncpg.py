@@ -65,6 +65,8 @@ class AsyncpgLink(PlainLink):
 
     async def run(self, sql: str) -> Any:
         with on_asyncpg(self._connection):
+            # Before version 0.29, asyncpg would close the last unnamed statement only after it has prepared this one.
+            await self._connection._cleanup_stmts()
             # Behind a pooler, a name could lead to another client's statement.
             return await (await self._connection.prepare(sql, name="")).fetchval()
 

@@ -88,12 +88,6 @@ class Lent:
             raise BoundaryViolation.late()
         setattr(self._lender, name, value)
 
-    def __eq__(self, other: object) -> bool:
-        return bool(self._lender == other)
-
-    def __hash__(self) -> int:
-        return hash(self._lender)
-
     def __repr__(self) -> str:
         return repr(self._lender)
 

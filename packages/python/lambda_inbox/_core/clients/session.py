@@ -88,9 +88,13 @@ class HeldSessionLoan(SessionLoan):
     async def start(self, connection: Any) -> None:
         held = self._held.sync_connection if self._is_async else self._held
         # Only we give the connection back to its pool.
-        methods = dict.fromkeys(("close", "_close_special", "_close_no_reset", "invalidate"), lambda *_, **__: self.revoke())
+        methods: dict[str, Any] = dict.fromkeys(
+            ("close", "_close_special", "_close_no_reset", "invalidate"), lambda *_, **__: self.revoke()
+        )
         if not self._is_async:
             methods["cursor"] = connection.cursor
+        else:
+            methods["dbapi_connection"] = Lent(held.connection.dbapi_connection, self, commit=self.refuse, rollback=self.refuse)
         pooled = Lent(held.connection, self, commit=self._commit, rollback=self._roll_back, **methods)
         # It gets its listeners afterwards, because those for `engine_connect` have run before BEGIN.
         own = type(held)(held.engine, pooled, _has_events=False, _allow_revalidate=False)
@@ -130,4 +134,6 @@ class _AfterRealCommit:
 
     def __call__(self, session: Any) -> None:
         if self._loan.is_over:
-            self._listeners(session)
+            # A hook may open a session of its own on this one's bind.
+            with replaced(session, bind=session.bind.engine):
+                self._listeners(session)

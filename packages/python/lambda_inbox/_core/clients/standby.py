@@ -47,8 +47,10 @@ def on_psycopg(connection: Any, is_async: bool) -> Iterator[None]:
             raise
 
     async def wait_async(steps: Any, *_: Any, **__: Any) -> Any:
+        # Early releases of 3.1 take no interval here.
+        interval = [INTERVAL] if waiting.wait_async.__code__.co_argcount > 2 else []
         try:
-            return await waiting.wait_async(steps, connection.pgconn.socket, INTERVAL)
+            return await waiting.wait_async(steps, connection.pgconn.socket, *interval)
         except BaseException as error:
             if not isinstance(error, Exception):
                 connection.pgconn.finish()

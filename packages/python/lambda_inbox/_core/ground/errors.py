@@ -22,7 +22,10 @@ class BoundaryViolation(Exception):
 
     @classmethod
     def late(cls) -> BoundaryViolation:
-        return cls("the message's transaction has ended, so its tx and cursors are closed: let the handler wait for its threads and tasks")
+        return cls(
+            "the message's transaction has ended, so its tx and cursors are closed: make a new cursor for each message and hook, "
+            "and let the handler wait for its threads and tasks"
+        )
 
     @classmethod
     def swallowed(cls) -> BoundaryViolation:
