@@ -181,6 +181,17 @@ for (const [name, listen] of Object.entries(LISTENERS)) {
   });
 }
 
+test("pg-promise's listeners see each connection come and go once", async (t) => {
+  const { db, run } = await open(t, 'pg-promise');
+  let seen = '';
+  Object.assign(db.$config.options, { connect: () => (seen += '<'), disconnect: () => (seen += '>') });
+  await deliver(
+    inboxOn(db).handler((_, tx) => run(tx, insert('a')).then(() => (seen += 'm'))),
+    orders('a', 'b'),
+  );
+  assert.match(seen, /^(<>)+<m><m>$/);
+});
+
 const byOptions = (tx, work) => tx.transaction(work, { isolationLevel: 'serializable' });
 const ASKS = {
   postgres: (tx, work) => tx.begin('isolation level serializable', work),

@@ -135,9 +135,10 @@ class Lending(Case):
         @create_inbox("payments", self.async_engine()).handler
         async def function(message, tx):
             tx.add(Effect(id=message.id))
-            await tx.run_sync(lambda session: session.connection().connection.dbapi_connection.rollback())
+            await tx.run_sync(lambda session: getattr(session.connection().connection, message.body).rollback())
 
-        self.assertEqual(self.deliver(function, "")[0][::2], ("failed", False))
+        for outcome, reason, is_stored in self.deliver(function, "dbapi_connection", "connection"):
+            self.assertEqual((outcome, "ROLLBACK" in reason, is_stored), ("failed", True, False), reason)
 
     def test_mysql_is_refused_at_the_start(self):
         for db in pymysql.connect, partial(pymysql.connect, database="shop"), create_engine("mysql+pymysql://"):

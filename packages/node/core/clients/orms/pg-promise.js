@@ -18,7 +18,7 @@ function pgPromise(db) {
     atCheckout(
       db.$pool,
       'connect',
-      (done) => done(null, withQuietRelease(client, db.$config.options)),
+      (done) => done(null, withoutEvents(client, db.$config.options)),
       () => db.tx(work),
     ),
   );
@@ -26,7 +26,7 @@ function pgPromise(db) {
     ...nodePostgres(db.$pool),
     query: adapter.query,
     adapter,
-    needsItBack: () => Boolean(db.$config.options.disconnect) || hasListeners(db.$pool),
+    needsItBack: () => Boolean(db.$config.options.connect ?? db.$config.options.disconnect) || hasListeners(db.$pool),
     watchLevels: (tx, note) => watching('txIf', modeIn)(watching('tx', modeIn)(tx, note), note),
     // Unlike the pool's, this `connect` sets the option `schema`, and tells the user's listeners of a new connection.
     async connect() {
@@ -37,15 +37,17 @@ function pgPromise(db) {
 }
 
 /**
- * Right after `release`, pg-promise calls the listener `disconnect`. That has had the real client by then, so we skip it once.
- * @type {(client: any, options: { disconnect?: Function }) => any}
+ * pg-promise calls a listener right after it gets a client, and another right after `release`. Both get the real client, and not this loan.
+ * @type {(client: any, options: Record<string, unknown>) => any}
  */
-function withQuietRelease(client, options) {
-  client.release = () => {
-    const { disconnect } = options;
-    if (disconnect) options.disconnect = () => (options.disconnect = disconnect);
+function withoutEvents(client, options) {
+  /** @param {string} name */
+  const skipOnce = (name) => {
+    const listener = options[name];
+    if (listener) options[name] = () => (options[name] = listener);
   };
-  return client;
+  skipOnce('connect');
+  return Object.assign(client, { release: () => skipOnce('disconnect') });
 }
 
 module.exports = { pgPromise };

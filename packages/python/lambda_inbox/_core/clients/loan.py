@@ -70,7 +70,7 @@ class Lent:
     _lender: Any
     _loan: Loan
 
-    def __init__(self, connection: Any, loan: Loan, **methods: Any):
+    def __init__(self, connection: Any, loan: Loan, /, **methods: Any):
         vars(self).update(methods, _lender=connection, _loan=loan)
 
     @property  # type: ignore[misc]

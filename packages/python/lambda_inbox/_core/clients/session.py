@@ -94,7 +94,8 @@ class HeldSessionLoan(SessionLoan):
         if not self._is_async:
             methods["cursor"] = connection.cursor
         else:
-            methods["dbapi_connection"] = Lent(held.connection.dbapi_connection, self, commit=self.refuse, rollback=self.refuse)
+            adapter = Lent(held.connection.dbapi_connection, self, commit=self.refuse, rollback=self.refuse)
+            methods.update(dbapi_connection=adapter, connection=adapter)
         pooled = Lent(held.connection, self, commit=self._commit, rollback=self._roll_back, **methods)
         # It gets its listeners afterwards, because those for `engine_connect` have run before BEGIN.
         own = type(held)(held.engine, pooled, _has_events=False, _allow_revalidate=False)
@@ -105,12 +106,19 @@ class HeldSessionLoan(SessionLoan):
 
     async def commit(self, send: Commit) -> None:
         self._send = send
-        await leave(self.transaction)
+        try:
+            await leave(self.transaction)
+        finally:
+            self._session.bind = self._connection
         await self.end()
 
     def _commit(self) -> None:
         send, self._send = self._send or self.refuse, None
-        self._wait(send(any(getattr(self._session.dispatch, name) for name in HOOKS)))
+        has_hooks = any(getattr(self._session.dispatch, name) for name in HOOKS)
+        self._wait(send(has_hooks))
+        if has_hooks:
+            # A hook may open a session of its own on this one's bind.
+            self._session.bind = self._connection.engine
 
     def _roll_back(self) -> None:
         if self.revoke():
@@ -134,6 +142,4 @@ class _AfterRealCommit:
 
     def __call__(self, session: Any) -> None:
         if self._loan.is_over:
-            # A hook may open a session of its own on this one's bind.
-            with replaced(session, bind=session.bind.engine):
-                self._listeners(session)
+            self._listeners(session)
