@@ -31,12 +31,12 @@ class Standby:
         records = batch(2, group="ledger")
 
         def reaches_its_commit(function):
-            cancels = function.wire.cancel_requests()
             self.assert_kept(function, records, "at the first delivery")
             # Others see a transaction as soon as its wait has ended.
             self.assertEqual(function.column("TABLE effect"), [], "the wait was cancelled")
             if waiting := function.column(f"SELECT pid FROM {WAITING}"):
-                self.assertEqual(function.wire.cancel_requests(), cancels)
+                # A driver may cancel a later query on another connection, if that runs out of time.
+                self.assertEqual(sum(map(function.wire.cancel_requests, waiting)), 0)
             return waiting
 
         def step(function):

@@ -114,9 +114,9 @@ class Wire:
         for link in self.open_links():
             link.must_abort = True
 
-    def cancel_requests(self):
+    def cancel_requests(self, pid):
         # A request for TLS or GSSAPI may come first.
-        return sum(CANCEL_REQUEST in link.sent[:24] for link in self.links)
+        return sum(CANCEL_REQUEST + pid.to_bytes(4, "big") in link.sent[:28] for link in self.links)
 
     def statements(self):
         return [sql for link in self.links for sql in link.statements()]
