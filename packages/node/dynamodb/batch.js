@@ -15,6 +15,7 @@ const { reason } = require('../core/ground/errors');
 const { hold } = require('../core/batch/turns');
 const { ifInboxCommits } = require('../core/outcome/verdict');
 const { endsWithin } = require('../core/ground/deadline');
+const { refusingLateWrites } = require('./late');
 const { pause, textIn } = require('./table');
 const { checked } = require('./writes');
 
@@ -147,7 +148,12 @@ class Batch {
     // Handlers that fill in one shared object must not start before the last one's writes are copied.
     if (this.invocation.settings.concurrency > 1) await new Promise((resolve) => setImmediate(resolve));
     const began = Date.now();
-    const work = message.isIgnored ? [] : this.handle(message).then(checked);
+    /** @param {string} text */
+    const reportLate = (text) => {
+      this.invocation.log('error', text, { message_id: message.record.messageId });
+      count(this.invocation.consumer, ['handler_warnings']);
+    };
+    const work = message.isIgnored ? [] : refusingLateWrites(() => this.handle(message), reportLate).then(checked);
     if (!(await endsWithin(turn.until - Date.now(), work)) || Date.now() > this.invocation.ends - RESERVE_MS) {
       throw new Stopped(`the handler was stopped after ${Date.now() - began} ms`);
     }

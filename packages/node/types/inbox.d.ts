@@ -48,6 +48,16 @@ export interface InboxOptions<Body = unknown> extends Options {
   sns?: SnsClient;
   /** The level of each message's transaction. By default it is the client's, or the database's. */
   isolationLevel?: IsolationLevel | Uppercase<IsolationLevel>;
+  /**
+   * All that a handler does through `db` belongs to the message's transaction, and its own transactions become savepoints. It needs
+   * node-postgres: with Prisma or Kysely, `db` is their `Pool`. One message runs at a time. The guide "Existing code" says what changes.
+   */
+  join?: boolean;
+  /**
+   * These fail the message, and otherwise get only a warning: a write through `db` outside of `tx`, a returned `statusCode` of 500 or
+   * more, and a returned list of `Promise.allSettled` with a rejection.
+   */
+  strict?: boolean;
 }
 
 type IsolationLevel = 'read committed' | 'repeatable read' | 'serializable';
@@ -62,8 +72,8 @@ export interface Inbox<Tx, Body = unknown> {
    * Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
    *
    * The handler runs in a transaction that has the message's key, and never runs for a duplicate. If it returns, key and work commit
-   * together. If it throws or takes too long, both are rolled back and the message is retried. Write only through `tx`: anything else
-   * can happen twice.
+   * together. If it throws or takes too long, both are rolled back and the message is retried. Write through `tx`, or set the option
+   * `join`: any other write can happen twice.
    */
   handler(
     handle: (message: InboxMessage<Body>, tx: Tx) => PromiseLike<unknown> | void,
@@ -90,6 +100,18 @@ export interface Inbox<Tx, Body = unknown> {
 
   /** Sends what your own transactions have published and committed. A handler's messages are sent without it. It never rejects. */
   send(): Promise<void>;
+
+  /**
+   * Runs `work` apart from the message, for a write through `db` that must survive a rollback. It happens again with each delivery, and
+   * needs a second connection of the pool.
+   */
+  outside<T>(work: () => T | PromiseLike<T>): Promise<T>;
+}
+
+/** An inbox with the option `join`. */
+export interface JoinedInbox<Tx, Body = unknown> extends Inbox<Tx, Body> {
+  /** In a handler, it also takes your client, or one of its transactions. */
+  publish(tx: Tx | object, destination: string, body: unknown, options?: PublishOptions): Promise<string>;
 }
 
 /**
@@ -98,8 +120,10 @@ export interface Inbox<Tx, Body = unknown> {
  * @param consumer The name of what processes the messages. Never change it, and give each function its own: it is part of the stored keys.
  * @param db A `Pool` of node-postgres, an instance of postgres.js 4, Drizzle, Prisma, Kysely, Knex, TypeORM or Sequelize, or an `Adapter`.
  */
-export function createInbox<Db extends Client, Body = unknown, Json extends boolean = true>(
+export function createInbox<Db extends Client, Body = unknown, Json extends boolean = true, Join extends boolean = boolean>(
   consumer: string,
   db: Db,
-  options?: InboxOptions<Body> & { json?: Json },
-): Inbox<TransactionOf<Db>, unknown extends Body ? (Json extends false ? string : Body) : Body>;
+  options?: InboxOptions<Body> & { json?: Json; join?: Join },
+): [Join] extends [true] ? JoinedInbox<TransactionOf<Db>, BodyOf<Body, Json>> : Inbox<TransactionOf<Db>, BodyOf<Body, Json>>;
+
+type BodyOf<Body, Json> = unknown extends Body ? (Json extends false ? string : Body) : Body;

@@ -4,9 +4,30 @@
 // together with other statements.
 
 /** @import { Adapter } from '../../index.js' */
-/** @import { WatchLevels } from './isolation.js' */
+/** @import { WatchNested } from './nested.js' */
 
-/** @typedef {(Adapter<any> | Driver) & { watchLevels?: WatchLevels }} Client */
+/** @typedef {(Adapter<any> | Driver) & Watchable} Client */
+
+/**
+ * @typedef {object} Watchable
+ * @property {WatchNested} [watchNested]
+ * @property {() => Checkout[]} [checkouts] Where it takes connections of node-postgres. Only such a client can join.
+ * @property {() => unknown[]} [watch] For other clients: starts to check the queries outside of `tx`, and returns `Rules.watched`.
+ */
+
+/**
+ * How a library takes connections, and gives them back.
+ * @typedef {object} Checkout
+ * @property {any} owner
+ * @property {string} take The name of a method.
+ * @property {string[]} [giveBack] The names of the methods that take a connection back. Without them, it has `release`.
+ * @property {(guest: any, args: any[]) => unknown} [announce] Runs the user's listeners for a connection that we lend.
+ */
+
+/**
+ * Runs the handler. The client passes the queries of `tx` if it can see them, and on node-postgres also the fence.
+ * @typedef {(tx: any, queries?: InstanceType<typeof import('./queries.js').Queries>, fence?: any) => Promise<void>} Handle
+ */
 
 /**
  * @typedef {object} Driver
@@ -31,7 +52,7 @@
 /**
  * One message's use of a connection. Before `commit` or `rollBack` is called, `tx` must refuse each query.
  * @typedef {object} Loan
- * @property {(tx: any) => Promise<void>} handle
+ * @property {Handle} handle
  * @property {() => Promise<void>} commit
  * @property {() => Promise<void>} rollBack
  * @property {(() => unknown)[]} hooks They run after the COMMIT. If there is one, the connection goes back to the pool first.

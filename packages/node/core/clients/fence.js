@@ -3,6 +3,8 @@
 // Keeps the queries of a node-postgres client within their message's transaction.
 
 const { hasEnded, isCancelledWait } = require('./driver');
+const { Queries } = require('./queries');
+const { sqlIn } = require('./statement');
 
 /** @typedef {{ isIdle: boolean, hasCommitted: boolean, lacksStandby: boolean }} Session */
 
@@ -38,6 +40,12 @@ class Fence {
    * @type {((sql: string) => Promise<unknown> | undefined) | undefined}
    */
   intercept;
+  /**
+   * With `join`, the queries of `tx` take turns with the handler's others.
+   * @type {((args: any[]) => Promise<unknown>) | undefined}
+   */
+  route;
+  queries = new Queries();
   #hasFailed = false;
   #running = 0;
   #send;
@@ -60,21 +68,14 @@ class Fence {
 
   /** @param {any[]} args */
   #query(...args) {
-    if (args[0]?.submit) return this.#submit(args);
-    const callback = typeof args.at(-1) === 'function' && args.pop();
-    const answer = this.intercept?.(String(args[0]?.text ?? args[0])) ?? this.#inTurn(args);
-    return callback ? void answer.then((result) => callback(null, result), callback) : answer;
-  }
-
-  /** For a cursor or a stream, which the driver returns at once. @param {any[]} args */
-  #submit(args) {
-    if (this.isClosed || this.hasEnded) throw hasEnded();
-    this.#inTurn(args).catch((error) => args[0].handleError(error, this.view.connection));
-    return args[0];
+    if (args[0]?.submit && (this.isClosed || this.hasEnded)) throw hasEnded();
+    const sql = sqlIn(args);
+    return withCallback(args, this.view, (rest) => this.intercept?.(sql) ?? this.queries.note(sql, this.route?.(rest) ?? this.send(rest)));
   }
 
   /** @param {any[]} args */
-  async #inTurn(args) {
+  async send(args) {
+    if (this.isClosed) this.queries.onLate();
     if (this.isClosed) throw hasEnded();
     const earlier = this.drained;
     let end = () => {};
@@ -97,4 +98,20 @@ class Fence {
   }
 }
 
-module.exports = { Fence, sessionOf };
+/**
+ * Answers in the way that the caller of node-postgres's `query` has chosen. It returns a cursor or a stream at once.
+ * @type {(args: any[], client: any, send: (args: any[]) => Promise<unknown>) => unknown}
+ */
+function withCallback(args, client, send) {
+  const [query, callback] = [args[0], args.at(-1)];
+  if (query?.submit) {
+    send(args).catch((error) => query.handleError(error, client.connection));
+    return query;
+  }
+  return typeof callback === 'function' ? void send(args.slice(0, -1)).then((result) => callback(null, result), callback) : send(args);
+}
+
+/** What the driver returns for a statement without rows. @param {string} command */
+const resultOf = async (command) => ({ command, rowCount: null, rows: [], fields: [] });
+
+module.exports = { Fence, resultOf, sessionOf, withCallback };

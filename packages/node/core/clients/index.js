@@ -2,13 +2,16 @@
 
 // Recognises the user's database client by its methods, so that we import none of them.
 
+const { watchCheckouts } = require('./checkout');
 const { refuseUnfit } = require('./unfit');
+
+/** @import { Client } from './driver.js' */
 
 const HINT =
   'createInbox takes a Pool of node-postgres, an instance of postgres.js, pg-promise, Drizzle, Prisma, Kysely, Knex, TypeORM or ' +
   'Sequelize, or an adapter with the functions transaction and query';
 
-/** @type {(db: any) => import('./driver.js').Client} */
+/** @type {(db: any) => Client} */
 function clientOf(db) {
   /** @param {string[]} names */
   const has = (...names) => names.every((name) => typeof db?.[name] === 'function');
@@ -22,7 +25,7 @@ function clientOf(db) {
   if (has('createQueryRunner', 'initialize')) return require('./orms/typeorm').typeorm(db);
   if (has('getQueryInterface', 'transaction')) return require('./orms/sequelize').sequelize(db);
   if (has('select', 'execute', 'transaction')) return require('./orms/drizzle').drizzle(outsideOfATransaction(db, has('rollback')));
-  if (has('transaction', 'query') && !has('getRepository')) return db;
+  if (has('transaction', 'query') && !has('getRepository')) return adapterOf(db);
   if (has('tx', 'oneOrNone')) return require('./orms/pg-promise').pgPromise(outsideOfATransaction(db, !db.$pool));
   throw new TypeError(HINT);
 }
@@ -34,4 +37,30 @@ function outsideOfATransaction(db, isTransaction) {
   return db;
 }
 
-module.exports = { clientOf };
+/** The user's object may have other methods, and may pass more arguments. @type {(db: import('../../index.js').Adapter<unknown>) => Client} */
+const adapterOf = (db) => ({
+  transaction: (work, options) => db.transaction((tx) => work(tx), options),
+  query: (/** @type {[string, unknown?]} */ ...args) => db.query(...args),
+  discard: db.discard && ((tx) => db.discard?.(tx)),
+});
+
+/**
+ * Starts to see a client's queries outside of `tx`, and returns `Rules.watched`. TypeORM makes its pool late, so each run calls this.
+ * @type {(client: Client, joins: boolean) => unknown[]}
+ */
+function watch(client, joins) {
+  if (client.checkouts) return watchCheckouts(client.checkouts(), joins);
+  if (!joins) return client.watch?.() ?? [];
+  throw new TypeError(
+    'join needs node-postgres: a Pool, or Drizzle, Knex, TypeORM, Sequelize or pg-promise on it. With Prisma or Kysely, make a Pool, and ' +
+      'give it both to createInbox and to new PrismaPg(pool) or new PostgresDialect({ pool }). With other clients, use tx and the option strict',
+  );
+}
+
+/** With `join`, the inbox has only the Pool of these two. @type {(tx: any) => Client | undefined} */
+function ormOf(tx) {
+  if (tx.$queryRawUnsafe) return require('./orms/prisma').prisma(tx);
+  return tx.selectFrom && require('./orms/kysely').kysely(tx);
+}
+
+module.exports = { clientOf, ormOf, watch };

@@ -5,24 +5,19 @@
 
 const { hasState } = require('../ground/errors');
 const { NotLent, hasEnded } = require('./driver');
-const { Fence } = require('./fence');
+const { Fence, resultOf } = require('./fence');
 
 /** @import { Adapter } from '../../index.js' */
-/** @import { Loan } from './driver.js' */
+/** @import { Handle, Loan } from './driver.js' */
 /** @import { Lend } from './node-postgres.js' */
-
-/** @typedef {(tx: any) => Promise<void>} Work */
 
 /** What a tracer, or Sequelize's prependSearchPath, puts around an ORM's statement. */
 const AROUND = /\/\*.*?\*\/|^set search_path to [^;]*|;/gs;
 
-/** @param {string} command */
-const resultOf = async (command) => ({ command, rowCount: null, rows: [], fields: [] });
-
 /**
  * We read statements only before and after the handler, when they are the ORM's own. One that we do not know goes to the server, which
  * refuses each COMMIT without the proof.
- * @param {(client: any, work: Work, hooks: Loan['hooks']) => PromiseLike<unknown>} transaction Runs the ORM's transaction on `client`.
+ * @param {(client: any, work: Handle, hooks: Loan['hooks']) => PromiseLike<unknown>} transaction Runs the ORM's transaction on `client`.
  * @param {string} [level] The client's isolation level. Our BEGIN has set it, unless the inbox has another.
  * @returns {Lend}
  */
@@ -49,12 +44,12 @@ const lendToOrm = (transaction, level) => async (fence, loan) => {
     // A COMMIT that is under way decides.
     return Promise.resolve(committed ? committed.catch(loan.rollBack) : loan.rollBack()).then(() => resultOf('ROLLBACK'));
   };
-  /** @type {Work} */
+  /** @type {Handle} */
   const work = async (tx) => {
     try {
       if (!hasBegun || fence.isClosed) throw new NotLent();
       fence.intercept = undefined;
-      await loan.handle(tx);
+      await loan.handle(tx, fence.queries, fence);
       if (fence.hasEnded) throw hasEnded();
     } catch (error) {
       fence.isClosed = true;
@@ -113,13 +108,13 @@ function atCheckout(owner, method, replacement, begin) {
  * @type {(adapter: Adapter<any>, clientOf: (tx: any) => any) => Adapter<any>}
  */
 function fenced(adapter, clientOf) {
-  /** @type {(tx: any, work: Work) => Promise<void>} */
+  /** @type {(tx: any, work: Handle) => Promise<void>} */
   const inPlace = async (tx, work) => {
     const client = await clientOf(tx);
     if (!client?.on) return work(tx);
     const [{ query }, fence] = [client, new Fence(client)];
     client.query = fence.view.query;
-    await work(tx).finally(async () => {
+    await work(tx, fence.queries, fence).finally(async () => {
       fence.isClosed = true;
       await fence.drained;
       client.query = query;

@@ -2,20 +2,22 @@
 
 // node-postgres, by itself and below the ORMs.
 
+const { ofPool } = require('./checkout');
 const { isOurs, lacksStandby } = require('./driver');
 const { Fence, sessionOf } = require('./fence');
 
-/** @import { Connection, Driver, Loan } from './driver.js' */
+/** @import { Connection, Driver, Loan, Watchable } from './driver.js' */
 
 /** @typedef {(fence: InstanceType<typeof Fence>, loan: Loan) => Promise<void>} Lend */
 
-/** @type {(pool: any, lend?: Lend) => Driver} */
+/** @type {(pool: any, lend?: Lend) => Driver & Watchable} */
 function nodePostgres(pool, lend = lendToHandler) {
   prepare(pool);
   return {
     size: pool.options?.max ?? Infinity,
     idle: () => pool.idleCount,
-    query: (sql, tx) => tx.query(sql),
+    query: (sql, tx = pool) => tx.query(sql),
+    checkouts: () => [ofPool(pool)],
     async connect() {
       const client = await pool.connect();
       return hold(client, (closes) => client.release(closes), lend);
@@ -54,7 +56,8 @@ function hold(client, giveBack, lend) {
 
 /** @type {Lend} */
 async function lendToHandler(fence, loan) {
-  await loan.handle(Object.assign(fence.view, { release: isOurs('release'), end: isOurs('end') })).finally(() => (fence.isClosed = true));
+  const tx = Object.assign(fence.view, { release: isOurs('release'), end: isOurs('end') });
+  await loan.handle(tx, fence.queries, fence).finally(() => (fence.isClosed = true));
   await loan.commit();
 }
 

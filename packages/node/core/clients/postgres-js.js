@@ -3,7 +3,10 @@
 // postgres.js. Its own `begin` sends BEGIN and COMMIT as queries of their own, so we reserve a connection instead.
 
 const { hasEnded, isCancelledWait, isOurs, lacksStandby } = require('./driver');
-const { watching } = require('./isolation');
+const { both, watching } = require('./nested');
+const { Queries } = require('./queries');
+const { runOn } = require('./run');
+const { wrap: wrapMethod } = require('./wrap');
 
 /** @import { Client, Connection, Driver } from './driver.js' */
 
@@ -20,9 +23,35 @@ function postgresJs(sql, wrap = asItIs) {
     size: sql.options.max,
     idle: () => sql.stats?.idle ?? 0,
     query: (/** @type {string} */ text, /** @type {any} */ tx) => tx.unsafe(text),
-    watchLevels: watching('begin', ([mode]) => typeof mode === 'string' && mode),
+    watchNested: both(
+      watching('begin', ([mode]) => typeof mode === 'string' && mode),
+      watching('savepoint', () => undefined),
+    ),
+    watch() {
+      wrapMethod(Object.getPrototypeOf(sql.unsafe('')), 'run', watchQuery);
+      return [sql.options];
+    },
     connect: async () => hold(await sql.reserve(), wrap),
   };
+}
+
+/** The queries that were made by a handler's `tx`. */
+const ours = new WeakSet();
+
+/** @type {Parameters<typeof wrapMethod>[2]} */
+function watchQuery(send, _, query) {
+  const allowed = !ours.has(query) && runOn(query.handler?.options)?.check(sqlOf(query), { fix: 'use tx' });
+  return allowed ? allowed.then(send, (error) => query.reject(error)) : send();
+}
+
+/** @param {any} query */
+function sqlOf(query) {
+  try {
+    return (query.parts ?? [query]).map((/** @type {any} */ it) => it.text).join('\n;');
+  } catch {
+    // The driver reports that itself.
+    return '';
+  }
 }
 
 /** The driver does not say which connection a notice is from. So each query that runs meanwhile is in doubt. */
@@ -55,9 +84,9 @@ function hold(reserved, wrap) {
   return {
     run,
     async lend(loan) {
-      const { tx, close } = lend(reserved, last.connection);
+      const { tx, queries, close } = lend(reserved, last.connection);
       closeLoan = close;
-      await wrap(tx, loan.handle).finally(close);
+      await wrap(tx, (given) => loan.handle(given, queries)).finally(close);
       await loan.commit();
     },
     release: reserved.release,
@@ -91,15 +120,27 @@ function lend(reserved, connection) {
   let [isClosed, savepoints] = [false, 0];
   // The handler may have sent COMMIT or ROLLBACK.
   const isOver = () => isClosed || connection?.status === 'I';
+  const queries = new Queries();
+  const refusal = () => {
+    queries.onLate();
+    return hasEnded();
+  };
+  /** @type {(send: Function) => (query: any) => void} */
+  const inTime = (send) => (query) => {
+    if (isOver()) return query.reject(refusal());
+    // The promise of a cursor may never end.
+    if (!query.cursorFn) queries.note(sqlOf(query), Promise.prototype.then.call(query));
+    send(query);
+  };
   /** @type {(call: Function) => (...args: any[]) => any} */
   const fenced =
     (call) =>
     (...args) => {
-      if (isClosed) throw hasEnded();
+      if (isClosed) throw refusal();
       const query = call(...args);
       // A query is sent only when it is awaited.
       const send = query?.handler;
-      if (send) query.handler = Object.assign((/** @type {any} */ it) => (isOver() ? it.reject(hasEnded()) : send(it)), send);
+      if (send) ours.add(Object.assign(query, { handler: Object.assign(inTime(send), send) }));
       return query;
     };
   /** @param {any[]} args A name or a mode, perhaps, and a function. */
@@ -117,19 +158,19 @@ function lend(reserved, connection) {
     }
   };
   const { types, typed, identifier, json } = reserved;
-  const queries = ['unsafe', 'batch', 'notify', 'file'].map((name) => [name, fenced(reserved[name])]);
+  const methods = ['unsafe', 'batch', 'notify', 'file'].map((name) => [name, fenced(reserved[name])]);
   const ends = { rollback: isOurs('rollback'), prepare: isOurs('prepare') };
   /** @type {any} */
   const tx = Object.assign(
     fenced(reserved),
     { types, typed, identifier, json, savepoint, begin: savepoint },
-    Object.fromEntries(queries),
+    Object.fromEntries(methods),
     ends,
   );
   const close = () => {
     isClosed = true;
   };
-  return { tx, close };
+  return { tx, queries, close };
 }
 
 module.exports = { checkVersion, postgresJs };

@@ -1,5 +1,7 @@
 'use strict';
 
+const { builtin } = require('./builtin');
+
 /** The time was up. What we waited for goes on. */
 class Late extends Error {}
 
@@ -25,4 +27,7 @@ function endsWithin(ms, work) {
   return within(ms, Promise.resolve(work)).then(() => true, (error) => (error instanceof Late ? false : Promise.reject(error)));
 }
 
-module.exports = { Late, endsWithin, within };
+/** Waits for one turn of the event loop. The fake timers of a user's test would stop setImmediate. @type {() => Promise<void>} */
+const nextTurn = () => builtin('node:timers/promises').scheduler.yield();
+
+module.exports = { Late, endsWithin, nextTurn, within };

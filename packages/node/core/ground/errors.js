@@ -15,6 +15,9 @@ const SQLSTATES = ['3F000', '42P01', '42883', '42703', '42501'];
 /** A claim throws it, so that the transaction of a duplicate is rolled back. */
 class Duplicate extends Error {}
 
+/** A handler has done something that would store only a part of its work, or store it twice. */
+class Violation extends Error {}
+
 /**
  * The error, and those within it. Prisma, Drizzle and Sequelize each wrap the driver's error in their own way.
  * @type {(error: any) => any[]}
@@ -123,4 +126,4 @@ function printable(id) {
   return String(id).replace(/[^ -~\xa0-\u2027\u202a-\uffff]/g, '\ufffd');
 }
 
-module.exports = { Duplicate, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };
+module.exports = { Duplicate, Violation, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };

@@ -3,13 +3,14 @@
 // The form in which the package runs the transaction.
 
 const { begin } = require('../batch/invocation');
-const { clientOf } = require('../clients/index');
-const { AskedLevel, checkLevel } = require('../clients/isolation');
+const { clientOf, watch } = require('../clients/index');
+const { checkLevel } = require('../clients/isolation');
 const { inATransaction, isDriver, query } = require('../clients/own');
-const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
-const { Late } = require('../ground/deadline');
+const { apart, unwatched } = require('../clients/run');
+const { Late, nextTurn } = require('../ground/deadline');
 const { isReadOnly, reason } = require('../ground/errors');
-const { first, schemaName } = require('../ground/sql');
+const { here } = require('../ground/place');
+const { schemaName } = require('../ground/sql');
 const { ifInboxCommits } = require('../outcome/verdict');
 const { Engine } = require('../postgres/engine');
 const { endProcess, settle } = require('../postgres/look-up');
@@ -19,47 +20,22 @@ const { triggerCheck } = require('../postgres/trigger');
 const { messageOf } = require('../record/inbox-message');
 const { POSTGRES_OPTIONS, patience, settingsOf, whole } = require('../settings');
 const { checkSchema, decode } = require('../source/body');
+const { handlerOf } = require('./handler');
+const { Publications } = require('./publications');
 
-/** @import { Invocation, PostgresInvocation } from '../batch/invocation.js' */
-/** @import { Message } from '../record/messages.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
 /** @import { Handler } from '../postgres/steps.js' */
 /** @import { Settings } from '../settings.js' */
 
 const OFFER = {
   name: 'createInbox',
-  known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel'],
+  known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel', 'join', 'strict'],
   decodesBodies: true,
   publishes: true,
 };
 
 /** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
 const ANSWER_MAX_MS = 10_000;
-
-/**
- * What `publish` knows of one run of a handler.
- * @typedef {object} Run
- * @property {string} [trace]
- * @property {Watched[]} published
- * @property {string} [endedId] The id of its message, once the handler has ended.
- */
-
-const PUBLISHED_LATE = 'a publication came after its handler had ended, and was not stored: await the code that calls publish';
-const PUBLISH_TAKES_TX =
-  'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
-
-/**
- * A promise that knows whether anybody waits for it. A publication without `await` must still be stored before the COMMIT.
- * @extends {Promise<any>}
- */
-class Watched extends Promise {
-  isAwaited = false;
-
-  /** @param {any[]} callbacks */
-  then(...callbacks) {
-    this.isAwaited = true;
-    return super.then(...callbacks);
-  }
-}
 
 /** @type {typeof import('../../index.js').createInbox} See index.d.ts. */
 function createInbox(consumer, db, options = {}) {
@@ -71,17 +47,13 @@ function createInbox(consumer, db, options = {}) {
   const client = clientOf(db);
   const level = checkLevel(options.isolationLevel);
   if (options.schema !== undefined) checkSchema(options.schema);
+  const [joins, isStrict] = [flag(options.join, 'join'), flag(options.strict, 'strict')];
+  if (joins && settings.concurrency > 1) throw new TypeError('with join, one message runs at a time: remove the option concurrency');
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
-  /** @type {WeakMap<any, Run>} */
-  const byTx = new WeakMap();
-  /**
-   * A nested transaction has a `tx` of its own, so we find its handler by the asynchronous context.
-   * @type {import('node:async_hooks').AsyncLocalStorage<Run>}
-   */
-  const byContext = new AsyncLocalStorage();
-  const askedLevel = new AskedLevel();
+  const rules = { consumer, log: settings.log, joins, isStrict, warned: new Set(), watched: watch(client, joins) };
+  const publications = new Publications(db, client, settings.outbox);
   const checkTrigger = triggerCheck();
   const streak = new Streak();
   /** @param {number} [ends] */
@@ -89,36 +61,21 @@ function createInbox(consumer, db, options = {}) {
 
   /**
    * The function for Lambda. `call` runs the user's handler for a message, or for the set that it stands for.
-   * @param {(message: Message, tx: any, invocation: Invocation) => Promise<unknown>} call
+   * @param {import('./handler.js').Call} call
    * @param {{ isBulk: boolean }} kind
    * @returns {(event: unknown, context?: unknown) => Promise<import('../../index.js').Response>}
    */
   const functionOf = (call, { isBulk }) => {
-    /** @type {Handler} */
-    const handler = {
-      looksForWrites: true,
-      level,
-      async run(message, given, invocation) {
-        const tx = client.watchLevels?.(given, askedLevel.note) ?? given;
-        const trace = !isBulk && /** @type {any} */ (message.record.attributes)?.AWSTraceHeader;
-        /** @type {Run} */
-        const own = { trace: trace || undefined, published: [] };
-        if (Object(tx) === tx) byTx.set(tx, own);
-        try {
-          const result = await byContext.run(own, call, message, tx, invocation);
-          await finish(result, own.published);
-          await askedLevel.warnIfStronger((sql) => client.query(sql, tx), settings.log);
-        } finally {
-          own.endedId = message.record.messageId;
-        }
-      },
-    };
-    return async (event, context) => {
+    const handler = handlerOf({ client, rules, publications, level }, call, { isBulk, origin: here() });
+    /** @type {ReturnType<typeof functionOf>} */
+    const invoke = async (event, context) => {
       const invocation = invocationOf(settings, context, client, handler);
       // The test helper never sends.
       const sendInTime = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
       return new Engine(invocation, { prepare: () => checkTrigger(invocation), streak, isBulk, send: sendInTime }).answer(event);
     };
+    return async (event, context) =>
+      unwatched(() => (joins ? require('../clients/join/index').oneAtATime(() => invoke(event, context)) : invoke(event, context)));
   };
 
   return {
@@ -137,23 +94,15 @@ function createInbox(consumer, db, options = {}) {
       });
     },
 
-    publish(tx, destination, body, publishOptions = {}) {
-      const own = byTx.get(tx) ?? byContext.getStore();
-      const store = async () => {
-        if (tx === db || tx == null || typeof tx === 'string') throw new TypeError(PUBLISH_TAKES_TX);
-        return settings.outbox.publish(async (sql) => first(await client.query(sql, tx)), destination, body, publishOptions, own?.trace);
-      };
-      if (!own) return store();
-      const stored = new Watched((resolve) => resolve(store()));
-      // If nobody awaits it, its error fails the message and must not end the process.
-      Promise.prototype.then.call(stored, undefined, () => {
-        if (own.endedId && !stored.isAwaited) settings.log('error', PUBLISHED_LATE, { message_id: own.endedId });
-      });
-      own.published.push(stored);
-      return stored;
-    },
+    publish: (tx, destination, body, publishOptions = {}) => publications.store(tx, destination, body, publishOptions),
 
-    send: () => send(),
+    send: () => unwatched(send),
+
+    outside(work) {
+      if (typeof work !== 'function') throw new TypeError('inbox.outside takes a function: inbox.outside(() => db.query(...))');
+      // Prisma sends the lists of one turn in the context of the first. A lazy query takes its connection only when it is awaited.
+      return apart(() => nextTurn().then(work));
+    },
   };
 }
 
@@ -181,18 +130,10 @@ function invocationOf(settings, context, client, handler) {
 /** A generator would return without having run. @param {any} handle */
 const isHandler = (handle) => typeof handle === 'function' && !/Generator/.test(handle[Symbol.toStringTag]);
 
-/**
- * Waits for the work that a handler has left behind, and throws if we cannot know whether it was done.
- * @type {(result: any, published: Watched[]) => Promise<void>}
- */
-async function finish(result, published) {
-  if (result?.batchItemFailures?.length) throw new Error('the handler has returned batchItemFailures; throw an error instead');
-  // postgres.js lets a transaction return a list of queries. Those of the ORMs are no promises, and all but Prisma's run again at each `await`.
-  const listed = Array.isArray(result) ? result.filter((it) => typeof it?.then === 'function') : [];
-  if (!listed.every((it) => it instanceof Promise || it[Symbol.toStringTag] === 'PrismaPromise')) {
-    throw new Error('the handler has returned a list of queries; await them, and return nothing');
-  }
-  await Promise.all([...listed, ...published.filter(({ isAwaited }) => !isAwaited)]);
+/** @type {(option: unknown, name: string) => boolean} */
+function flag(option = false, name) {
+  if (typeof option === 'boolean') return option;
+  throw new TypeError(`${name} must be true or false`);
 }
 
 module.exports = { createInbox };

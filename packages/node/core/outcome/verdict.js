@@ -2,7 +2,7 @@
 
 // The one place that names a message's outcome. It reads the message's state, and changes nothing.
 
-const { Duplicate, hasState, isDisconnect, isReadOnly, isUnstorable, reason, unlisted } = require('../ground/errors');
+const { Duplicate, Violation, hasState, isDisconnect, isReadOnly, isUnstorable, reason, unlisted } = require('../ground/errors');
 const { hasTriedToCommit, isPastClaim } = require('../record/state');
 const { Permanent } = require('../source/item');
 
@@ -78,6 +78,7 @@ function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
     isBug: true,
     metrics: ['failed', 'boundary_violations'],
   });
+  if (error instanceof Violation) return violation(error.message);
   if (isHopeless(attempt)) return poison(attempt);
   if (isBusy(attempt)) return { outcome: 'busy', reason: BUSY };
   const isCutOff = stage !== 'claimed' && error && isDisconnect(error);

@@ -28,8 +28,8 @@ function adapterWorker(adapter, invocation, handler) {
       let giveUp = () => {};
       /** @type {{ error: unknown } | undefined} */
       let failure;
-      /** @param {unknown} tx */
-      const work = async (tx) => {
+      /** @type {import('../clients/driver.js').Handle} */
+      const work = async (tx, queries, fence) => {
         if (attempt.wasStopped) throw attempt.error;
         // It may fail because it has worked.
         const discard = () => (async () => adapter.discard?.(tx))().catch(() => {});
@@ -50,7 +50,7 @@ function adapterWorker(adapter, invocation, handler) {
             throw error;
           });
           steps.claimed(id);
-          await steps.handle(tx);
+          await steps.handle(tx, queries, fence);
         };
         try {
           await Promise.race([handle(), discarded]);

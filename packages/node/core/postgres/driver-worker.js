@@ -88,7 +88,7 @@ class Transaction {
         if (hooks.length && steps.attempt.stage === 'committing' && isDisconnect(error)) steps.logHook(IN_DOUBT);
         throw error;
       });
-    await this.#connection?.lend({ handle: (tx) => steps.handle(tx), commit, rollBack: () => rollBack(this.#take()), hooks });
+    await this.#connection?.lend({ handle: (...lent) => steps.handle(...lent), commit, rollBack: () => rollBack(this.#take()), hooks });
     for (const hook of hooks) await (async () => hook())().catch((error) => steps.logHook(error));
   }
 
@@ -118,7 +118,7 @@ class Transaction {
     });
     // We have stopped waiting, and have given the connection up.
     if (!this.#take()) return;
-    steps.attempt.stage = 'committed';
+    steps.committed();
     if (!rows) return rollBack(connection);
     steps.proven(first(rows[0]));
     if (following) this.#following = { message: following.message, connection, id: first(rows[1]) };

@@ -2,6 +2,7 @@
 
 // The steps of one attempt that are the same for all clients.
 
+const { Run } = require('../clients/run');
 const { RESERVE_MS } = require('../record/messages');
 const { actionOf } = require('../outcome/actions');
 const { Duplicate, reason, withFix } = require('../ground/errors');
@@ -11,14 +12,16 @@ const { hasTriedToCommit, isPastClaim } = require('../record/state');
 const { Late, within } = require('../ground/deadline');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Handle } from '../clients/driver.js' */
 /** @import { Message } from '../record/messages.js' */
 /** @import { Attempt } from '../record/state.js' */
 
 /**
  * What one function of the user's keeps between its invocations.
  * @typedef {object} Handler
- * @property {(message: Message, tx: any, invocation: PostgresInvocation) => Promise<unknown>} run
- * @property {boolean} looksForWrites Whether we still want to know if it writes through `tx`.
+ * @property {(run: InstanceType<typeof Run>, message: Message, invocation: PostgresInvocation, lent: Parameters<Handle>) => Promise<void>} run
+ * @property {import('../clients/run.js').Rules} rules
+ * @property {InstanceType<typeof import('./writes.js').Writes>} writes
  * @property {string} [level] The option isolationLevel.
  * @property {boolean} [needsAdapter] Whether its ORM has not taken a connection that we have lent it.
  */
@@ -26,16 +29,15 @@ const { Late, within } = require('../ground/deadline');
 /** How often we try to claim. Connections of the pool may have died while the function was frozen. */
 const TRIES = 3;
 
-const NOTHING_WRITTEN =
-  'a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it ' +
-  'uses tx: a write through db can happen twice';
-
 const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
 
 class Steps {
   /** @type {Attempt} */
   attempt = { stage: 'opening' };
   #transactionId = '';
+  /** @type {InstanceType<typeof Run> | undefined} */
+  #run;
+  #isRetry = false;
 
   /**
    * @param {PostgresInvocation} invocation
@@ -86,10 +88,14 @@ class Steps {
     this.#transactionId = String(id);
   }
 
-  /** @param {unknown} tx */
-  async handle(tx) {
-    const { attempt, message } = this;
-    if (!message.isIgnored && !attempt.wasStopped) await this.handler.run(message, tx, this.invocation);
+  /** @type {Handle} */
+  async handle(...lent) {
+    const { attempt, handler, message } = this;
+    if (!message.isIgnored && !attempt.wasStopped) {
+      this.#run = new Run(handler.rules, message.record.messageId);
+      this.#isRetry = handler.writes.begin(message);
+      await handler.run(this.#run, message, this.invocation, lent);
+    }
     if (attempt.wasStopped) throw attempt.error;
     if (this.invocation.context?.lambdaInbox?.failsBeforeCommit) throw new Error('the test has made it fail before the COMMIT');
   }
@@ -98,7 +104,7 @@ class Steps {
   beginCommit() {
     if (this.attempt.wasStopped) throw this.attempt.error;
     this.attempt.stage = 'committing';
-    return `SELECT ${schema()}.prove('${this.#transactionId}', ${this.handler.looksForWrites && !this.message.isIgnored})`;
+    return `SELECT ${schema()}.prove('${this.#transactionId}', ${!this.message.isIgnored && this.handler.writes.wantsToKnow(this.#isRetry)})`;
   }
 
   /** @param {unknown} error */
@@ -109,10 +115,12 @@ class Steps {
 
   /** @param {unknown} answer */
   proven(answer) {
-    if (answer === 'nothing' && this.handler.looksForWrites) {
-      this.invocation.log('warn', NOTHING_WRITTEN, { message_id: this.message.record.messageId });
-    }
-    if (answer !== 'proven') this.handler.looksForWrites = false;
+    if (this.#run) this.handler.writes.note(answer, this.#isRetry, this.message, this.#run);
+  }
+
+  committed() {
+    this.attempt.stage = 'committed';
+    this.#run?.decide(true);
   }
 
   /**
@@ -126,7 +134,10 @@ class Steps {
         if (!(error instanceof Late)) throw error;
         if (hasTriedToCommit(attempt)) return within(this.invocation.ends - RESERVE_MS / 2 - Date.now(), work);
         const what = isPastClaim(attempt) ? 'the handler was stopped' : 'the database or its pool gave no connection and claim';
-        Object.assign(attempt, { wasStopped: true, error: new Error(`${what} after ${Math.round(limit)} ms`) });
+        const wait = [...(this.#run?.waits ?? [])].at(-1);
+        const text = `${what} after ${Math.round(limit)} ms${wait ? `; ${wait.cause}` : ''}`;
+        Object.assign(attempt, { wasStopped: true, error: new Error(text) });
+        this.#run?.decide(false);
         giveUp();
         await this.#cancel();
         throw attempt.error;
@@ -135,6 +146,8 @@ class Steps {
       if (error instanceof Duplicate) return;
       if (attempt.stage === 'committed') return this.logHook(error);
       attempt.error = (attempt.stage === 'committing' ? withFix(error, PROOF_FIX) : error) ?? new Error('it was rejected without a reason');
+    } finally {
+      this.#run?.decide(hasTriedToCommit(attempt) && !attempt.error);
     }
   }
 

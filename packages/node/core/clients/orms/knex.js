@@ -1,6 +1,7 @@
 'use strict';
 
-const { watching } = require('../isolation');
+const { ofPool } = require('../checkout');
+const { watching } = require('../nested');
 const { fenced, lendToOrm } = require('../lend');
 const { hasListeners, hold } = require('../node-postgres');
 
@@ -8,7 +9,7 @@ const { hasListeners, hold } = require('../node-postgres');
 
 /** @type {(db: any) => Client} */
 function knex(db) {
-  const watchLevels = watching(
+  const watchNested = watching(
     'transaction',
     (args) => args.at(-1)?.isolationLevel,
     (tx) => tx.context,
@@ -16,7 +17,7 @@ function knex(db) {
   const adapter = fenced({ transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.raw(sql) }, (tx) =>
     tx.isCompleted() ? undefined : tx.client.acquireConnection(),
   );
-  if (db.client?.driverName !== 'pg') return { ...adapter, watchLevels };
+  if (db.client?.driverName !== 'pg') return { ...adapter, watchNested };
   let isWrapped = false;
   const lend = lendToOrm((connection, work, hooks) => {
     const transaction = db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection });
@@ -27,7 +28,16 @@ function knex(db) {
   return {
     query: adapter.query,
     adapter,
-    watchLevels,
+    watchNested,
+    checkouts: () => [
+      {
+        owner: db.client,
+        take: 'acquireConnection',
+        giveBack: ['releaseConnection'],
+        announce: (guest) => db.client.pool?.emitter?.emit('acquireSuccess', 0, guest),
+      },
+      ofPool(db.client.config.connectionPool),
+    ],
     needsItBack: () => isWrapped || hasCheckoutCode(db.client),
     size: db.client.pool?.max ?? Infinity,
     idle: () => db.client.pool?.numFree?.() ?? db.client.config.connectionPool?.idleCount ?? 0,

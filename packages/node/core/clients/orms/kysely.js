@@ -3,21 +3,29 @@
 // Kysely hides its connections, so it runs the transaction itself.
 
 const { hasEnded } = require('../driver');
+const { Queries } = require('../queries');
+const { runOn, unwatched } = require('../run');
+const { wrap } = require('../wrap');
 
-/** @import { Client } from '../driver.js' */
+/** @import { Client, Handle } from '../driver.js' */
+
+const FIX = 'use tx, or give createInbox the Pool and the option join';
 
 /** @type {(db: any) => Client} */
 function kysely(db) {
   return {
-    transaction: (work) =>
+    transaction: (/** @type {Handle} */ work) =>
       db.transaction().execute(async (/** @type {any} */ tx) => {
+        const queries = new Queries();
+        noteQueries(tx.getExecutor(), queries);
         // Older versions take queries after the end.
         let isClosed = false;
         const transformQuery = (/** @type {any} */ { node }) => {
-          if (isClosed) throw hasEnded();
-          return node;
+          if (!isClosed) return node;
+          queries.onLate();
+          throw hasEnded();
         };
-        await work(tx.withPlugin({ transformQuery, transformResult: async (/** @type {any} */ { result }) => result })).finally(
+        await work(tx.withPlugin({ transformQuery, transformResult: async (/** @type {any} */ { result }) => result }), queries).finally(
           () => (isClosed = true),
         );
       }),
@@ -25,7 +33,27 @@ function kysely(db) {
       tx.executeQuery({ sql, parameters: [], query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] }, queryId: {} }),
     // Its ROLLBACK makes the connection safe for others, because `tx` refuses each query from then on.
     discard() {},
+    // Each transaction, and each `withSchema`, has an executor of its own. They share their class and their adapter.
+    watch() {
+      wrap(Object.getPrototypeOf(db.getExecutor()), 'executeQuery', (send, args, { adapter }) => {
+        const allowed = runOn(adapter)?.check(args[0].sql, { fix: FIX });
+        return allowed ? allowed.then(() => send(...args)) : send(...args);
+      });
+      return [db.getExecutor().adapter];
+    },
   };
+}
+
+/** @type {(executor: any, queries: InstanceType<typeof Queries>) => unknown} */
+function noteQueries(executor, queries) {
+  wrap(executor, 'executeQuery', (send, args) => {
+    const answer = unwatched(() => send(...args));
+    return queries.note(args[0].sql, answer);
+  });
+  for (const method of ['withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins']) {
+    wrap(executor, method, (derive, args) => noteQueries(derive(...args), queries));
+  }
+  return executor;
 }
 
 module.exports = { kysely };

@@ -1,6 +1,6 @@
 'use strict';
 
-const { watching } = require('../isolation');
+const { both, watching } = require('../nested');
 const { atCheckout, lendToOrm } = require('../lend');
 const { hasListeners, hold, nodePostgres } = require('../node-postgres');
 
@@ -27,7 +27,7 @@ function pgPromise(db) {
     query: adapter.query,
     adapter,
     needsItBack: () => Boolean(db.$config.options.connect ?? db.$config.options.disconnect) || hasListeners(db.$pool),
-    watchLevels: (tx, note) => watching('txIf', modeIn)(watching('tx', modeIn)(tx, note), note),
+    watchNested: both(watching('tx', modeIn), watching('txIf', modeIn)),
     // Unlike the pool's, this `connect` sets the option `schema`, and tells the user's listeners of a new connection.
     async connect() {
       const { client, done } = await db.connect();

@@ -1,27 +1,85 @@
 'use strict';
 
-// Prisma hides its connections, so it runs the transaction itself.
+// Prisma hides its connections, so it runs the transaction itself. We see its operations, and not their SQL.
+
+const { nextTurn } = require('../../ground/deadline');
+const { Queries } = require('../queries');
+const { runOn } = require('../run');
+const { wrap } = require('../wrap');
 
 /** @import { Client } from '../driver.js' */
+
+/** The open transactions of all inboxes, by their id. @type {Map<unknown, InstanceType<typeof Queries>>} */
+const ours = new Map();
+
+const FIX = 'use tx, also in each Prisma extension, or give createInbox the Pool and the option join';
 
 /** @type {(db: any) => Client} */
 function prisma(db) {
   return {
     // By default it gives up after 5 s, and waits 2 s for a connection.
-    transaction: (work, { timeoutMs }) => db.$transaction(work, { timeout: timeoutMs, maxWait: timeoutMs }),
+    transaction: (work, { timeoutMs }) =>
+      db.$transaction((/** @type {any} */ tx) => withQueries(tx, work), { timeout: timeoutMs, maxWait: timeoutMs }),
     query: (/** @type {string} */ sql, tx = db) => tx.$queryRawUnsafe(sql),
     // A nested write is several statements, and would go on behind a ROLLBACK. We cannot reach the socket.
     discard: (tx) => tx.$queryRawUnsafe('SELECT pg_terminate_backend(pg_backend_pid())'),
-    watchLevels(tx, note) {
-      /** @type {(work: unknown, options?: { isolationLevel?: string }) => unknown} */
-      const nested = (work, options) => {
-        note(options?.isolationLevel);
-        return tx.$transaction(work, options);
-      };
-      // A property that we set on `tx` would reach the client.
-      return tx.$transaction ? new Proxy(tx, { get: (_, name) => (name === '$transaction' ? nested : tx[name]) }) : tx;
+    watch() {
+      if (db._createPrismaPromise) wrap(db._requestHandler, 'request', watchRequest);
+      return [db._requestHandler];
     },
+    watchNested,
   };
+}
+
+/** @type {(tx: any, work: import('../driver.js').Handle) => Promise<void>} */
+async function withQueries(tx, work) {
+  const queries = new Queries();
+  const id = await tx._createPrismaPromise?.(async (/** @type {any} */ transaction) => transaction?.id);
+  if (id) ours.set(id, queries);
+  await work(tx, queries).finally(() => ours.delete(id));
+}
+
+/** @type {Parameters<typeof wrap>[2]} */
+async function watchRequest(send, [request], owner) {
+  const queries = ours.get(request.transaction?.id);
+  if (queries) return queries.note(sqlOf(request), send(request));
+  const allowed = runOn(owner)?.check(sqlOf(request), { fix: FIX });
+  if (allowed) await allowed;
+  return send(request);
+}
+
+/** A statement that stands for the operation. @type {(request: any) => string} */
+function sqlOf({ action, modelName, protocolQuery }) {
+  if (/^(create|upsert)/.test(action)) return `INSERT INTO ${modelName}`;
+  if (/^update/.test(action)) return `UPDATE ${modelName} SET`;
+  return /^delete/.test(action) ? `DELETE FROM ${modelName}` : String(protocolQuery?.query?.arguments?.query ?? '');
+}
+
+let savepoints = 0;
+
+/** @type {import('../nested.js').WatchNested} */
+function watchNested(tx, nesting) {
+  const { note, queries } = nesting;
+  /** @type {(work: any, options: unknown) => Promise<unknown>} */
+  const savepoint = async (work, options) => {
+    const name = (savepoints += 1);
+    // An operation that is under way may send its write after the savepoint.
+    await nextTurn().then(() => queries.answered());
+    queries.note(`SAVEPOINT ${name}`, Promise.resolve());
+    try {
+      return await tx.$transaction((/** @type {any} */ inner) => work(watchNested(inner, nesting)), options);
+    } catch (error) {
+      queries.note(`ROLLBACK TO ${name}`, Promise.resolve());
+      throw error;
+    }
+  };
+  /** @type {(work: unknown, options?: { isolationLevel?: string }) => unknown} */
+  const nested = (work, options) => {
+    note(options?.isolationLevel);
+    return typeof work === 'function' ? queries.nest(() => savepoint(work, options)) : tx.$transaction(work, options);
+  };
+  // A property that we set on `tx` would reach the client.
+  return tx.$transaction ? new Proxy(tx, { get: (_, name) => (name === '$transaction' ? nested : tx[name]) }) : tx;
 }
 
 module.exports = { prisma };

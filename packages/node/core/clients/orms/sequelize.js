@@ -3,13 +3,20 @@
 const { levelOf } = require('../isolation');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
 const { hold } = require('../node-postgres');
+const { isOverridden, wrap } = require('../wrap');
 
 /** @import { Client } from '../driver.js' */
+/** @import { Nesting, WatchNested } from '../nested.js' */
+
+/** The handlers' transactions, and those within them. @type {WeakMap<object, Nesting>} */
+const nestings = new WeakMap();
 
 /** @type {(db: any) => Client} */
 function sequelize(db) {
-  /** @type {import('../isolation.js').WatchLevels} */
-  const watchLevels = (tx, note) => onNested(tx, ({ options }) => note(options.isolationLevel));
+  wrap(db, 'transaction', (begin, args) => {
+    const nesting = args[1] && nestings.get(args[0]?.transaction);
+    return nesting ? nesting.queries.nest(() => begin(...args)) : begin(...args);
+  });
   const adapter = fenced(
     {
       async transaction(work) {
@@ -23,7 +30,7 @@ function sequelize(db) {
     },
     (tx) => (tx.finished ? undefined : tx.connection),
   );
-  if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) return { ...adapter, watchLevels };
+  if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) return { ...adapter, watchNested };
   const level = levelOf(db.options.isolationLevel);
   const lend = lendToOrm((client, work, hooks) => {
     const begin = () =>
@@ -34,9 +41,17 @@ function sequelize(db) {
   return {
     query: adapter.query,
     adapter,
-    watchLevels,
+    watchNested,
     level,
-    needsItBack: () => Object.hasOwn(db, 'transaction') || db.hasHook('afterPoolAcquire'),
+    checkouts: () => [
+      {
+        owner: db.connectionManager,
+        take: 'getConnection',
+        giveBack: ['releaseConnection', 'destroyConnection'],
+        announce: (guest, [options = {}]) => db.hasHook('afterPoolAcquire') && db.runHooks('afterPoolAcquire', guest, options),
+      },
+    ],
+    needsItBack: () => isOverridden(db, 'transaction') || db.hasHook('afterPoolAcquire'),
     size: pool().maxSize ?? Infinity,
     idle: () => pool().available,
     async connect() {
@@ -45,6 +60,15 @@ function sequelize(db) {
       return hold(client, (closes) => (closes ? manager.destroyConnection(client) : manager.releaseConnection(client)), lend);
     },
   };
+}
+
+/** @type {WatchNested} */
+function watchNested(tx, nesting) {
+  nestings.set(tx, nesting);
+  return onNested(tx, (nested) => {
+    nestings.set(nested, nesting);
+    nesting.note(nested.options.isolationLevel);
+  });
 }
 
 /** @param {any} tx */

@@ -1,6 +1,8 @@
 'use strict';
 
-const { levelOf, watching } = require('../isolation');
+const { ofPool } = require('../checkout');
+const { levelOf } = require('../isolation');
+const { both, watching } = require('../nested');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
 const { hasListeners, hold } = require('../node-postgres');
 
@@ -15,10 +17,11 @@ function typeorm(source) {
     if (!source.isInitialized) await (initializing ??= source.initialize().finally(() => (initializing = undefined)));
     return source;
   };
-  const watchLevels = watching(
-    'startTransaction',
-    ([level]) => level,
-    (tx) => tx.queryRunner,
+  /** @param {unknown[]} args */
+  const levelIn = ([level]) => typeof level === 'string' && level;
+  const watchNested = both(
+    watching('transaction', levelIn),
+    watching('startTransaction', levelIn, (tx) => tx.queryRunner),
   );
   const adapter = fenced(
     {
@@ -27,7 +30,7 @@ function typeorm(source) {
     },
     (tx) => tx.queryRunner.databaseConnection,
   );
-  if (source.options?.type !== 'postgres' || !source.driver?.obtainMasterConnection) return { ...adapter, watchLevels };
+  if (source.options?.type !== 'postgres' || !source.driver?.obtainMasterConnection) return { ...adapter, watchNested };
   const level = levelOf(source.options.isolationLevel);
   const lend = lendToOrm((databaseConnection, work, hooks) => {
     const runner = () => withHooks(source, Object.assign(source.createQueryRunner(), { databaseConnection }), hooks);
@@ -36,8 +39,9 @@ function typeorm(source) {
   return {
     query: adapter.query,
     adapter,
-    watchLevels,
+    watchNested,
     level,
+    checkouts: () => [source.driver.master, ...(source.driver.slaves ?? [])].map(ofPool),
     needsItBack: () => Object.hasOwn(source, 'transaction') || hasListeners(source.driver.master),
     size: source.options.extra?.max ?? source.options.poolSize ?? 10,
     idle: () => source.driver.master?.idleCount ?? 0,

@@ -1,0 +1,54 @@
+'use strict';
+
+// The option `join`: all that a handler does through its client runs on the message's connection.
+
+const { here } = require('../../ground/place');
+const { withCallback } = require('../fence');
+const { Guest } = require('./guest');
+const { Shared } = require('./shared');
+
+/** @import { Fence } from '../fence.js' */
+/** @import { Run } from '../run.js' */
+
+const UNFINISHED =
+  'the handler has returned, and still has a connection or a transaction of its own: await that work, and release the connection';
+
+/** The pool's listeners for errors would pile up on the message's connection. */
+const NO_EVENTS = ['on', 'once', 'off', 'addListener', 'removeListener'];
+
+/** @type {(run: InstanceType<typeof Run>, fence: InstanceType<typeof Fence> | undefined, work: () => Promise<void>) => Promise<void>} */
+async function joined(run, fence, work) {
+  if (!fence) throw run.fail('this version or wrapper of the client cannot join: give createInbox its Pool');
+  const shared = new Shared(run, fence);
+  const tx = new Guest(shared, { isTx: true });
+  fence.route = (args) => tx.query(args);
+  run.lend = () => {
+    const guest = new Guest(shared, { isTx: false });
+    shared.guests.set(guest, here());
+    const client = Object.create(fence.view);
+    for (const method of NO_EVENTS) client[method] = () => client;
+    return Object.assign(client, {
+      query: (/** @type {any[]} */ ...args) => withCallback(args, client, (rest) => guest.query(rest)),
+      release: (/** @type {unknown} */ error) => void guest.release(error),
+      end: () => guest.release(true),
+    });
+  };
+  await work().finally(() => (fence.route = undefined));
+  if (shared.holder || shared.guests.size) run.fail(UNFINISHED, [...shared.guests.values()][0]);
+}
+
+/** @type {Promise<unknown>} */
+let last = Promise.resolve();
+
+/**
+ * Joined invocations wait for each other. Code that collects the queries of several callers, as Prisma does, would put one message's
+ * writes into the transaction of another.
+ * @type {<T>(invoke: () => Promise<T>) => Promise<T>}
+ */
+function oneAtATime(invoke) {
+  const done = last.then(invoke);
+  last = done.catch(() => {});
+  return done;
+}
+
+module.exports = { joined, oneAtATime };

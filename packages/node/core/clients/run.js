@@ -1,0 +1,129 @@
+'use strict';
+
+// One run of a handler. Its queries find it by their asynchronous context, also those that do not go through `tx`.
+
+const { count } = require('../batch/report');
+const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
+const { Violation } = require('../ground/errors');
+const { caller } = require('../ground/place');
+const { writeIn } = require('./statement');
+
+/**
+ * What the runs of one inbox share.
+ * @typedef {object} Rules
+ * @property {string} consumer
+ * @property {import('../ground/log.js').Log} log
+ * @property {boolean} isStrict
+ * @property {boolean} joins
+ * @property {Set<string>} warned
+ * @property {unknown[]} watched The parts of its client on which we see the queries outside of `tx`.
+ */
+
+/**
+ * It is null in our own work and in `inbox.outside`.
+ * @type {import('node:async_hooks').AsyncLocalStorage<Run | null>}
+ */
+const context = new AsyncLocalStorage();
+
+/** @type {Run | undefined} */
+let lastJoined;
+
+const OUTSIDE = 'If it must survive a rollback, put it into inbox.outside()';
+const USE_TX = 'use tx, or give createInbox the option join';
+
+class Run {
+  /** Why its message must not commit, even if the handler catches the error. @type {unknown} */
+  failure;
+  /** Its queries that wait, each with the likely cause of a handler that hangs. @type {Set<{ cause: string }>} */
+  waits = new Set();
+  /** With `join`, it makes what the handler gets in place of a connection of the pool. @type {(() => any) | undefined} */
+  lend;
+  hasEnded = false;
+  #isCounted = false;
+  /** @type {(hasCommitted: boolean) => void} */
+  #decide = () => {};
+  /** @type {Promise<boolean>} */
+  committed = new Promise((resolve) => (this.#decide = resolve));
+
+  /**
+   * @param {Rules} rules
+   * @param {string} messageId
+   */
+  constructor(rules, messageId) {
+    this.rules = rules;
+    this.messageId = messageId;
+    if (rules.joins) lastJoined = this;
+  }
+
+  /** Only the first call counts. @param {boolean} hasCommitted */
+  decide(hasCommitted) {
+    this.hasEnded = true;
+    this.#decide(hasCommitted);
+  }
+
+  /**
+   * Fails the message. Returns another error for the handler, because an ORM may add a query's values to it.
+   * @type {(why: string, origin?: Error) => Error}
+   */
+  fail(why, origin) {
+    const place = caller(origin);
+    this.failure ??= new Violation(place ? `${why} (at ${place})` : why);
+    return new Error(why);
+  }
+
+  /** Logs each text and place once. @type {(text: string, place?: string) => void} */
+  warn(text, place) {
+    const { log, warned } = this.rules;
+    if (!warned.has(text + place)) log('warn', text, { message_id: this.messageId, place });
+    warned.add(text + place);
+    this.count();
+  }
+
+  count() {
+    if (!this.#isCounted) count(this.rules.consumer, ['handler_warnings']);
+    this.#isCounted = true;
+  }
+
+  /**
+   * Judges a query outside of `tx`. If this returns a promise, the query may be sent only once that has resolved.
+   * @type {(sql: string, more?: { origin?: Error, fix?: string }) => Promise<void> | undefined}
+   */
+  check(sql, { origin, fix = USE_TX } = {}) {
+    const write = writeIn(sql);
+    if (!write) return undefined;
+    const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
+    if (!this.rules.isStrict && !this.rules.joins) return void this.warn(text, caller(origin));
+    return this.hasEnded ? this.#checkLate(write, origin) : Promise.reject(this.fail(text, origin));
+  }
+
+  /** After the COMMIT, a write cannot happen twice, and refusing it would lose it. @type {(write: string, origin?: Error) => Promise<void>} */
+  async #checkLate(write, origin) {
+    // A queue in the process may do the work of a later message in this one's context.
+    const isSafe = (await this.committed) && (!this.rules.joins || lastJoined?.hasEnded || (await lastJoined?.committed));
+    const fate = isSafe ? 'so a crash can lose it' : 'and it was refused, because a message has failed';
+    const text = `the handler writes outside of tx (${write}) after its end, ${fate}: await that work, or put it into inbox.outside()`;
+    this.warn(text, caller(origin));
+    if (!isSafe) throw new Error(text);
+  }
+}
+
+/** The caller's run, if its inbox has the client to which `part` belongs. @type {(part: unknown) => Run | undefined} */
+function runOn(part) {
+  const run = context.getStore();
+  return run?.rules.watched.includes(part) ? run : undefined;
+}
+
+/** @type {<T>(work: () => T) => T} */
+const unwatched = (work) => context.run(null, work);
+
+/** For `inbox.outside`. @type {<T>(work: () => Promise<T>) => Promise<T>} */
+function apart(work) {
+  const run = context.getStore();
+  const wait = {
+    cause: 'it waited for inbox.outside(), which needs a second connection, and cannot change a row that the message has locked',
+  };
+  run?.waits.add(wait);
+  return unwatched(work).finally(() => run?.waits.delete(wait));
+}
+
+module.exports = { Run, apart, context, runOn, unwatched };

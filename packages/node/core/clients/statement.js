@@ -1,0 +1,45 @@
+'use strict';
+
+// Reads a handler's SQL before it is sent. The text cannot show what a function, a view or a trigger does.
+
+/** Comments, strings and quoted names. */
+const QUOTED = /--[^\n]*|\/\*.*?\*\/|\be'[^'\\]*(?:(?:\\.|'')[^'\\]*)*'|'[^']*'|"[^"]*"|\$([a-z_]\w*|)\$.*?\$\1\$/gis;
+
+const TABLE = String.raw`\s+(?:only\s+)?(?:[^\s(.]+\.)*([^\s(,)]+)`;
+const CHANGE = String.raw`insert\s+into|delete\s+from|merge\s+into|update(?=(?:\s+\S+){1,4}\s+set\b)`;
+const WRITE = new RegExp(String.raw`^(${CHANGE}|truncate(?:\s+table)?|call|copy(?=\s+[^\s(].*\bfrom\b))${TABLE}`, 'gis');
+const WRITE_IN_WITH = new RegExp(String.raw`[()]\s*(${CHANGE})${TABLE}`, 'gi');
+
+/**
+ * @typedef {object} Statement
+ * @property {string} sql
+ * @property {string} words The same without comments, strings and quotation marks.
+ */
+
+/** @type {(sql: string) => Statement[]} */
+function statementsOf(sql) {
+  const masked = sql.replace(QUOTED, (it) => (it[0] === '"' ? it.replace(/[\s;(),.]/g, '_') : ' '.repeat(it.length)));
+  return [...masked.matchAll(/[^;]+/g)]
+    .map(({ 0: part, index }) => ({ sql: sql.slice(index, index + part.length), words: part.replaceAll('"', '').trim() }))
+    .filter(({ words }) => words);
+}
+
+/** @type {(statement: Statement) => { verb: string, table: string }[]} */
+function writesOf({ words }) {
+  const found = words.matchAll(/^with\b/i.test(words) ? WRITE_IN_WITH : WRITE);
+  return [...found].map(([, verb, table]) => ({ verb: verb.split(/\s/)[0].toUpperCase(), table }));
+}
+
+/** The first write, such as "UPDATE stock". It has no values, so it may be logged. @type {(sql: string) => string | undefined} */
+function writeIn(sql) {
+  const [write] = statementsOf(sql).flatMap(writesOf);
+  return write && `${write.verb} ${write.table}`;
+}
+
+/** Also counts a query that only calls a function, as a publication does. @type {(statement: Statement) => boolean} */
+const mayWrite = (statement) => writesOf(statement).length > 0 || /^select\b(?!.*\bfrom\b).*\(/is.test(statement.words);
+
+/** The SQL in the arguments of node-postgres's `query`. @type {(args: any[]) => string} */
+const sqlIn = ([query]) => String(query?.text ?? query);
+
+module.exports = { mayWrite, sqlIn, statementsOf, writeIn, writesOf };

@@ -1,0 +1,79 @@
+'use strict';
+
+// Runs a handler of createInbox in an open transaction, and throws unless all of its work may commit.
+
+const { watch } = require('../clients/index');
+const { isStronger, levelOf } = require('../clients/isolation');
+const { Queries } = require('../clients/queries');
+const { context } = require('../clients/run');
+const { caller } = require('../ground/place');
+const { first } = require('../ground/sql');
+const { Writes } = require('../postgres/writes');
+const { checkResult } = require('./result');
+
+/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { Handler } from '../postgres/steps.js' */
+/** @import { Message } from '../record/messages.js' */
+
+/** @typedef {(message: Message, tx: any, invocation: Invocation) => Promise<unknown>} Call */
+
+/**
+ * @typedef {object} Inbox
+ * @property {import('../clients/driver.js').Client} client
+ * @property {import('../clients/run.js').Rules} rules
+ * @property {InstanceType<typeof import('./publications.js').Publications>} publications
+ * @property {string} [level]
+ */
+
+const LATE = 'a query of tx came after its message had committed, and HAS NOT RUN: await all work that the handler starts';
+
+/** `origin` is where the handler was given to us. @type {(inbox: Inbox, call: Call, kind: { isBulk: boolean, origin: Error }) => Handler} */
+function handlerOf({ client, rules, publications, level }, call, { isBulk, origin }) {
+  /** Only the server knows the role's default level. It is asked once, if a nested transaction needs it. @type {unknown} */
+  let actual = level;
+  return {
+    rules,
+    level,
+    writes: new Writes(),
+    async run(run, message, invocation, [given, queries = new Queries(), fence]) {
+      rules.watched = watch(client, rules.joins);
+      let asked = 'read committed';
+      /** @param {unknown} name */
+      const note = (name) => void (asked = isStronger(levelOf(name), asked) ? String(levelOf(name)) : asked);
+      const tx = client.watchNested?.(given, { note, queries }) ?? given;
+      const trace = !isBulk && /** @type {any} */ (message.record.attributes)?.AWSTraceHeader;
+      const published = publications.open(run, tx, trace || undefined);
+      queries.onLate = () => {
+        const place = caller();
+        run.committed.then((hasCommitted) => hasCommitted && run.warn(LATE, place));
+      };
+      const work = async () => {
+        const listed = checkResult(await call(message, tx, invocation), run, origin);
+        await Promise.all([...listed, ...published.filter(({ isAwaited }) => !isAwaited)]);
+        await queries.finish();
+      };
+      try {
+        await context.run(run, () => (rules.joins ? require('../clients/join/index').joined(run, fence, work) : work()));
+      } catch (error) {
+        throw run.failure ?? error;
+      } finally {
+        run.hasEnded = true;
+      }
+      if (asked !== 'read committed' && !run.failure) {
+        actual ??= first(await client.query("SELECT current_setting('transaction_isolation')", tx));
+        if (isStronger(asked, actual)) objectToLevel(run, asked, actual);
+      }
+      if (run.failure) throw run.failure;
+    },
+  };
+}
+
+/** @type {(run: Parameters<Handler['run']>[0], asked: string, actual: unknown) => void} */
+function objectToLevel(run, asked, actual) {
+  const fix = `give createInbox the option isolationLevel: '${asked}'`;
+  const text = `a nested transaction asks for ${asked}, but runs as ${actual}, like its message's transaction: ${fix}`;
+  if (run.rules.isStrict || run.rules.joins) run.fail(text);
+  else run.warn(text);
+}
+
+module.exports = { handlerOf };

@@ -1,0 +1,57 @@
+'use strict';
+
+// Notices a handler that should have written something, and has not. The proof can tell, but must read all of the server's locks for it.
+
+const { receivesOf } = require('../record/messages');
+
+/** @import { Run } from '../clients/run.js' */
+/** @import { Message } from '../record/messages.js' */
+
+/** So many messages show what a handler usually does. */
+const SAMPLES = 10;
+
+const NOTHING =
+  'a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it ' +
+  'uses tx: a write through db can happen twice';
+const NOTHING_JOINED =
+  "a handler has written nothing in its message's transaction, and the message is done. If it should write, check that it awaits its " +
+  'queries, and that it uses the very client or Pool that createInbox was given: any other write can happen twice';
+const RETRY =
+  "a retry has written nothing, although this handler usually writes. If Powertools' makeIdempotent or a similar check is inside the " +
+  'handler, it has skipped work that was rolled back, and THE MESSAGE IS LOST: see the guide "Switching"';
+
+/** What one handler has written so far. */
+class Writes {
+  #sampled = 0;
+  #wrote = 0;
+  /** @type {WeakSet<Message>} */
+  #begun = new WeakSet();
+
+  /** Notes that the handler begins. Returns whether that is a retry. @param {Message} message */
+  begin(message) {
+    const members = message.members ?? [message];
+    const isRetry = members.some((it) => receivesOf(it) > 1 || this.#begun.has(it));
+    for (const member of members) this.#begun.add(member);
+    return isRetry;
+  }
+
+  /** Whether the proof should look for writes. @param {boolean} isRetry */
+  wantsToKnow(isRetry) {
+    return isRetry ? 2 * this.#wrote >= this.#sampled : this.#sampled < SAMPLES;
+  }
+
+  /** @type {(answer: unknown, isRetry: boolean, message: Message, run: InstanceType<typeof Run>) => void} */
+  note(answer, isRetry, message, run) {
+    const { log, joins } = run.rules;
+    if (answer === 'nothing' && isRetry) {
+      for (const { record } of message.members ?? [message]) log('warn', RETRY, { message_id: record.messageId });
+      run.count();
+    }
+    if (answer === 'proven' || isRetry) return;
+    if (answer === 'nothing' && !this.#sampled) log('warn', joins ? NOTHING_JOINED : NOTHING, { message_id: run.messageId });
+    this.#sampled += 1;
+    this.#wrote += Number(answer === 'wrote');
+  }
+}
+
+module.exports = { Writes };
