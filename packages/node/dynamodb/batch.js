@@ -15,9 +15,8 @@ const { reason } = require('../core/ground/errors');
 const { hold } = require('../core/batch/turns');
 const { ifInboxCommits } = require('../core/outcome/verdict');
 const { endsWithin } = require('../core/ground/deadline');
-const { refusingLateWrites } = require('./late');
+const { finalWrites } = require('./late');
 const { pause, textIn } = require('./table');
-const { checked } = require('./writes');
 
 /** @import { Message } from '../core/record/messages.js' */
 /** @import { Attempt, Obstacle } from '../core/record/state.js' */
@@ -153,7 +152,7 @@ class Batch {
       this.invocation.log('error', text, { message_id: message.record.messageId });
       count(this.invocation.consumer, ['handler_warnings']);
     };
-    const work = message.isIgnored ? [] : refusingLateWrites(() => this.handle(message), reportLate).then(checked);
+    const work = message.isIgnored ? [] : finalWrites(() => this.handle(message), reportLate);
     if (!(await endsWithin(turn.until - Date.now(), work)) || Date.now() > this.invocation.ends - RESERVE_MS) {
       throw new Stopped(`the handler was stopped after ${Date.now() - began} ms`);
     }

@@ -3,11 +3,15 @@
 // A handler may go on adding to the list that it has returned, as with forEach(async ...). Those writes would be lost without a word.
 
 const { AsyncLocalStorage } = require('../core/ground/builtin').asyncHooks;
+const { nextTurn } = require('../core/ground/deadline');
+const { checked } = require('./writes');
 
 const LATE =
   'a write was added after its handler had returned, and IS NOT STORED: await that work, and write for...of in place of forEach(async ...)';
 
-/** @type {import('node:async_hooks').AsyncLocalStorage<{ returned?: unknown, report: (text: string) => void }>} */
+/** @typedef {{ returned?: unknown, error?: Error, report: (text: string) => void }} Run */
+
+/** @type {import('node:async_hooks').AsyncLocalStorage<Run>} */
 const runs = new AsyncLocalStorage();
 
 /** We do not freeze the list, because the next message's handler may fill it again. @param {Function} add */
@@ -18,18 +22,22 @@ const refusing = (add) => ({
     const run = runs.getStore();
     if (run?.returned !== this) return add.apply(this, writes);
     // The handler may catch the error.
-    run.report(LATE);
-    throw new TypeError(LATE);
+    if (!run.error) run.report(LATE);
+    throw (run.error ??= new TypeError(LATE));
   },
 });
 
 const METHODS = { push: refusing(Array.prototype.push), unshift: refusing(Array.prototype.unshift) };
 
-/** @type {(handle: () => Promise<unknown>, report: (text: string) => void) => Promise<unknown>} */
-async function refusingLateWrites(handle, report) {
-  const run = { report, returned: /** @type {unknown} */ (undefined) };
-  const writes = (run.returned = await runs.run(run, handle));
-  return Array.isArray(writes) && Object.isExtensible(writes) ? Object.defineProperties(writes, METHODS) : writes;
+/** Runs a handler, and returns its writes. @type {(handle: () => Promise<unknown>, report: Run['report']) => Promise<object[]>} */
+async function finalWrites(handle, report) {
+  /** @type {Run} */
+  const run = { report };
+  const writes = checked((run.returned = await runs.run(run, handle)));
+  if (Object.isExtensible(run.returned)) Object.defineProperties(run.returned, METHODS);
+  await nextTurn();
+  if (run.error) throw run.error;
+  return writes;
 }
 
-module.exports = { refusingLateWrites };
+module.exports = { finalWrites };

@@ -131,6 +131,15 @@ class DynamoDB(unittest.TestCase):
         self.assertEqual(function.effects(*batch), [1, 1, 1])
 
     @for_each(only=lambda it: it.language == "node")
+    def test_a_write_that_is_added_late_throws(self, function):
+        self.assertEqual(function.outcomes(soon := message("adds a write late", isSoon=True)), ["failed"])
+        function.forget()
+        function.deliver(message("adds a write late"), message("wakes"))
+        self.assertEqual((function.ran()[-1], function.metric("handler_warnings")), ("its catch", 1))
+        function.deliver(*(batch := [message("fills a shared list again") for _ in range(2)]))
+        self.assertEqual(function.effects(soon, *batch), [0, 1, 1])
+
+    @for_each(only=lambda it: it.language == "node")
     def test_the_sdk_still_corrects_a_wrong_clock(self, function):
         function.forget(writes=["error:InvalidSignatureException"])
         self.assertEqual((function.outcomes(one := message()), function.effects(one)), (["processed"], [1]))

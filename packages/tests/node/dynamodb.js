@@ -40,6 +40,17 @@ function handle({ id, body }, isTyped, client) {
       return [write];
     },
     'fills in a shared object': () => Object.assign(shared, [Object.assign(shared[0], write)]),
+    'adds a write late'() {
+      const writes = [write];
+      const late = body.isSoon ? new Promise(process.nextTick) : new Promise((resolve) => sleepers.push(resolve));
+      late.then(() => writes.push(add(`${id} late`, isTyped))).catch(() => print({ ran: 'its catch' }));
+      return writes;
+    },
+    'fills a shared list again'() {
+      shared.length = 0;
+      shared.push(write);
+      return shared;
+    },
     'adds its amount': () => [add(id, isTyped, body.amount)],
     'misspells its condition': () => [{ Update: { ...write.Update, conditionExpression: 'attribute_exists(id)' } }],
     reads: () => client[isTyped ? 'getItem' : 'get']({ TableName: body.table, Key: write.Update.Key }).then(() => [write]),

@@ -13,6 +13,15 @@ class Node(forms.InNode):
     def test_lending(self):
         self.passes("lending.test.js")
 
+    def test_joining(self):
+        self.passes("join.test.js")
+
+    def test_warnings_and_strict(self):
+        self.passes("strict.test.js")
+
+    def test_work_that_runs_at_once(self):
+        self.passes("at-once.test.js")
+
     def test_tracers(self):
         for tracer in "xray", "opentelemetry", "sentry", "datadog":
             with self.subTest(tracer), mock.patch.dict(os.environ, TRACER=tracer):

@@ -5,8 +5,8 @@
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
 const { here } = require('../ground/place');
 const { withCallback } = require('./fence');
-const { context, runOn, unwatched } = require('./run');
-const { sqlIn } = require('./statement');
+const { context, guarded, runOn, unwatched } = require('./run');
+const { sqlIn, writeIn } = require('./statement');
 const { hasCodeBelow, wrap } = require('./wrap');
 
 /** @import { Checkout } from './driver.js' */
@@ -47,12 +47,23 @@ function watchCheckouts(checkouts, joins) {
         (error) => callback(error, undefined, () => {}),
       );
     });
+    if (take === 'connect') wrap(owner, 'query', watchPoolQuery);
     for (const method of giveBack) wrap(owner, method, (call, args) => (guests.has(args[0]) ? args[0].end() : call(...args)));
     if (joins && hasCodeBelow(owner, take)) {
       throw new TypeError(`with join, a handler would skip your own version of the client's ${take}(): wrap that method after createInbox`);
     }
   }
   return present.map(({ owner }) => owner);
+}
+
+/** Here the stack still shows the caller, and a write need not wait for a connection to be refused. @type {Parameters<typeof wrap>[2]} */
+function watchPoolQuery(send, args, pool) {
+  if (runOn(pool)?.lend || typeof args.at(-1) === 'function') return send(...args);
+  return guarded(
+    pool,
+    () => sqlIn(args),
+    () => send(...args),
+  );
 }
 
 /** @type {(connect: (callback: (error: unknown, client: unknown) => void) => void) => Promise<unknown>} */
@@ -82,10 +93,11 @@ function watchQuery(owner, client, send, args) {
   const { isOurs, origin } = holders.get(client) ?? {};
   const run = isOurs ? undefined : runOn(owner);
   if (!run) return send(...args);
-  const allowed = run.lend && !run.hasEnded ? Promise.reject(run.fail(KEPT)) : run.check(sqlIn(args), { origin });
+  if (run.lend && !run.hasEnded) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
+  const write = writeIn(sqlIn(args));
+  if (write) return withCallback(args, client, (rest) => run.guard(write, () => send(...rest), { origin }));
   // A callback would otherwise lose the handler's context.
-  if (!allowed) return send(...args.map((it) => (typeof it === 'function' ? AsyncResource.bind(it) : it)));
-  return withCallback(args, client, (rest) => allowed.then(() => send(...rest)));
+  return send(...args.map((it) => (typeof it === 'function' ? AsyncResource.bind(it) : it)));
 }
 
 module.exports = { ofPool, watchCheckouts };

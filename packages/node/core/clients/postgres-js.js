@@ -5,7 +5,7 @@
 const { hasEnded, isCancelledWait, isOurs, lacksStandby } = require('./driver');
 const { both, watching } = require('./nested');
 const { Queries } = require('./queries');
-const { runOn } = require('./run');
+const { guarded } = require('./run');
 const { wrap: wrapMethod } = require('./wrap');
 
 /** @import { Client, Connection, Driver } from './driver.js' */
@@ -40,8 +40,8 @@ const ours = new WeakSet();
 
 /** @type {Parameters<typeof wrapMethod>[2]} */
 function watchQuery(send, _, query) {
-  const allowed = !ours.has(query) && runOn(query.handler?.options)?.check(sqlOf(query), { fix: 'use tx' });
-  return allowed ? allowed.then(send, (error) => query.reject(error)) : send();
+  if (ours.has(query)) return send();
+  guarded(query.handler?.options, () => sqlOf(query), send, 'use tx')?.catch((/** @type {unknown} */ error) => query.reject(error));
 }
 
 /** @param {any} query */

@@ -122,8 +122,11 @@ class Queries {
     if (verb !== 'savepoint') return this.checkRollback(statement);
     // Those that are made by hand cannot take turns, and we cannot tell their queries apart.
     if (this.#beginning) this.#beginning.isShared = true;
-    this.#savepoints.set(name, (this.#beginning = { scope: around[around.length - 1], isShared: Boolean(this.#beginning) }));
-    const end = () => (this.#beginning = undefined);
+    const savepoint = { scope: around[around.length - 1], isShared: Boolean(this.#beginning) };
+    this.#savepoints.set(name, (this.#beginning = savepoint));
+    const end = () => {
+      if (this.#beginning === savepoint) this.#beginning = undefined;
+    };
     answer.then(end, end);
   }
 }

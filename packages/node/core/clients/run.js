@@ -63,10 +63,9 @@ class Run {
 
   /**
    * Fails the message. Returns another error for the handler, because an ORM may add a query's values to it.
-   * @type {(why: string, origin?: Error) => Error}
+   * @type {(why: string, place?: string) => Error}
    */
-  fail(why, origin) {
-    const place = caller(origin);
+  fail(why, place = caller()) {
     this.failure ??= new Violation(place ? `${why} (at ${place})` : why);
     return new Error(why);
   }
@@ -85,24 +84,28 @@ class Run {
   }
 
   /**
-   * Judges a query outside of `tx`. If this returns a promise, the query may be sent only once that has resolved.
-   * @type {(sql: string, more?: { origin?: Error, fix?: string }) => Promise<void> | undefined}
+   * Sends a write that is outside of `tx`, if the rules allow it. With only a warning it is sent at once, so it keeps its order.
+   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string }) => Promise<unknown>}
    */
-  check(sql, { origin, fix = USE_TX } = {}) {
-    const write = writeIn(sql);
-    if (!write) return undefined;
+  async guard(write, send, { origin, fix = USE_TX } = {}) {
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
-    if (!this.rules.isStrict && !this.rules.joins) return void this.warn(text, caller(origin));
-    return this.hasEnded ? this.#checkLate(write, origin) : Promise.reject(this.fail(text, origin));
+    const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
+    const answer = isAllowed && send();
+    // The stack of a lazy query shows its caller only once that awaits it.
+    const place = caller(origin) ?? (await Promise.resolve().then(() => caller()));
+    if (isAllowed) this.warn(text, place);
+    else if (isLate) return this.#checkLate(write, place).then(send);
+    else throw this.fail(text, place);
+    return answer;
   }
 
-  /** After the COMMIT, a write cannot happen twice, and refusing it would lose it. @type {(write: string, origin?: Error) => Promise<void>} */
-  async #checkLate(write, origin) {
+  /** After the COMMIT, a write cannot happen twice, and refusing it would lose it. @type {(write: string, place?: string) => Promise<void>} */
+  async #checkLate(write, place) {
     // A queue in the process may do the work of a later message in this one's context.
     const isSafe = (await this.committed) && (!this.rules.joins || lastJoined?.hasEnded || (await lastJoined?.committed));
     const fate = isSafe ? 'so a crash can lose it' : 'and it was refused, because a message has failed';
     const text = `the handler writes outside of tx (${write}) after its end, ${fate}: await that work, or put it into inbox.outside()`;
-    this.warn(text, caller(origin));
+    this.warn(text, place);
     if (!isSafe) throw new Error(text);
   }
 }
@@ -111,6 +114,16 @@ class Run {
 function runOn(part) {
   const run = context.getStore();
   return run?.rules.watched.includes(part) ? run : undefined;
+}
+
+/**
+ * Sends a query that has reached `part`, and is not one of `tx`.
+ * @type {(part: unknown, sqlOf: () => string, send: () => any, fix?: string) => any}
+ */
+function guarded(part, sqlOf, send, fix) {
+  const run = runOn(part);
+  const write = run && writeIn(sqlOf());
+  return write ? run.guard(write, () => unwatched(send), { fix }) : send();
 }
 
 /** @type {<T>(work: () => T) => T} */
@@ -126,4 +139,4 @@ function apart(work) {
   return unwatched(work).finally(() => run?.waits.delete(wait));
 }
 
-module.exports = { Run, apart, context, runOn, unwatched };
+module.exports = { Run, apart, context, guarded, runOn, unwatched };

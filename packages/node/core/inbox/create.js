@@ -94,7 +94,7 @@ function createInbox(consumer, db, options = {}) {
       });
     },
 
-    publish: (tx, destination, body, publishOptions = {}) => publications.store(tx, destination, body, publishOptions),
+    publish: publications.store.bind(publications),
 
     send: () => unwatched(send),
 

@@ -51,8 +51,8 @@ class Publications {
     return own.published;
   }
 
-  /** @type {(tx: any, destination: string, body: unknown, options: import('../../index.js').PublishOptions) => Promise<string>} */
-  store(tx, destination, body, options) {
+  /** @type {(tx: any, destination: string, body: unknown, options?: import('../../index.js').PublishOptions) => Promise<string>} */
+  store(tx, destination, body, options = {}) {
     const own = this.#handlers.get(tx) ?? this.#handlers.get(context.getStore());
     const store = async () => {
       const isJoined = own?.run.rules.joins && !own.run.hasEnded;

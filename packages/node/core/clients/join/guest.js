@@ -4,6 +4,7 @@
 // of one: programs rely on it that such a statement can fail without harm.
 
 const { hasState } = require('../../ground/errors');
+const { caller } = require('../../ground/place');
 const { first } = require('../../ground/sql');
 const { resultOf } = require('../fence');
 const { isStronger, levelOf } = require('../isolation');
@@ -155,7 +156,7 @@ class Guest {
 
   /** @param {string} why */
   #fail(why) {
-    return this.shared.run.fail(why, this.shared.guests.get(this));
+    return this.shared.run.fail(why, caller(this.shared.guests.get(this)));
   }
 }
 

@@ -2,7 +2,7 @@
 
 // The option `join`: all that a handler does through its client runs on the message's connection.
 
-const { here } = require('../../ground/place');
+const { caller, here } = require('../../ground/place');
 const { withCallback } = require('../fence');
 const { Guest } = require('./guest');
 const { Shared } = require('./shared');
@@ -34,7 +34,7 @@ async function joined(run, fence, work) {
     });
   };
   await work().finally(() => (fence.route = undefined));
-  if (shared.holder || shared.guests.size) run.fail(UNFINISHED, [...shared.guests.values()][0]);
+  if (shared.holder || shared.guests.size) run.fail(UNFINISHED, caller([...shared.guests.values()][0]));
 }
 
 /** @type {Promise<unknown>} */

@@ -4,6 +4,7 @@
 // share their locks, so a guest with an open transaction keeps the turn, and the others wait.
 
 const { hasState, reason } = require('../../ground/errors');
+const { caller } = require('../../ground/place');
 const { hasEnded } = require('../driver');
 
 /** @import { Fence } from '../fence.js' */
@@ -56,7 +57,7 @@ class Shared {
       if (this.#waiting.push({ guest, wake: () => resolve(undefined) }) === 1) this.#restartTimer();
     });
     this.run.waits.delete(wait);
-    if (this.holder !== guest && !this.isOver) throw this.run.fail(wait.cause, this.guests.get(guest));
+    if (this.holder !== guest && !this.isOver) throw this.run.fail(wait.cause, caller(this.guests.get(guest)));
   }
 
   /** @param {unknown} guest */

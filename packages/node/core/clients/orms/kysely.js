@@ -4,7 +4,7 @@
 
 const { hasEnded } = require('../driver');
 const { Queries } = require('../queries');
-const { runOn, unwatched } = require('../run');
+const { guarded, unwatched } = require('../run');
 const { wrap } = require('../wrap');
 
 /** @import { Client, Handle } from '../driver.js' */
@@ -36,8 +36,12 @@ function kysely(db) {
     // Each transaction, and each `withSchema`, has an executor of its own. They share their class and their adapter.
     watch() {
       wrap(Object.getPrototypeOf(db.getExecutor()), 'executeQuery', (send, args, { adapter }) => {
-        const allowed = runOn(adapter)?.check(args[0].sql, { fix: FIX });
-        return allowed ? allowed.then(() => send(...args)) : send(...args);
+        return guarded(
+          adapter,
+          () => args[0].sql,
+          () => send(...args),
+          FIX,
+        );
       });
       return [db.getExecutor().adapter];
     },

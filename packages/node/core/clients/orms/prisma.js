@@ -4,13 +4,15 @@
 
 const { nextTurn } = require('../../ground/deadline');
 const { Queries } = require('../queries');
-const { runOn } = require('../run');
+const { guarded } = require('../run');
 const { wrap } = require('../wrap');
 
 /** @import { Client } from '../driver.js' */
 
 /** The open transactions of all inboxes, by their id. @type {Map<unknown, InstanceType<typeof Queries>>} */
 const ours = new Map();
+/** @type {WeakMap<object, InstanceType<typeof Queries>>} */
+const ended = new WeakMap();
 
 const FIX = 'use tx, also in each Prisma extension, or give createInbox the Pool and the option join';
 
@@ -34,18 +36,29 @@ function prisma(db) {
 /** @type {(tx: any, work: import('../driver.js').Handle) => Promise<void>} */
 async function withQueries(tx, work) {
   const queries = new Queries();
-  const id = await tx._createPrismaPromise?.(async (/** @type {any} */ transaction) => transaction?.id);
-  if (id) ours.set(id, queries);
-  await work(tx, queries).finally(() => ours.delete(id));
+  const transaction = await tx._createPrismaPromise?.(async (/** @type {unknown} */ it) => it);
+  if (!transaction?.id) return work(tx);
+  ours.set(transaction.id, queries);
+  await work(tx, queries).finally(() => {
+    ours.delete(transaction.id);
+    ended.set(transaction, queries);
+  });
 }
 
 /** @type {Parameters<typeof wrap>[2]} */
-async function watchRequest(send, [request], owner) {
+function watchRequest(send, [request], owner) {
   const queries = ours.get(request.transaction?.id);
   if (queries) return queries.note(sqlOf(request), send(request));
-  const allowed = runOn(owner)?.check(sqlOf(request), { fix: FIX });
-  if (allowed) await allowed;
-  return send(request);
+  const late = ended.get(request.transaction);
+  late?.onLate();
+  return late
+    ? send(request)
+    : guarded(
+        owner,
+        () => sqlOf(request),
+        () => send(request),
+        FIX,
+      );
 }
 
 /** A statement that stands for the operation. @type {(request: any) => string} */

@@ -1,0 +1,188 @@
+'use strict';
+
+// The option join. services/ compares random programs with their runs alone.
+
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { deliver, deliverWithFailure } = require('lambda-inbox/testing');
+const { outcomes, shop } = require('./forms');
+const { inboxOn, insert, orders } = require('./opened');
+const { JOINING, gate, ignore, refuse, service } = require('./services');
+
+const QUEUE = 'https://sqs.eu-west-1.amazonaws.com/123456789012/next';
+const joined = (db, options) => inboxOn(db, { join: true, ...options });
+
+async function assertOnce(handler, rows) {
+  const results = await deliverWithFailure(handler, orders('a'));
+  assert.deepEqual(outcomes(results), ['failed, retried', 'processed'], results[1].reason);
+  assert.deepEqual(await shop.booked(), rows);
+}
+
+for (const name of JOINING) {
+  test(`${name}: a service stores what it would store alone, once, on a pool of one`, async (t) => {
+    const { joinable, run, transaction } = await service(t, name, 1);
+    const handler = joined(joinable).handler(async () => {
+      await run(insert('lone'));
+      await run('INSERT INTO booking VALUES (1 / 0)').catch(() => run(insert('caught')));
+      await Promise.allSettled([
+        transaction((own) => run(insert('undone'), own).then(refuse)),
+        run(insert('beside')),
+        transaction(async (own) => {
+          await run("SET LOCAL shop.tenant = '7'", own);
+          await run(insert('own'), own);
+          await run('SELECT 1 FROM pg_database');
+        }),
+      ]);
+      await run("INSERT INTO booking SELECT 'tenant' || current_setting('shop.tenant')");
+      run(insert('unawaited 1')).then(() => run(insert('unawaited 2')));
+    });
+    await assertOnce(handler, ['beside', 'caught', 'lone', 'own', 'tenant', 'unawaited 1', 'unawaited 2']);
+    assert.doesNotMatch(shop.logged, /outside|nothing/);
+  });
+
+  test(`${name}: publications join, and inbox.outside does not`, async (t) => {
+    const { db, joinable, run, transaction } = await service(t, name);
+    const inbox = joined(joinable);
+    const handler = inbox.handler(async () => {
+      await inbox.publish(db, QUEUE, 'sent');
+      await transaction((own) => inbox.publish(own, QUEUE, 'sent too'));
+      await transaction((own) => inbox.publish(own, QUEUE, 'undone').then(refuse)).catch(ignore);
+      await inbox.outside(() => run(insert('note')));
+    });
+    await assertOnce(handler, ['note', 'note']);
+    assert.equal((await shop.pool.query('DELETE FROM lambda_inbox.outbox')).rowCount, 2);
+    await assert.rejects(inbox.publish(joinable, QUEUE, 'alone'), /takes the transaction first/);
+  });
+}
+
+const REFUSED = {
+  'a read of what its open transaction has written': [
+    ({ run, transaction }) => transaction((own) => run(insert('b'), own).then(() => run('SELECT * FROM booking'))),
+    /a query \(SELECT\) waits for a transaction.*\(at .*tests/,
+  ],
+  'a stronger level': [({ run }) => run('BEGIN ISOLATION LEVEL SERIALIZABLE; COMMIT'), /isolationLevel: 'serializable'/],
+  'BEGIN on the pool': [({ run }) => run('BEGIN'), /in an open transaction/],
+  'a connection that it keeps': [({ db }) => db.connect(), /still has a connection.*join\.test\.js/],
+  'a statement that no transaction allows': [({ run }) => run('VACUUM booking'), /cannot run in the message's transaction/],
+  'a write before BEGIN in one query': [({ run }) => run(`${insert('b')}; BEGIN; ROLLBACK`), /two queries/],
+  'a rollback on tx around a write through db': [({ run, nest }, tx) => nest(tx, () => run(insert('b')).then(refuse)), /undone other work/],
+  'a connection from before its start': [({ early }) => early.query(insert('b')), /before it began/],
+};
+
+for (const [what, [work, cause]] of Object.entries(REFUSED)) {
+  test(`the message fails, even if it catches the error, for ${what}`, async (t) => {
+    const client = await service(t, 'pg');
+    const handler = joined(client.db).handler((_, tx) => client.run(insert('a')).then(() => work(client, tx).catch(ignore)));
+    client.early = await client.db.connect();
+    const [{ reason }] = await deliver(handler, orders('a')).finally(client.early.release);
+    assert.match(reason, /^BoundaryViolation/);
+    assert.match(reason, cause);
+    assert.deepEqual(await shop.booked(), []);
+  });
+}
+
+test('modes, a COMMIT after an error, callbacks and BEGIN on tx work as they do alone', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const handler = joined(db, { isolationLevel: 'serializable' }).handler(async (_, tx) => {
+    await run(`BEGIN ISOLATION LEVEL REPEATABLE READ; ${insert('one; query')}; COMMIT`);
+    await transaction(async (own) => {
+      await own.query(insert('aborted'));
+      await own.query('SET TRANSACTION READ ONLY');
+      await assert.rejects(own.query(insert('read only')), { code: '25006' });
+    });
+    await run('BEGIN READ ONLY; COMMIT');
+    await new Promise((resolve) => db.query('SELECT 1', () => db.query(insert('callback'), resolve)));
+    for (const sql of ['BEGIN', insert('tx'), 'COMMIT']) await tx.query(sql);
+  });
+  await assertOnce(handler, ['callback', 'one; query', 'tx']);
+});
+
+test('a function that writes waits for a transaction that rolls back', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  await run(`CREATE FUNCTION settle() RETURNS void LANGUAGE sql AS $$ ${insert('settled')} $$`);
+  const handler = joined(db).handler(async () => {
+    let settled;
+    await transaction(async (own) => {
+      settled = run('SELECT settle()');
+      for (let i = 0; i < 3; i += 1) await own.query('SELECT 1');
+      await refuse();
+    }).catch(() => settled);
+  });
+  await assertOnce(handler, ['settled']);
+});
+
+test("each connection keeps the setting of the pool's listener", async (t) => {
+  const { db, run } = await service(t, 'pg');
+  const tenants = new (require('node:async_hooks').AsyncLocalStorage)();
+  db.on('acquire', (client) => tenants.getStore() && client.query(`SET shop.tenant = '${tenants.getStore()}'`));
+  const book = (tenant) => tenants.run(tenant, run, "INSERT INTO booking SELECT current_setting('shop.tenant')");
+  await assertOnce(
+    joined(db).handler(() => Promise.all(['x', 'y'].map(book))),
+    ['x', 'y'],
+  );
+});
+
+test('late work runs only for the delivery that has committed', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  const [later, late] = [gate(), []];
+  await assertOnce(
+    joined(db).handler(() => void late.push(later.then(() => run(insert('late'))))),
+    [],
+  );
+  later.open();
+  assert.deepEqual(
+    (await Promise.allSettled(late)).map(({ status }) => status),
+    ['rejected', 'fulfilled'],
+  );
+  assert.deepEqual(await shop.booked(), ['late']);
+  assert.match(shop.logged, /\(INSERT booking\) after its end/);
+});
+
+test('overlapping invocations of two inboxes wait for each other, and other callers do not join', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  const [steps, begun] = [[], gate()];
+  const request = begun.then(() => run(insert('request')));
+  const handle = async ({ body: { id } }) => {
+    steps.push(id);
+    begun.open();
+    await request.then(() => run(`SELECT pg_sleep(0.05); ${insert(id)}`));
+    steps.push(id);
+    if (id === 'a') await refuse();
+  };
+  await Promise.all(['a', 'b'].map((id) => deliver(joined(db).handler(handle), orders(id))));
+  assert.deepEqual([steps.join(''), await shop.booked()], ['aabb', ['b', 'request']]);
+});
+
+test('a bulk handler joins', async (t) => {
+  const { db, run } = await service(t, 'knex');
+  const handler = joined(db).bulkHandler(async (messages) => {
+    for (const { body } of messages) await (body.id === 'bad' ? refuse() : run(insert(body.id)));
+  });
+  await deliver(handler, orders('a', 'b', 'bad', 'c'));
+  assert.deepEqual(await shop.booked(), ['a', 'b', 'c']);
+});
+
+test('a handler that uses only tx pays no round trip', async (t) => {
+  const { mock } = t.mock.method(require('pg').Client.prototype, 'query');
+  const counts = [];
+  for (const options of [{}, {}, { join: true, strict: true }]) {
+    const handler = inboxOn(shop.pool, options).handler(({ body }, tx) => tx.query(insert(body.id)));
+    mock.resetCalls();
+    await deliver(handler, orders('a', 'b'));
+    counts.push(mock.callCount());
+  }
+  assert.ok(counts[1] > 4);
+  assert.equal(counts[2], counts[1]);
+});
+
+test('what cannot join is refused at the start', async (t) => {
+  for (const name of ['prisma', 'kysely', 'postgres', 'drizzle on postgres', 'own']) {
+    const { db } = await service(t, name);
+    assert.throws(() => joined(db), /join needs node-postgres/);
+  }
+  const { db } = await service(t, 'pg');
+  assert.throws(() => joined(db, { concurrency: 2 }), /one message runs at a time/);
+  assert.throws(() => joined(db, { strict: 'false' }), /strict must be true or false/);
+  db.connect = db.connect.bind(db);
+  assert.throws(() => joined(db), /wrap that method after createInbox/);
+});

@@ -1,0 +1,105 @@
+'use strict';
+
+// What a handler may do on purpose: it gets a warning, and fails with the option strict.
+
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { deliver, deliverWithFailure } = require('lambda-inbox/testing');
+const { outcomes, shop } = require('./forms');
+const { inboxOn, insert, orders } = require('./opened');
+const { WATCHED, gate, ignore, refuse, service } = require('./services');
+
+for (const name of WATCHED) {
+  test(`${name}: a write through db works, and is named once`, async (t) => {
+    const { db, run } = await service(t, name);
+    const handler = inboxOn(db).handler(async () => void (await run(insert('secret'))));
+    assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
+    assert.deepEqual(await shop.booked(), ['secret', 'secret']);
+    assert.equal(shop.logged.match(/writes outside of tx \(INSERT booking\)/g).length, 1);
+    // postgres.js sends each query from a task of its own, whose stack has no caller.
+    if (!name.endsWith('postgres')) assert.match(shop.logged, /place: '.*tests.node.[\w.-]+:\d+'/);
+    assert.doesNotMatch(shop.logged, /secret/);
+  });
+
+  test(`${name}: with strict it is not sent, and reads and inbox.outside are allowed`, async (t) => {
+    const { db, run, transaction } = await service(t, name);
+    const inbox = inboxOn(db, { strict: true });
+    const [later, late] = [gate(), []];
+    const acts = {
+      lone: () => run(insert('stray')).catch(ignore),
+      own: () => transaction((own) => run(insert('stray'), own)).catch(ignore),
+      late: () => refuse(late.push(later.then(() => run(insert('stray'))))),
+      reads: () => transaction((own) => run("SELECT 'DELETE FROM booking'", own)),
+      notes: () => inbox.outside(() => run(insert('note'))),
+    };
+    const handler = inbox.handler(({ body }, tx) => run(insert(body.id), tx).then(acts[body.id]));
+    const results = await deliver(handler, orders(...Object.keys(acts)));
+    for (const { reason } of results.slice(0, 2)) assert.match(reason, /^BoundaryViolation: the handler writes outside of tx/);
+    later.open();
+    await assert.rejects(late[0]);
+    assert.deepEqual(await shop.booked(), ['note', 'notes', 'reads']);
+  });
+}
+
+test('a Prisma extension that leaves the transaction is named', async (t) => {
+  const { db, run } = await service(t, 'prisma');
+  await run('CREATE TABLE account (id int PRIMARY KEY, balance int)');
+  const create = async ({ args, query }) => (await db.$transaction([db.$executeRaw`SELECT 1`, query(args)]))[1];
+  const inbox = inboxOn(db.$extends({ query: { account: { create } } }), { strict: true });
+  const [{ reason }] = await deliver(
+    inbox.handler((_, tx) => tx.account.create({ data: { id: 1, balance: 1 } })),
+    orders('a'),
+  );
+  assert.match(reason, /INSERT Account.*Prisma extension/);
+  assert.equal(await db.account.count(), 0);
+});
+
+test('a handler that waits for a pool of one is told so, and with strict its write never runs', async (t) => {
+  const { db, run } = await service(t, 'knex', 1);
+  let write;
+  const handler = inboxOn(db, { strict: true }).handler(() => (write = run(insert('a'))));
+  const [{ reason }] = await deliver(handler, orders('a'), { timeoutMs: 2000 });
+  assert.match(reason, /waited for a second connection/);
+  await assert.rejects(write, /refused/);
+  assert.deepEqual(await shop.booked(), []);
+});
+
+const ENDINGS = {
+  'statusCode 502': [() => ({ statusCode: 502 }), /statusCode 502/],
+  'Promise.allSettled': [() => Promise.allSettled([1, refuse()]), /sold out/],
+  'asks for serializable': [(tx) => tx.transaction(async () => {}, { isolationLevel: 'serializable' }), /isolationLevel/],
+};
+
+for (const [words, [end, cause]] of Object.entries(ENDINGS)) {
+  test(`${words}: a warning and a metric, or with strict a failure`, async (t) => {
+    const { db, run } = await service(t, 'knex');
+    const handle = (_, tx) => run(insert('a'), tx).then(() => end(tx));
+    assert.match((await deliver(inboxOn(db, { strict: true }).bulkHandler(handle), orders('a')))[0].reason, cause);
+    assert.deepEqual(await shop.booked(), []);
+    shop.logged = '';
+    const { mock } = t.mock.method(process.stdout, 'write');
+    process.env.AWS_LAMBDA_FUNCTION_NAME = 'shop';
+    await deliver(inboxOn(db).handler(handle), orders('a', 'b')).finally(() => delete process.env.AWS_LAMBDA_FUNCTION_NAME);
+    assert.deepEqual(await shop.booked(), ['a', 'a']);
+    assert.equal(shop.logged.split(words).length, 2);
+    assert.equal(mock.calls.filter((call) => call.arguments[0].includes('"lambda_inbox.inbox.handler_warnings":1')).length, 2);
+  });
+}
+
+test('a retry that writes nothing is named, unless the handler seldom writes', async () => {
+  const seen = new Set();
+  const once = async ({ body: { id } }, tx) => seen.has(id) || (seen.add(id) && tx.query(insert(id)));
+  const idle = inboxOn(shop.pool).handler(ignore);
+  await deliver(idle, orders('a'));
+  await deliverWithFailure(idle, orders('b'));
+  assert.doesNotMatch(shop.logged, /makeIdempotent/);
+  const handler = inboxOn(shop.pool).handler(once);
+  await deliver(handler, orders(...'abcdefghijkl'));
+  await deliverWithFailure(handler, orders('lost'));
+  assert.equal(shop.logged.match(/makeIdempotent/g).length, 1);
+  const bulk = inboxOn(shop.pool).bulkHandler(async (messages, tx) => {
+    for (const message of messages) await (message.body.id === 'bad' ? refuse() : once(message, tx));
+  });
+  await deliver(bulk, orders('x', 'y', 'bad'));
+  assert.equal(shop.logged.match(/makeIdempotent/g).length, 3);
+});
