@@ -160,3 +160,18 @@ test('a mail is sent once on Redis', async () => {
   redis.disconnect();
   expect(sent).toEqual(['hello']);
 });
+
+test('a service joins, and its note does not', async ({ onTestFinished }) => {
+  const { db, orders } = await import('./service.js');
+  onTestFinished(() => db.$client.end());
+  const Order = z.object({ account: z.int(), amount: z.int() });
+  const inbox = createInbox('orders', db, { join: true, strict: true, schema: Order });
+  const handler = inbox.handler((message) => orders.place(message.body));
+  const noting = inbox.handler(async (message) => {
+    await inbox.outside(() => orders.noteAttempt(message.id));
+  });
+
+  for (const it of [handler, noting]) await deliverWithFailure(it, sqsEvent({ account: 7, amount: 10 }));
+  expect(await balance()).toBe(90);
+  expect(await database.query('SELECT id FROM attempt')).toHaveLength(2);
+});

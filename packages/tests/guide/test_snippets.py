@@ -181,3 +181,21 @@ def test_a_mail_is_sent_once_on_redis():
 
     deliver_twice(handler, sqs_event("hello"))
     assert sent == ["hello"]
+
+
+def test_a_service_joins_and_its_note_does_not(database):
+    orders = import_module("service")
+    engine = orders.engine
+    inbox = create_inbox("orders", engine, join=True, strict=True)
+
+    @inbox.handler
+    def handler(message):
+        orders.place(message.body)
+
+    @inbox.handler
+    def noting(message):
+        inbox.outside(lambda: orders.note_attempt(message.id))
+
+    for it in handler, noting:
+        deliver_with_failure(it, sqs_event({"account": 7, "amount": 10}))
+    assert (balance(database), len(database.query("SELECT id FROM attempt"))) == (90, 2)

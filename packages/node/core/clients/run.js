@@ -4,6 +4,7 @@
 
 const { count } = require('../batch/report');
 const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
+const { nextTurn } = require('../ground/deadline');
 const { Violation } = require('../ground/errors');
 const { caller } = require('../ground/place');
 const { writeIn } = require('./statement');
@@ -30,6 +31,9 @@ let lastJoined;
 
 const OUTSIDE = 'If it must survive a rollback, put it into inbox.outside()';
 const USE_TX = 'use tx, or give createInbox the option join';
+
+/** @type {(text: string, place?: string) => string} */
+const withPlace = (text, place) => (place ? `${text} (at ${place})` : text);
 
 class Run {
   /** Why its message must not commit, even if the handler catches the error. @type {unknown} */
@@ -66,7 +70,7 @@ class Run {
    * @type {(why: string, place?: string) => Error}
    */
   fail(why, place = caller()) {
-    this.failure ??= new Violation(place ? `${why} (at ${place})` : why);
+    this.failure ??= new Violation(withPlace(why, place));
     return new Error(why);
   }
 
@@ -90,12 +94,16 @@ class Run {
   async guard(write, send, { origin, fix = USE_TX } = {}) {
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
     const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
-    const answer = isAllowed && send();
+    const answer = Promise.resolve(isAllowed && send());
+    // The caller gets its error below.
+    answer.catch(() => {});
+    const violation = new Violation(text);
+    if (!isAllowed && !isLate) this.failure ??= violation;
     // The stack of a lazy query shows its caller only once that awaits it.
-    const place = caller(origin) ?? (await Promise.resolve().then(() => caller()));
-    if (isAllowed) this.warn(text, place);
-    else if (isLate) return this.#checkLate(write, place).then(send);
-    else throw this.fail(text, place);
+    const place = caller(origin) ?? (await nextTurn().then(() => caller()));
+    violation.message = withPlace(text, place);
+    if (!isAllowed) return isLate ? this.#checkLate(write, place).then(send) : Promise.reject(new Error(text));
+    this.warn(text, place);
     return answer;
   }
 
