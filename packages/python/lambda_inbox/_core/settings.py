@@ -50,6 +50,9 @@ class Settings:
         self.isolation_level = level_of(options.get("isolation_level"))
         if options.get("isolation_level") is not None and self.isolation_level not in ISOLATION_LEVELS[1:]:
             raise ValueError('isolation_level must be "read committed", "repeatable read" or "serializable"')
+        self.joins, self.is_strict = _flag("join", options), _flag("strict", options)
+        if self.joins and self.concurrency > 1:
+            raise TypeError("with the option join, one message runs at a time: remove the option concurrency")
         sends = _switch("SEND_OUTBOX")
         self.sends_outbox = sends is not False
         self.senders = {name: options[name] for name in ("sqs", "sns") if options.get(name) is not None}
@@ -122,6 +125,12 @@ def _pause_of(option: object, sqs: object) -> int | None:
     seconds = _variable("RETRY_PAUSE_MAX_S") or None if option is None else option
     name = f"retry_pause_max_seconds (or {PREFIX}RETRY_PAUSE_MAX_S)"
     return None if seconds is None or sqs is None else _whole(name, seconds, 0, PAUSE_MAX)
+
+
+def _flag(name: str, options: dict[str, Any]) -> bool:
+    if not isinstance(value := options.get(name, False), bool):
+        raise TypeError(f"{name} must be True or False")
+    return value
 
 
 def _variable(name: str) -> str:

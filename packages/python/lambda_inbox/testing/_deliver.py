@@ -11,6 +11,7 @@ from typing import Any
 from .. import Incomplete
 from ._database import check_database
 from ._events import Event, LambdaContext
+from ._second_commit import LateWrites
 
 Function = Callable[[Any, Any], Any]
 
@@ -49,7 +50,8 @@ def deliver_twice(function: Function, event: Event, *, timeout: float = 30) -> l
 def deliver_with_failure(function: Function, event: Event, *, timeout: float = 30) -> list[Result]:
     """Like `deliver_twice`, but the first delivery fails after your handler has run, and its transaction is rolled back.
 
-    So the handler runs twice, and whatever it does outside of its transaction happens twice.
+    So the handler runs twice, and whatever it does outside of its transaction happens twice. It raises if a handler of
+    exactly_once writes after it has committed its claim.
     """
     first = _invoke(function, _copy(event, 0), _Recorder(timeout, fails_before_commit=True))
     if any(result.outcome == "processed" for result in first):
@@ -57,11 +59,21 @@ def deliver_with_failure(function: Function, event: Event, *, timeout: float = 3
     # With exactly_once, the database refuses the handler's COMMIT.
     refusal = "the inbox commits after the handler returns"
     first = [replace(result, reason=PLANNED_FAILURE) if refusal in (result.reason or "") else result for result in first]
-    return first + _invoke(function, _copy(event, 1), _Recorder(timeout))
+    context, late = _Recorder(timeout), LateWrites()
+    context.around_handler = late.watching
+    second = _invoke(function, _copy(event, 1), context)
+    for result in second:
+        if result.outcome == "processed" and result.id in late.found:
+            raise RuntimeError(
+                f"the handler writes after it has committed its claim ({late.found[result.id]}). If it fails in between, the message "
+                "counts as done and THAT WRITE IS LOST: commit once, or use create_inbox with the option join"
+            )
+    return first + second
 
 
 class _Recorder(LambdaContext):
     is_a_test = True
+    around_handler: Any = None
     check_database = staticmethod(check_database)
 
     def __init__(self, timeout: float, fails_before_commit: bool = False) -> None:

@@ -7,6 +7,7 @@ import os
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any, NoReturn, Optional, Protocol
 
 from ..ground.errors import Outage, first_line
@@ -79,6 +80,7 @@ class Invocation:
         # The helper for tests sets it.
         self.is_a_test = getattr(context, "is_a_test", False) is True
         self.fails_before_commit = getattr(context, "fails_before_commit", False) is True
+        self.around_handler: Any = (self.is_a_test and getattr(context, "around_handler", None)) or nullcontext
 
     @property
     def left(self) -> float:

@@ -17,8 +17,10 @@ CLIENTS = (
 )
 
 
-def client_of(db: Any) -> Client:
-    if is_a(db, "sqlalchemy", "Engine", "AsyncEngine", "sessionmaker", "async_sessionmaker"):
+def client_of(db: Any, joins: bool = False) -> Client:
+    if is_a(db, "sqlalchemy", "Engine", "AsyncEngine", "sessionmaker", "async_sessionmaker") or (
+        joins and is_a(db, "sqlalchemy", "scoped_session")
+    ):
         from .sqlalchemy import SqlAlchemy
 
         return SqlAlchemy(db)
@@ -84,7 +86,7 @@ class Connecting(Client):
                 await _value(made.commit())
             return link_of(made, self._keep)
         self._pool = client_of(made)
-        self.size, self.tries = self._pool.size, self._pool.tries
+        self.size, self.tries, self.shared = self._pool.size, self._pool.tries, self._pool.shared
         return await self._pool.open()
 
     async def close_idle(self) -> None:

@@ -19,7 +19,7 @@ class AsyncpgPool(Client):
     is_async = True
 
     def __init__(self, pool: Any):
-        self._pool, self.size = pool, pool.get_max_size()
+        self._pool, self.shared, self.size = pool, pool, pool.get_max_size()
 
     def loop(self) -> Any:
         return self._pool._loop

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 from ..ground.driver import _below_session, _execute, _first, _value, is_a, unwrapped
@@ -96,6 +96,9 @@ class PlainLink(Link):
     orm: Callable[[PlainLink], Loan] | None = None
     # Whether the ORM has listeners that must run between BEGIN and the first query.
     lends_before_claim = False
+    # With `join`, this savepoint goes with the claim.
+    first_savepoint = ""
+    had_autocommit = False
 
     def __init__(self, connection: Any, give_back: GiveBack):
         self._given, self._connection, self._give_back = connection, unwrapped(connection), give_back
@@ -138,6 +141,8 @@ class PlainLink(Link):
             await self.script(sql or "SHOW transaction_isolation")
             await self.lend()
             sql = ""
+        if self.first_savepoint:
+            sql, claim = f"{sql}SELECT {claim}; SAVEPOINT {self.first_savepoint}; ", CLAIMED_ID
         is_new = await self.script(f"{sql}SELECT 1 WHERE {claim} IS NOT NULL")
         if before:
             self.loan = None
@@ -174,6 +179,13 @@ class Client:
     tries = 2
     # Whether we can make it give up a connection.
     can_replace = True
+    # Where the user's other code gets its connections: a pool, a synchronous engine, or an alias of Django.
+    shared: Any = None
+    joins = False
+
+    def apart(self) -> AbstractContextManager[None]:
+        """If the client ties a connection or session to the thread, the thread has another within this block."""
+        return nullcontext()
 
     def loop(self) -> Any:
         """The event loop to which the client is tied, if any."""

@@ -19,12 +19,15 @@ from .loan import Commit, Loan
 # The methods by which `atomic` reaches the driver.
 MUTED = ("_set_autocommit", "_commit", "_rollback")
 
+# They do nothing while a handler runs. close_old_connections() calls the second, which takes a connection in `atomic` for broken.
+KEPT_OPEN = ("_close", "close_if_unusable_or_obsolete")
+
 
 class Django(Client):
     is_async = False
 
     def __init__(self, db: Any):
-        self._alias = db._alias if is_a(db, "django", "ConnectionProxy") else db.alias
+        self._alias = self.shared = db._alias if is_a(db, "django", "ConnectionProxy") else db.alias
         if settings.configured:
             self._connection()
 
@@ -46,8 +49,18 @@ class Django(Client):
         if not is_connection(connection.connection) or not all(hasattr(connection, it) for it in (*MUTED, "run_and_clear_commit_hooks")):
             return DjangoLink(connection)
         link = link_of(connection.connection, lambda _, is_usable: None if is_usable else _close(connection))
-        link.orm = partial(HeldAtomicLoan, connection)
+        link.orm = partial(HeldAtomicLoan, connection, self.joins)
         return link
+
+    @contextmanager
+    def apart(self) -> Iterator[None]:
+        usual, own = connections[self._alias], connections.create_connection(self._alias)
+        try:
+            connections[self._alias] = own
+            yield
+        finally:
+            connections[self._alias] = usual
+            own.close()
 
     async def close_idle(self) -> None:
         if pool := getattr(self._connection(), "pool", None):
@@ -76,7 +89,7 @@ async def discard_unfinished() -> None:
 
 def _close(connection: Any) -> None:
     # A stop may have landed before they were put back.
-    for name in (*MUTED, "_close", "commit", "rollback"):
+    for name in (*MUTED, *KEPT_OPEN, "commit", "rollback"):
         vars(connection).pop(name, None)
     # With a pool, Django's close() only gives the connection back.
     if hasattr(connection.connection, "pgconn"):
@@ -103,7 +116,8 @@ class AtomicLoan(Loan):
             return execute(*query)
 
         # After close() the message fails, and we close the connection.
-        with replaced(self.tx, commit=self.refuse, rollback=self.refuse, _close=lambda: None), self.tx.execute_wrapper(check):
+        kept_open = dict.fromkeys(KEPT_OPEN, lambda: None)
+        with replaced(self.tx, commit=self.refuse, rollback=self.refuse, **kept_open), self.tx.execute_wrapper(check):
             yield
 
     async def flush(self) -> None:
@@ -125,13 +139,15 @@ class AtomicLoan(Loan):
 class HeldAtomicLoan(AtomicLoan):
     """On a connection that we hold. The outermost `atomic` does only Django's book-keeping."""
 
-    def __init__(self, connection: Any, link: PlainLink):
+    def __init__(self, connection: Any, joins: bool, link: PlainLink):
         super().__init__(link.is_idle)
-        self.tx, self._link = connection, link
+        self.tx, self._joins, self._link = connection, joins, link
 
     async def start(self, connection: Any) -> None:
         with self._muted():
             await super().start(self.tx)
+        # Django allows `durable=True` within a block that has this mark.
+        self._atomic._from_testcase = self._joins
 
     async def commit(self, send: Commit) -> None:
         hooks, self.tx.run_on_commit = self.tx.run_on_commit, []

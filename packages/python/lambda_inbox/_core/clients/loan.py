@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, ExitStack, nullcontext
-from typing import Any
+from typing import Any, NoReturn
 
 from ..ground.errors import BoundaryViolation
 
@@ -18,7 +18,7 @@ class Loan:
     # What the handler gets.
     tx: Any = None
     # Why we have refused a call of the handler. It may have caught that error.
-    violation: BoundaryViolation | None = None
+    violation: BaseException | None = None
     is_over = False
 
     def __init__(self, is_idle: Callable[[], bool]):
@@ -58,6 +58,19 @@ class Loan:
             raise BoundaryViolation.late()
         if self._is_idle():
             self.refuse()
+
+    def connect(self, key: Any = None) -> Any:
+        """With `join`: what the client's pool hands out during this loan."""
+        raise NotImplementedError
+
+    def has_commits(self) -> bool:
+        """With `join`: whether the handler has committed a transaction of its own."""
+        return False
+
+    def fail(self, violation: BoundaryViolation) -> NoReturn:
+        """The message fails even if the handler catches the error."""
+        self.violation = self.violation or violation
+        raise violation
 
     def refuse(self, *_: Any, **__: Any) -> Any:
         self.violation = BoundaryViolation.ended()

@@ -22,7 +22,7 @@ from .standby import on_psycopg
 class PsycopgPool(Client):
     def __init__(self, pool: Any):
         self._pool, self.is_async = pool, is_a(pool, "psycopg_pool", "AsyncConnectionPool")
-        self.size = pool.max_size
+        self.size, self.shared = pool.max_size, pool
         # The pool connects in the background, so one connection may be on its way while it is drained.
         self.tries = 3 if hasattr(pool, "drain") else TRIES_MAX
 
@@ -66,7 +66,7 @@ class PsycopgPool(Client):
 class PsycopgLink(PlainLink):
     def __init__(self, connection: Any, give_back: GiveBack):
         super().__init__(connection, give_back)
-        self._had_autocommit, self._is_async = connection.autocommit, is_a(connection, "psycopg", "AsyncConnection")
+        self.had_autocommit, self._is_async = connection.autocommit, is_a(connection, "psycopg", "AsyncConnection")
         self.level = connection.isolation_level and connection.isolation_level.name.replace("_", " ")
 
     def is_idle(self) -> bool:
@@ -109,7 +109,7 @@ class PsycopgLink(PlainLink):
         return lent
 
     def restore(self) -> None:
-        self._connection._autocommit = self._had_autocommit
+        self._connection._autocommit = self.had_autocommit
 
     async def discard(self) -> None:
         try:

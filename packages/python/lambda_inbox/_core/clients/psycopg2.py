@@ -23,7 +23,7 @@ class Psycopg2Pool(Client):
     is_async = False
 
     def __init__(self, pool: Any):
-        self._pool = pool
+        self._pool = self.shared = pool
 
     async def open(self) -> Link:
         key = object()
@@ -53,7 +53,7 @@ class Psycopg2Pool(Client):
 class Psycopg2Link(PlainLink):
     def __init__(self, connection: Any, give_back: GiveBack):
         super().__init__(connection, give_back)
-        self._had_autocommit, self.level = connection.autocommit, LEVELS.get(connection.isolation_level)
+        self.had_autocommit, self.level = connection.autocommit, LEVELS.get(connection.isolation_level)
         # Makes one step of a cursor's check and its query.
         self._lock = threading.RLock()
 
@@ -116,7 +116,7 @@ class Psycopg2Link(PlainLink):
         return lent
 
     def restore(self) -> None:
-        self._connection.autocommit = self._had_autocommit
+        self._connection.autocommit = self.had_autocommit
 
     async def discard(self) -> None:
         if self.is_busy():

@@ -17,6 +17,11 @@ from .loan import Commit, Lent, Loan
 # A listener for one of these must learn how its own transaction has ended, and must not run within the next.
 HOOKS = ("after_commit", "after_transaction_end", "after_rollback", "after_soft_rollback")
 
+SECOND_CONNECTION = (
+    "the session has taken a second connection, which cannot commit together with the message's key: let `binds` and `get_bind` choose "
+    "only the inbox's engine, and read from another engine in a session of its own"
+)
+
 
 class SessionLoan(Loan):
     def __init__(self, is_idle: Callable[[], bool], new_session: Any):
@@ -70,11 +75,7 @@ class SessionLoan(Loan):
     def _refuse_another(self, _session: Any, _transaction: Any, connection: Any) -> None:
         """The session would commit its connections one after the other, and the key could commit without the other's writes."""
         if connection is not self._connection:
-            self.violation = BoundaryViolation(
-                "the session has taken a second connection, which cannot commit together with the message's key: let `binds` and "
-                "`get_bind` choose only the inbox's engine, and read from another engine in a session of its own"
-            )
-            raise self.violation
+            self.fail(BoundaryViolation(SECOND_CONNECTION))
 
 
 class HeldSessionLoan(SessionLoan):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import cached_property, partial
 from importlib import import_module
 from typing import Any
@@ -33,14 +33,28 @@ class SqlAlchemy(Client):
     def __init__(self, db: Any):
         if VERSION < (1, 4):
             raise Unusable(f"the inbox needs SQLAlchemy 1.4 or later, and this is {__version__}")
+        self._registry = db.registry if is_a(db, "sqlalchemy", "scoped_session") else None
+        db = db.session_factory if self._registry else db
         is_maker = is_a(db, "sqlalchemy", "sessionmaker", "async_sessionmaker")
         self._engine = db.kw.get("bind") if is_maker else db
         if not is_a(self._engine, "sqlalchemy", "Engine", "AsyncEngine"):
-            raise Unusable("the sessionmaker must be bound to an engine: write sessionmaker(engine)")
+            raise Unusable("the sessionmaker must be bound to an engine: write sessionmaker(engine), or with Flask give us db.engine")
         if self._engine.dialect.name != "postgresql":
             raise Unusable(f"the inbox needs Postgres, and this engine is for {self._engine.dialect.name}")
         self.is_async = is_a(self._engine, "sqlalchemy", "AsyncEngine")
         self._maker = db if is_maker else None
+        self.shared = getattr(self._engine, "sync_engine", self._engine)
+        # execution_options() makes a copy of an engine, which has the pool and the listeners of the original.
+        while hasattr(self.shared, "_proxied"):
+            self.shared = self.shared._proxied
+
+    @contextmanager
+    def apart(self) -> Iterator[None]:
+        with ExitStack() as stack:
+            if registry := self._registry:
+                stack.callback(registry.set, registry())
+                registry.set(stack.enter_context(self._new_session()))
+            yield
 
     async def open(self) -> Link:
         session = self._sample

@@ -57,6 +57,11 @@ def real_error(error: BaseException) -> BaseException:
     return real_error(first) if isinstance(first, BaseException) and first is not error else error
 
 
+def follows_from(error: BaseException | None, cause: BaseException | None) -> bool:
+    """Whether the error was raised while the cause was handled."""
+    return error is not None and (error is cause or follows_from(error.__context__, cause))
+
+
 def sqlstate(error: BaseException | None) -> str:
     states = (getattr(it, "sqlstate", None) or getattr(it, "pgcode", None) or _fields(it).get("C") for it in _chain(error))
     return str(next(filter(None, states), ""))

@@ -50,6 +50,9 @@ class Begun:
     def running(self) -> list[Any]:
         return [task for task in self._tasks if not task.done()]
 
+    def has_task_with(self, value: Any) -> bool:
+        return any(_holds(_frames(task), [value]) for task in self.running())
+
     async def finish(self) -> None:
         """Waits for the tasks, and raises if the handler's work is incomplete. A task without the transaction may run on."""
         ended, until = {task for task in self._tasks if task.done()}, time.monotonic() + WAIT
@@ -104,7 +107,11 @@ def _frames(task: Any) -> Iterator[FrameType]:
 
 
 def _holds(frames: Iterable[FrameType], handles: list[Any]) -> bool:
-    found = {id(it): it for frame in frames for it in frame.f_locals.values()}
+    return reaches((it for frame in frames for it in frame.f_locals.values()), handles)
+
+
+def reaches(values: Iterable[Any], handles: list[Any]) -> bool:
+    found = {id(it): it for it in values}
     for _ in range(DEPTH):
         found |= {id(it): it for value in found.values() for it in _parts(value)}
     return any(id(it) in found for it in handles)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import inspect
+import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, overload
@@ -15,6 +17,8 @@ from ..clients.base import is_asynchronous
 from ..ground.driver import _finish
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.function import function_of, is_async_def
+from ..ground.place import place_of
+from ..ground.threads import within
 from ..key.key import system_attribute
 from ..outbox.outbox import Outbox
 from ..outcome.actions import STAYS_OPEN
@@ -35,7 +39,9 @@ if TYPE_CHECKING:
 
     from .types import InboxFunction, PublishOptions
 
-OFFER = Offer("create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns", "isolation_level"], decodes_bodies=True, publishes=True)
+OFFER = Offer(
+    "create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns", "isolation_level", "join", "strict"], decodes_bodies=True, publishes=True
+)
 
 # How long `send` may take, in seconds.
 SEND = 5.0
@@ -43,6 +49,10 @@ SEND = 5.0
 # The X-Ray header of the message whose handler runs.
 _trace: ContextVar[str | None] = ContextVar("trace", default=None)
 
+# Joined code may share a global session, so its invocations wait for each other.
+_joined = threading.RLock()
+
+T = TypeVar("T")
 Body = TypeVar("Body")
 Tx = TypeVar("Tx")
 # Only a client without types, such as asyncpg, fits the overloads with None.
@@ -55,7 +65,10 @@ class Inbox(Generic[Body, Tx, IsAsync]):
     def __init__(self, consumer: str, db: Any, *, schema: Any = None, json: bool = True, **options: Any):
         check_schema(schema)
         check_variables()
-        self._settings, self._client = Settings(OFFER, consumer, options), client_of(db)
+        self._settings = Settings(OFFER, consumer, options)
+        self._db, self._client = db, client_of(db, self._settings.joins)
+        self._client.joins = self._settings.joins
+        self._check_join()
         self._schema, self._is_json, self._streak = schema, json, Streak()
         self._outbox = Outbox(**self._settings.senders, log=self._settings.log)
         if self._client.is_async is False:
@@ -65,20 +78,25 @@ class Inbox(Generic[Body, Tx, IsAsync]):
     def handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[InboxMessage[Body], Tx], None]) -> InboxFunction: ...
     @overload
     def handler(self: Inbox[Body, Tx, Literal[True]], handler: Callable[[InboxMessage[Body], Tx], Awaitable[object]]) -> InboxFunction: ...
+    @overload
+    def handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[InboxMessage[Body]], object]) -> InboxFunction: ...
     def handler(self, handler: Any) -> Any:
         """Turns a handler of one message into a Lambda function for SQS, Kinesis, DynamoDB streams, Kafka or Amazon MQ.
 
         The handler gets the message and an open transaction. If it returns, its writes commit together with the message's key. If it
         raises, they are rolled back and the message is retried. It must not commit or roll back; savepoints are fine.
 
+        With the option `join` it may commit and roll back, and it may take only the message.
+
         It is an `async def` if the client is asynchronous. A test that shares the client's connections with it then writes
         `await handler.run_async(event, context)`, because connections belong to one event loop.
         """
+        call = self._with_tx(handler, is_bulk=False)
 
         def run(message: Message, tx: Any, invocation: Invocation) -> Any:
             body = decode(message, schema=self._schema, json=self._is_json)
             _trace.set(system_attribute(message.record, "AWSTraceHeader") or None)
-            return handler(message_for(message, body, invocation), tx)
+            return call(message_for(message, body, invocation), tx)
 
         return self._function(handler, run, is_bulk=False)
 
@@ -88,6 +106,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
     def bulk_handler(
         self: Inbox[Body, Tx, Literal[True]], handler: Callable[[list[InboxMessage[Body]], Tx], Awaitable[object]]
     ) -> InboxFunction: ...
+    @overload
+    def bulk_handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[list[InboxMessage[Body]]], object]) -> InboxFunction: ...
     def bulk_handler(self, handler: Any) -> Any:
         """Like `handler`, for a handler that takes a list of messages. Its writes commit together with all their keys.
 
@@ -96,17 +116,35 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         """
         from ..postgres.bulk.handler import run_set
 
-        return self._function(handler, partial(run_set, handler, partial(decode, schema=self._schema, json=self._is_json)), is_bulk=True)
+        call = self._with_tx(handler, is_bulk=True)
+        return self._function(handler, partial(run_set, call, partial(decode, schema=self._schema, json=self._is_json)), is_bulk=True)
+
+    def _with_tx(self, handler: Any, is_bulk: bool) -> Any:
+        if self._settings.joins and _takes(handler, 1) and not (_takes(handler, 2) and _takes(inspect.unwrap(handler), 2)):
+            return lambda given, _: handler(given)
+        _check(handler, is_bulk)
+        return handler
+
+    def _check_join(self) -> None:
+        if self._settings.joins:
+            from ..clients.join import check_can_join
+
+            check_can_join(self._client)
 
     def _function(self, handler: Any, run: Callable[[Message, Any, Invocation], Any], is_bulk: bool) -> Any:
-        is_async = _check(handler, is_bulk)
+        is_async = is_async_def(handler)
         if self._client.is_async not in (None, is_async):
             raise Unusable.by_mode(not is_async)
         self._settings.check_concurrency(is_async)
         self._client.is_async = is_async
-        form = _InboxCommits(Handling(run, self._lease, is_async), self._client.can_replace)
+        self._check_join()
+        form = _InboxCommits(Handling(run, self._client, place_of(handler)), self._client.can_replace)
 
         async def run_async(event: Any, context: Any = None) -> Any:
+            with _joined if self._settings.joins else nullcontext(), within(None):
+                return await answer(event, context)
+
+        async def answer(event: Any, context: Any) -> Any:
             # A worker that waited for a connection would use up its message's time.
             self._settings.concurrency = min(self._settings.concurrency, self._client.size or self._settings.concurrency)
             invocation = Invocation(self._settings, context, is_async, form)
@@ -118,6 +156,32 @@ class Inbox(Generic[Body, Tx, IsAsync]):
                     await self._send(invocation.ends)
 
         return function_of(handler, run_async, self._client.loop)
+
+    @overload
+    def outside(self) -> AbstractContextManager[None]: ...
+    @overload
+    def outside(self, work: Callable[[], T] | Callable[[Any], T]) -> T: ...
+    def outside(self, work: Any = None) -> Any:
+        """For a write that must survive a rollback, and so can happen twice. Runs `work`, and returns its result.
+
+        Within it, the client hands out connections of their own, which `work` must commit. If `work` takes an argument, it gets the
+        client. Await the result of an `async def`. Without `work`, write `with inbox.outside():`.
+        """
+        if work is None:
+            return self._apart()
+        with self._apart():
+            result = work() if _takes(work, 0) else work(self._db)
+
+        async def awaited() -> Any:
+            with self._apart():
+                return await result
+
+        return awaited() if inspect.isawaitable(result) else result
+
+    @contextmanager
+    def _apart(self) -> Iterator[None]:
+        with within(None), self._client.apart():
+            yield
 
     @overload
     def publish(self: Inbox[Body, Tx, None], tx: Tx, destination: str, body: object, **options: Unpack[PublishOptions]) -> Any: ...
@@ -160,7 +224,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
             return self._lease().transaction(work, min(SEND, ends - time.monotonic() - RESERVE / 10))
 
         if self._settings.sends_outbox:
-            await self._outbox.send(transaction, ends, is_async=bool(self._client.is_async))
+            with within(None):
+                await self._outbox.send(transaction, ends, is_async=bool(self._client.is_async))
 
     def _lease(self) -> Lease:
         return Lease(self._client, bool(self._client.is_async))
@@ -192,8 +257,15 @@ class _InboxCommits(Form):
         return await self._handling.new_lease().query(sql, min(ANSWER_MAX, (invocation.ends - time.monotonic()) / 2))
 
 
-def _check(handler: Any, is_bulk: bool) -> bool:
-    """Returns whether the handler is asynchronous."""
+def _takes(function: Any, count: int) -> bool:
+    try:
+        inspect.signature(function, follow_wrapped=False).bind(*range(count))
+    except TypeError:
+        return False
+    return True
+
+
+def _check(handler: Any, is_bulk: bool) -> None:
     first, gets, decorator = ("messages", "a list of messages", "bulk_handler") if is_bulk else ("message", "one message", "handler")
     try:
         signature = inspect.signature(handler, follow_wrapped=False)
@@ -205,4 +277,3 @@ def _check(handler: Any, is_bulk: bool) -> bool:
             f"a handler takes ({first}, tx), not (event, context): it gets {gets} and its transaction, and Lambda's context is "
             f"message.context. Put middleware for the whole event above @inbox.{decorator}"
         )
-    return is_async_def(handler)

@@ -89,6 +89,10 @@ class InboxOptions(Options, total=False):
     sns: Any
     # Of each message's transaction: "read committed", "repeatable read" or "serializable". The default is the client's.
     isolation_level: str | None
+    # All that the handler does through the client belongs to the message's transaction. Its own commits become savepoints.
+    join: bool
+    # A message fails where we would warn: of a write outside of `tx`, of changes that are never flushed, or of a returned failure.
+    strict: bool
     # If it is False, the body is not decoded.
     json: bool
 

@@ -186,9 +186,10 @@ class HandlerWorker:
     async def _call(self, message: Message, claim: Claim, deadline: Deadline) -> None:
         claim._note_task()
         try:
-            work = self._shared.handler(message.record, claim)
-            if self._invocation.is_async:
-                await work
+            with self._invocation.around_handler(message.record["messageId"]):
+                work = self._shared.handler(message.record, claim)
+                if self._invocation.is_async:
+                    await work
         except BaseException as error:
             if deadline.has_stopped:
                 clean_up_after(error)

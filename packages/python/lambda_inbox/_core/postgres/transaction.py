@@ -12,11 +12,13 @@ from typing import TYPE_CHECKING, Any
 
 from ..batch.invocation import RESERVE, Invocation, Next
 from ..batch.report import _text
-from ..clients.base import Link, PlainLink
+from ..clients.base import Client, Link, PlainLink
 from ..clients.loan import Loan
+from ..clients.watch import watch
+from ..clients.watch.run import Run
 from ..ground.deadline import Deadline
-from ..ground.driver import _value
-from ..ground.errors import BoundaryViolation, Unusable, first_line, is_disconnect, name_the_fix, real_error, sqlstate
+from ..ground.driver import _value, unwrapped
+from ..ground.errors import BoundaryViolation, Unusable, first_line, follows_from, is_disconnect, name_the_fix, real_error, sqlstate
 from ..key.key import is_plain
 from ..outcome.actions import Action, action_of
 from ..record.messages import Message
@@ -24,6 +26,7 @@ from ..record.state import Attempt
 from ..source.item import Permanent
 from .claim_sql import cancel_sql, claim_message_sql, prove_sql
 from .lease import Lease
+from .warnings import NOTHING_WRITTEN, Habit, Warnings, failure_in, note_run
 
 if TYPE_CHECKING:
     from ..ground.tasks import Begun
@@ -31,10 +34,6 @@ if TYPE_CHECKING:
 # How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it.
 NEXT_WAIT_MS = 5
 
-NOTHING_WRITTEN = (
-    "a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it "
-    "uses tx: a write through db can happen twice"
-)
 TASK_LEFT = (
     "a handler has left a task running, and its message commits without it. That is fine for a library's background task. If the task "
     "should write, await it"
@@ -43,6 +42,8 @@ PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that
 LEVEL_FIX = "; if the handler needs another isolation level, give create_inbox the option isolation_level"
 LISTENER_FIX = "; a listener has run a query before the level could be set, so set isolation_level on the engine instead"
 CURSOR_FIX = "; this function of psycopg2 does not take `tx`, so give it `tx.cursor()`"
+DURABLE_FIX = "; the handler runs within the inbox's `atomic`, so remove durable=True, or give create_inbox the option join"
+THREAD_LEFT = "the handler has left a thread running, and its message commits without it. If the thread should write, wait for it"
 HOOK_FAILED = "a hook after the commit has failed"
 IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
 CANNOT_DISCARD = (
@@ -54,11 +55,12 @@ CANNOT_DISCARD = (
 class Handling:
     """What one function of the user's keeps between its invocations."""
 
-    def __init__(self, run: Callable[[Message, Any, Invocation], Any], new_lease: Callable[[], Lease], is_async: bool):
-        self.run, self.new_lease, self.is_async = run, new_lease, is_async
-        # Whether we still want to know if it writes through `tx`.
-        self.looks_for_writes = True
-        self.has_warned_of_task = False
+    def __init__(self, run: Callable[[Message, Any, Invocation], Any], client: Client, place: str | None):
+        self.run, self.client, self.place, self.is_async = run, client, place, bool(client.is_async)
+        self.habit, self.has_warned_of_task = Habit(), False
+
+    def new_lease(self) -> Lease:
+        return Lease(self.client, self.is_async)
 
 
 class Transaction:
@@ -69,7 +71,9 @@ class Transaction:
         self._id: str | None = None
         self._following: Transaction | None = None
         self._begun: Begun | None = None
-        self._has_returned = self._has_hooks = self._needs_cancel = False
+        self._watched: Run | None = None
+        self._warnings = Warnings(invocation, message)
+        self._is_retry = self._has_returned = self._has_hooks = self._needs_cancel = False
         # What should follow its error.
         self.action: Action | None = None
 
@@ -86,6 +90,8 @@ class Transaction:
             self.attempt.was_stopped = True
             if self.attempt.error is None:
                 self._note(error)
+            if self._watched and self.attempt.stage == "claimed":
+                self.attempt.reason += self._watched.cause_of_stop()
             if self._following:
                 await self._following.lease.discard()
             if self.lease.link and not self.lease.link.can_discard:
@@ -107,12 +113,14 @@ class Transaction:
             link = await self._claim(deadline.until)
             if self._id and not deadline.has_stopped:
                 loan = link.loan or await link.lend()
-                await self._handle(link, loan, deadline)
-                # The handler may have caught the exception that stopped it.
-                if not deadline.has_stopped:
-                    self._has_returned = True
-                    deadline.extend(self._invocation.ends - RESERVE / 2)
-                    await self._commit(link, loan, self._id, next)
+                run = self._watch(link, loan)
+                with run.cleanup, run.running():
+                    await self._handle(link, run, deadline)
+                    # The handler may have caught the exception that stopped it.
+                    if not deadline.has_stopped:
+                        self._has_returned = True
+                        deadline.extend(self._invocation.ends - RESERVE / 2)
+                        await self._commit(link, run, self._id, next)
         except BaseException as error:
             # A person's Ctrl-C, or an exit.
             if deadline.has_stopped or type(error) in (KeyboardInterrupt, SystemExit):
@@ -138,14 +146,29 @@ class Transaction:
         # The server ends the transaction a little later than we do.
         return claim_message_sql(self._invocation.consumer, message, limit + RESERVE, wait_ms, caller_commits=False)
 
-    async def _handle(self, link: Link, loan: Loan, deadline: Deadline) -> None:
-        if not self.message.is_ignored:
-            with loan.guarded():
-                await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run(loan))
+    def _watch(self, link: Link, loan: Loan) -> Run:
+        settings, shared = self._invocation.settings, self._handling.client.shared
+        self._is_retry = note_run(self.message)
+        self._watched = Run(shared, unwrapped(link.driver()), loan, self._warnings.warn, settings.is_strict, settings.joins)
+        watch(self._watched, watches_tx=self._handling.is_async or not link.loan)
+        return self._watched
+
+    async def _handle(self, link: Link, run: Run, deadline: Deadline) -> None:
+        loan = run.loan
+        try:
+            if not self.message.is_ignored:
+                with loan.guarded():
+                    await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run_sync(run))
+        except Exception as error:
+            # The handler may have turned our refusal into an error of its own.
+            if not ((run.joins or run.is_strict) and follows_from(error, loan.violation)):
+                raise
         if deadline.has_stopped:
             return
         if loan.violation:
             raise loan.violation
+        for check in run.checks:
+            check()
         await loan.flush()
         if self._invocation.fails_before_commit:
             raise RuntimeError("the test has made it fail before the COMMIT")
@@ -158,6 +181,15 @@ class Transaction:
         # A handler that was written for whole batches reports its failure so.
         if isinstance(result, dict) and result.get("batchItemFailures"):
             raise BoundaryViolation("the handler has returned batchItemFailures; raise an error instead")
+        if failure := failure_in(result):
+            if self._invocation.settings.is_strict:
+                raise RuntimeError(failure)
+            self._warnings.warn(failure, self._handling.place)
+
+    async def _run_sync(self, run: Run) -> None:
+        await self._run(run.loan)
+        if not run.wait_for_threads(run.loan.handles(), waits_for_all=run.joins):
+            run.warn(THREAD_LEFT, self._handling.place)
 
     async def _run_async(self, link: Link, loan: Loan, deadline: Deadline) -> None:
         from ..ground.tasks import Begun
@@ -172,9 +204,11 @@ class Transaction:
             self._handling.has_warned_of_task = True
             self._invocation.log("warn", TASK_LEFT, {"message_id": self.message.record["messageId"]})
 
-    async def _commit(self, link: Link, loan: Loan, id: str, next: Next) -> None:
+    async def _commit(self, link: Link, run: Run, id: str, next: Next) -> None:
+        loan = run.loan
         if not isinstance(link, PlainLink):
             await self._prove(link, id)
+            run.may_write = True
             # That this returns proves nothing, so the table is asked afterwards.
             return await link.commit()
 
@@ -182,19 +216,25 @@ class Transaction:
             self._has_hooks = has_hooks
             if not loan.revoke():
                 loan.refuse()
+            if loan.violation:
+                raise loan.violation
             await self._prove(link, id)
             await self._send_commit(link, id, next)
+            run.may_write = True
 
         await loan.commit(send)
 
     async def _prove(self, link: Link, id: str) -> None:
         """On a connection that we hold, the proof needs a query of its own only while we look for writes."""
         message, handling = self.message, self._handling
-        looks = handling.looks_for_writes and not message.is_ignored
+        looks = handling.habit.looks_at(self._is_retry) and not message.is_ignored
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
-        if answer == "nothing" and handling.looks_for_writes:
+        warning = handling.habit.note(answer != "nothing", self._is_retry) if looks else None
+        if warning is NOTHING_WRITTEN:
             self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
-        handling.looks_for_writes &= answer == "proven"
+        # A write outside of `tx` has had its own warning, and explains this one.
+        elif warning and not (self._watched and self._watched.stray_write):
+            self._warnings.warn(warning, handling.place, repeats=True)
         self.attempt.stage = "committing"
 
     async def _send_commit(self, link: PlainLink, id: str, next: Next) -> None:
@@ -249,6 +289,8 @@ class Transaction:
             attempt.reason = LEVEL_FIX
         elif isinstance(error, TypeError) and "must be a connection" in first_line(error):
             attempt.reason = CURSOR_FIX
+        elif isinstance(error, RuntimeError) and "durable atomic block" in first_line(error):
+            attempt.reason = DURABLE_FIX
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
         attempt.error = error

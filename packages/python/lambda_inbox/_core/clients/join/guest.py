@@ -1,0 +1,251 @@
+"""One connection, as a joined program sees it. It does what the server would do with that connection's statements."""
+
+from __future__ import annotations
+
+import re
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, NoReturn
+
+from ...ground.driver import is_a
+from ...ground.errors import BoundaryViolation, sqlstate
+from ...ground.sql import ISOLATION_LEVELS
+from ...ground.statement import TABLE, savepoint_in, statements_of, tables_read_by, writes_in
+from ..base import PlainLink
+from ..loan import Loan
+from .joint import Joint, Stretch, Work
+
+# How long a thread waits for the end of another thread's transaction, in seconds. That one may wait for this one.
+PATIENCE = 1.0
+
+# The status of a failed transaction, in both drivers.
+IN_ERROR = 3
+
+CONTROL = r"(?i)(begin|start|commit|end|rollback|abort|savepoint|release|set\s+transaction)\b"
+UNSUPPORTED = r"(?i)^prepare\s+transaction|^set\s+session\s+characteristics|\band\s+chain$|\bon\s+commit\s+delete\s+rows"
+LOCKS = r"(?i)\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b"
+DROPPED_AT_COMMIT = rf"(?is)^create\s[\w\s]*?table\s+(?:if not exists\s+)?{TABLE}.*\bon\s+commit\s+drop"
+SET_LOCAL = r'(?i)^set\s+local\s+(time\s+zone|session\s+authorization|[\w."]+)'
+SET_CONFIG = r"(?is)set_config\s*\(\s*'([\w.]+)'.*?,\s*'?(t|f)(?:rue|alse)?'?(?:::\w+)?\s*\)"
+SETTINGS = {"time zone": "timezone", "schema": "search_path", "session authorization": "session_authorization"}
+
+STRONGER_LEVEL = "the handler asks for {}, and its transaction has begun with {}: give create_inbox the option isolation_level"
+UNCOMMITTED_READ = (
+    "a statement uses the table {}, which another of the handler's connections has changed or locked and not committed; joined, it "
+    "would see those rows: commit first, or use one session for both"
+)
+
+
+class Host:
+    """What the guests of one message share."""
+
+    has_commits = _is_busy = False
+
+    def __init__(self, link: PlainLink, loan: Loan):
+        self.link, self.loan, self.joint, self.driver = link, loan, Joint(link, loan), link.driver()
+        self.is_psycopg2 = is_a(self.driver, "psycopg2", "connection")
+        self.errors = sys.modules["psycopg2.errors" if self.is_psycopg2 else "psycopg.errors"]
+        self.lock, self.thread = threading.Condition(), threading.get_ident()
+        self.open: dict[Guest, Work] = {}
+        self._dropped: list[Guest] = []
+
+    @contextmanager
+    def step(self) -> Iterator[None]:
+        """For our own book-keeping. If that fails, we no longer know what a rollback would undo, so the message fails."""
+        with self.lock:
+            if self.loan.violation:
+                raise self.loan.violation
+            try:
+                self.loan.check()
+                with self.busy():
+                    yield
+            except BaseException as error:
+                self.loan.violation = self.loan.violation or error
+                raise
+
+    @contextmanager
+    def busy(self) -> Iterator[None]:
+        was_busy, self._is_busy = self._is_busy, True
+        try:
+            yield
+        finally:
+            self._is_busy = was_busy
+            while self._dropped and not was_busy:
+                self.roll_back(self._dropped.pop())
+
+    def roll_back(self, guest: Guest) -> None:
+        """It never raises, because that would hide the error that has caused it. The loan keeps a violation."""
+        with self.lock:
+            if self._is_busy:
+                # The garbage collector closes a forgotten session, in the middle of another's query.
+                self._dropped.append(guest)
+            elif self.loan.is_over or self.loan.violation:
+                self.open.pop(guest, None)
+                self.lock.notify_all()
+            else:
+                with suppress(Exception):
+                    guest.end(commits=False)
+
+    def refuse(self, what: str) -> NoReturn:
+        self.loan.fail(BoundaryViolation(f"{what} cannot join the message's transaction: remove it, or put it into inbox.outside"))
+
+
+class Guest:
+    is_tx = is_read_only = False
+    level: str | None = None
+    # The thread whose transaction the other threads wait for.
+    _thread: int | None = None
+    # A table of `tx` that others have read. That is right as long as `tx` stands for the message's transaction, and is never ended.
+    _shown: str | None = None
+    # psycopg2 does not notice a COMMIT that is sent as text, and begins no transaction afterwards.
+    _is_adrift = False
+
+    def __init__(self, host: Host):
+        self.host, self.autocommit = host, host.link.had_autocommit
+
+    def begin(self) -> Work:
+        host = self.host
+        with host.lock:
+            if self not in host.open:
+                self._wait_for_threads()
+                with host.step():
+                    self._check_level(self.level)
+                host.open[self] = Work()
+                host.open[self].is_read_only = self.is_read_only
+            return host.open[self]
+
+    def end(self, commits: bool) -> None:
+        host, self._is_adrift = self.host, False
+        with host.step():
+            if self._shown:
+                raise BoundaryViolation(UNCOMMITTED_READ.format(self._shown))
+            if work := host.open.pop(self, None):
+                host.has_commits |= commits
+                host.lock.notify_all()
+                (host.joint.commit if commits and not work.has_failed else host.joint.undo)(work)
+
+    def controls(self, statements: list[str]) -> bool:
+        """Carries out a statement that begins or ends something, and returns whether it was one."""
+        for statement in statements:
+            if found := re.search(UNSUPPORTED, statement):
+                self.host.refuse(found[0].upper())
+        if not (verbs := [found[1].lower() for it in statements if (found := re.match(CONTROL, it))]):
+            return False
+        if len(statements) > 1:
+            self.host.refuse(f"{verbs[0].upper()} in one query with other statements")
+        if savepoint := savepoint_in(statements[0]):
+            self.savepoint(*savepoint)
+        elif verbs[0] in ("commit", "end", "rollback", "abort"):
+            self.end(commits=verbs[0] in ("commit", "end"))
+            self._is_adrift = self.host.is_psycopg2
+        elif verbs[0] in ("begin", "start") or not self._is_lone():
+            work, modes = self.begin(), " ".join(statements[0].upper().split())
+            with self.host.step():
+                self._check_level(next((it for it in ISOLATION_LEVELS if it in modes), None))
+                self.host.joint.leave()
+                work.is_read_only = "READ ONLY" in modes or (work.is_read_only and "READ WRITE" not in modes)
+        return True
+
+    def savepoint(self, verb: str, name: str) -> None:
+        if self._is_lone():
+            raise self.host.errors.NoActiveSqlTransaction("a savepoint can only be used in transaction blocks")
+        work, joint = self.begin() if verb == "rollback" else self._sound_work(), self.host.joint
+        with self.host.step():
+            if verb == "savepoint":
+                joint.leave()
+                work.savepoints.append((name, len(work.stretches), work.settings))
+                return
+            while work.savepoints and work.savepoints[-1][0] != name:
+                work.savepoints.pop()
+            if not work.savepoints:
+                raise BoundaryViolation(f"the savepoint {name} does not exist on this connection")
+            if verb == "release":
+                work.savepoints.pop()
+                joint.merge(work, _kept(work))
+            else:
+                joint.undo(work, _kept(work))
+                work.settings, work.has_failed = work.savepoints[-1][2], False
+
+    @contextmanager
+    def running(self, sql: str) -> Iterator[None]:
+        """Surrounds any other query."""
+        host = self.host
+        with host.lock:
+            is_lone, work = self._is_lone(), self._sound_work()
+            with host.busy():
+                with host.step():
+                    stretch = host.joint.enter(work)
+                    for statement in statements_of(sql):
+                        self._note(statement, stretch)
+                    host.joint.hide(stretch, [name.lower() for name, is_local in re.findall(SET_CONFIG, sql) if is_local in "tT"])
+                try:
+                    yield
+                except (Exception, GeneratorExit) as error:
+                    self._recover(work, error)
+                    raise
+                except BaseException as stop:
+                    host.loan.violation = stop
+                    raise
+                finally:
+                    if is_lone and not host.loan.violation:
+                        was_adrift = self._is_adrift
+                        self.end(commits=True)
+                        self._is_adrift = was_adrift
+
+    def _is_lone(self) -> bool:
+        return (self.autocommit or self._is_adrift) and self not in self.host.open
+
+    def _sound_work(self) -> Work:
+        if (work := self.begin()).has_failed:
+            raise self.host.errors.InFailedSqlTransaction("current transaction is aborted, commands ignored until end of transaction block")
+        return work
+
+    def _recover(self, work: Work, error: BaseException) -> None:
+        """Undoes a failed transaction at once, so that the other connections can go on."""
+        host = self.host
+        if sqlstate(error) == "25001":
+            host.refuse("a statement that needs a transaction of its own, or none,")
+        if sqlstate(error) == "40001" or host.driver.closed:
+            # The program's own retry would have the same snapshot, or the same connection.
+            host.loan.violation = host.loan.violation or error
+        elif host.driver.info.transaction_status == IN_ERROR:
+            work.has_failed = True
+            with suppress(Exception), host.step():
+                host.joint.undo(work, _kept(work))
+
+    def _note(self, statement: str, stretch: Stretch) -> None:
+        written = {table.lower() for verb, table in writes_in(statement) if verb != "CALL"}
+        locks = re.search(LOCKS, statement)
+        others = [(guest, it) for guest, work in self.host.open.items() if guest is not self for it in work.stretches]
+        read = tables_read_by(statement) if others or locks else set()
+        for guest, other in others:
+            for table in read & (other.written | (other.locked if locks else other.locked & written)):
+                if not guest.is_tx:
+                    raise BoundaryViolation(UNCOMMITTED_READ.format(table))
+                guest._shown = table
+        # The server does not count a notification as a write.
+        stretch.written |= written | set(re.findall(r"(?i)^notify\s|\bpg_notify\(", statement))
+        stretch.locked |= read if locks else set()
+        stretch.work.temporary_tables += re.findall(DROPPED_AT_COMMIT, statement)
+        names = (" ".join(it.lower().replace('"', "").split()) for it in re.findall(SET_LOCAL, statement))
+        self.host.joint.hide(stretch, [SETTINGS.get(it, it) for it in names])
+
+    def _check_level(self, wanted: Any) -> None:
+        if wanted in ISOLATION_LEVELS[2:]:
+            level = self.host.joint.ask("SHOW transaction_isolation").upper()
+            if ISOLATION_LEVELS.index(wanted) > ISOLATION_LEVELS.index(level):
+                raise BoundaryViolation(STRONGER_LEVEL.format(wanted, level))
+
+    def _wait_for_threads(self) -> None:
+        """The transactions of threads take turns. Nobody waits for the handler's own thread, which usually waits for the others."""
+        host, self._thread = self.host, threading.get_ident()
+        while ahead := [it for it in host.open if it._thread not in (None, self._thread, host.thread)]:
+            if not host.lock.wait(PATIENCE):
+                ahead[0]._thread = None
+
+
+def _kept(work: Work) -> int:
+    """How many stretches are before its last savepoint."""
+    return work.savepoints[-1][1] if work.savepoints else 0

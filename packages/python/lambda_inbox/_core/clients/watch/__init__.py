@@ -1,0 +1,26 @@
+"""Sees what a handler does through the inbox's own client, outside of `tx`. It sends no query."""
+
+from __future__ import annotations
+
+from ...ground.driver import is_a
+from .pools import watch_connection, watch_pool
+from .run import Run
+
+
+def watch(run: Run, watches_tx: bool) -> None:
+    """Call it before each handler. The hooks stay on the client, and do nothing for code that no handler has started.
+
+    We also watch `tx` if tasks may share it, or if it is an adapter's, which has no fence."""
+    if is_a(run.shared, "sqlalchemy", "Engine"):
+        from .engine import watch_engine
+
+        watch_engine(run)
+    elif isinstance(run.shared, str):
+        from .django import watch_threads
+
+        watch_threads()
+    else:
+        if run.shared is not None:
+            watch_pool(run.shared)
+        if watches_tx:
+            watch_connection(run.driver)

@@ -1,0 +1,127 @@
+"""Watches an engine of SQLAlchemy, and the sessions that a handler uses besides `tx`."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any
+
+from sqlalchemy import event, exc, orm
+
+from ...ground.driver import unwrapped
+from ...ground.errors import BoundaryViolation
+from ...ground.place import place_of_caller
+from ..base import replaced
+from ..sqlalchemy import _driver_of
+from .pools import watch_connection
+from .run import Run, current_run, run_on
+
+UNFLUSHED = (
+    "a session other than tx has changes that were never flushed ({}), so they are not stored with the message: make them through tx, "
+    "or commit that session with the option join; call its rollback() to drop them on purpose"
+)
+TAKEN_EARLIER = (
+    "a session or connection was in use before the handler began, or in inbox.outside, so it cannot join: close it after that use"
+)
+
+
+def watch_engine(run: Run) -> None:
+    engine = run.shared
+    _watch_sessions()
+    if not hasattr(engine, "_inbox_watches"):
+        engine._inbox_watches = True
+        event.listen(engine, "before_cursor_execute", partial(_see, engine))
+        event.listen(engine, "engine_disposed", lambda _: _watch_pool(engine))
+        _watch_pool(engine)
+
+
+def _watch_pool(engine: Any) -> None:
+    take = engine.pool.connect
+
+    def connect() -> Any:
+        if not (run := run_on(engine)):
+            return take()
+        if run.joins:
+            return run.loan.connect()
+        with run.waiting():
+            pooled = take()
+        # No listener sees the cursors of raw_connection().
+        watch_connection(getattr(pooled, "dbapi_connection", None), engine)
+        return pooled
+
+    engine.pool.connect = connect
+
+
+def _see(engine: Any, connection: Any, _cursor: Any, sql: str, *_: Any) -> None:
+    if not (run := run_on(engine)):
+        return
+    driver = _driver_of(connection)
+    if not run.joins:
+        run.see(sql, unwrapped(driver))
+    elif not hasattr(driver, "_guest"):
+        # Even a read would miss what the handler has committed. We end the session's transaction, so that it joins the next message.
+        for session in list(orm.session._sessions.values()):
+            if connection in getattr(session.get_transaction(), "_connections", ()):
+                _note(session)
+        run.object_to(TAKEN_EARLIER, place_of_caller(), must_fail=True)
+
+
+@cache
+def _watch_sessions() -> None:
+    for name in "after_transaction_create", "after_attach", "do_orm_execute":
+        event.listen(orm.Session, name, lambda it, *_: _note(it if isinstance(it, orm.Session) else it.session))
+
+
+def _note(session: Any) -> None:
+    run = current_run()
+    if not run or run.is_over or session in run.sessions or session is getattr(run.loan.tx, "sync_session", run.loan.tx):
+        return
+    usual_close = session.close
+
+    def close() -> None:
+        # After an error, the changes are dropped on purpose. The loan keeps a violation, and the session must still close.
+        if not sys.exc_info()[0]:
+            with suppress(BoundaryViolation):
+                _check_flushed(run, session, is_closing=True)
+        usual_close()
+
+    run.sessions[session] = place_of_caller()
+    run.checks.append(partial(_check_flushed, run, session, is_closing=False))
+    run.cleanup.enter_context(replaced(session, close=close))
+    run.cleanup.callback(_forget, run, session)
+
+
+def _unflushed(run: Run, session: Any) -> str | None:
+    """The class of a changed object that belongs to the inbox's engine."""
+    for kind in dict.fromkeys(map(type, (*session.new, *session.deleted, *filter(session.is_modified, session.dirty)))):
+        if _is_ours(run, session, orm.class_mapper(kind)):
+            return kind.__name__
+    return None
+
+
+def _is_ours(run: Run, session: Any, mapper: Any = None) -> bool:
+    # Flask raises a RuntimeError outside of its context.
+    with suppress(exc.UnboundExecutionError, RuntimeError):
+        return session.get_bind(mapper).engine.pool is getattr(run.shared, "pool", None)
+    return False
+
+
+def _check_flushed(run: Run, session: Any, is_closing: bool) -> None:
+    if kind := _unflushed(run, session):
+        # A joined program that commits elsewhere may mean to drop these. If it never commits, its commits were probably removed.
+        must_fail = run.joins and not (is_closing and run.loan.has_commits())
+        run.object_to(UNFLUSHED.format(kind), run.sessions[session], must_fail)
+
+
+def _forget(run: Run, session: Any) -> None:
+    """A global session must not remember what was rolled back, nor carry refused changes into the next message."""
+    if run.joins:
+        run.loan.revoke()
+    elif not (run.is_strict and run.loan.violation):
+        return
+    with suppress(Exception):
+        if session.bind is None or _is_ours(run, session):
+            session.rollback()
+            if not run.may_write:
+                session.expire_all()

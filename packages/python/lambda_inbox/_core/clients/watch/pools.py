@@ -1,0 +1,121 @@
+"""Watches the pools of psycopg, psycopg2 and asyncpg. They have no listeners, so we wrap the methods of what a handler takes."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable
+from contextlib import nullcontext
+from functools import cache, lru_cache, wraps
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from ...ground.driver import is_a, unwrapped
+from ...ground.statement import sql_of_call
+from .run import current_run, run_on
+
+OF_PSYCOPG2 = ("execute", "executemany", "copy_from", "copy_expert")
+OF_ASYNCPG = ("execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "prepare", "copy_to_table", "copy_records_to_table")
+
+# The id() of each connection's pool or engine. The pool itself would keep its connections alive.
+_owners: WeakKeyDictionary[Any, int] = WeakKeyDictionary()
+
+
+def watch_pool(pool: Any) -> None:
+    if hasattr(pool, "_inbox_watches"):
+        return
+    if is_a(pool, "asyncpg", "Pool"):
+        pool.__class__ = _subclass(pool.__class__, ("_acquire",), _taking)
+    elif is_a(pool, "psycopg_pool", "AsyncConnectionPool"):
+        pool.__class__ = _subclass(pool.__class__, ("getconn",), _taking)
+    else:
+        _watch_synchronous(pool)
+
+
+def watch_connection(given: Any, owner: Any = None) -> None:
+    connection = unwrapped(getattr(given, "_con", given))
+    if is_a(connection, "asyncpg", "Connection"):
+        connection.__class__ = _subclass(connection.__class__, OF_ASYNCPG, _seeing)
+    elif is_a(connection, "psycopg", "BaseConnection"):
+        # Each query passes one of these, while it has the connection's lock.
+        connection.cursor_factory = _subclass(connection.cursor_factory, ("_convert_query",), _seeing)
+        connection.__class__ = _subclass(connection.__class__, ("_exec_command",), _seeing)
+    elif is_a(connection, "psycopg2", "connection"):
+        usual = connection.cursor_factory or sys.modules["psycopg2.extensions"].cursor
+        connection.cursor_factory = _subclass(usual, OF_PSYCOPG2, _seeing)
+        if "psycopg2.extras" in sys.modules:
+            _watch_extras()
+    else:
+        return
+    if owner is not None:
+        _owners[connection] = id(owner)
+
+
+def _watch_synchronous(pool: Any) -> None:
+    take, give_back = pool.getconn, pool.putconn
+
+    def getconn(*arguments: Any, **options: Any) -> Any:
+        if not (run := run_on(pool)):
+            return take(*arguments, **options)
+        if run.joins:
+            has_keys = is_a(pool, "psycopg2", "AbstractConnectionPool")
+            return run.loan.connect(*arguments, **options) if has_keys else run.loan.connect()
+        with run.waiting():
+            connection = take(*arguments, **options)
+        watch_connection(connection, pool)
+        return connection
+
+    def putconn(conn: Any = None, *arguments: Any, **options: Any) -> Any:
+        return conn.close() if hasattr(conn, "_guest") else give_back(conn, *arguments, **options)
+
+    vars(pool).update(getconn=getconn, putconn=putconn, _inbox_watches=True)
+    # Only psycopg2 knows those that were taken at import.
+    for connection in list(getattr(pool, "_used", {}).values()):
+        watch_connection(connection, pool)
+
+
+@cache
+def _watch_extras() -> None:
+    """`cursor(cursor_factory=...)` ignores the connection's factory, and is written in C."""
+    extras = sys.modules["psycopg2.extras"]
+    for kind in extras.DictCursorBase, extras.NamedTupleCursor:
+        for name in OF_PSYCOPG2:
+            setattr(kind, name, _seeing(name, getattr(kind, name)))
+
+
+@lru_cache(64)
+def _subclass(kind: Any, names: tuple[str, ...], wrap: Callable[[str, Any], Any]) -> Any:
+    if hasattr(kind, "_inbox_watches") or not isinstance(kind, type):
+        return kind
+    methods = {name: wrap(name, getattr(kind, name)) for name in names if hasattr(kind, name)}
+    return type(kind.__name__, (kind,), {"__slots__": (), "__module__": kind.__module__, "_inbox_watches": True, **methods})
+
+
+def _taking(_: str, method: Any) -> Any:
+    async def take(pool: Any, *arguments: Any, **options: Any) -> Any:
+        run = run_on(pool)
+        with run.waiting() if run else nullcontext():
+            connection = await method(pool, *arguments, **options)
+        if run:
+            watch_connection(connection, pool)
+        return connection
+
+    return take
+
+
+def _seeing(name: str, method: Any) -> Any:
+    """Wraps a method of a cursor or a connection."""
+
+    def call(self: Any, *arguments: Any, **options: Any) -> Any:
+        if run := current_run():
+            connection = getattr(self, "connection", self)
+            connection = unwrapped(getattr(connection, "_lender", connection))
+            if connection is run.driver or _owners.get(connection) == id(run.shared):
+                run.see(sql_of_call(self, name, arguments, options), connection)
+        # A tracer's wrapper must be bound.
+        return method.__get__(self, type(self))(*arguments, **options)
+
+    async def call_later(self: Any, *arguments: Any, **options: Any) -> Any:
+        return await call(self, *arguments, **options)
+
+    return wraps(method)(call_later if inspect.iscoroutinefunction(method) else call)

@@ -1,0 +1,84 @@
+"""One run of a handler, and the one rule for what it may do on purpose: we warn, or with `strict` its message fails."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+from ...ground.driver import is_a
+from ...ground.errors import BoundaryViolation
+from ...ground.place import place_of_caller
+from ...ground.statement import write_of
+from ...ground.threads import Scope, current_scope
+from ..loan import Loan
+from .nesting import Nesting
+
+OUTSIDE = (
+    "the handler writes outside of tx ({}), so that write can happen twice: use tx, or give create_inbox the option join; if the write "
+    "must survive a rollback, put it into inbox.outside"
+)
+NOT_JOINED = (
+    "the handler writes outside of tx ({}), on a connection that cannot join: it was taken before the handler began, or by another "
+    "thread of Django. Close what was used at import, write in the handler's own thread, or use inbox.outside"
+)
+
+
+class Run(Scope):
+    # From its COMMIT on, hooks and background work may write.
+    may_write = False
+    # Whether it waited for another connection of the pool when it ended, and its last write on one.
+    waits_for_pool = False
+    stray_write: str | None = None
+
+    def __init__(self, shared: Any, driver: Any, loan: Loan, warn: Callable[[str, str | None], None], is_strict: bool, joins: bool):
+        super().__init__()
+        self.shared, self.driver, self.loan, self.warn, self.is_strict, self.joins = shared, driver, loan, warn, is_strict, joins
+        self.nesting, self.cleanup = Nesting(loan), ExitStack()
+        # What must hold when the handler has returned.
+        self.checks: list[Callable[[], None]] = []
+        # The sessions of SQLAlchemy that it has used besides `tx`, each with the place of its first use.
+        self.sessions: dict[Any, str | None] = {}
+
+    def object_to(self, what: str, place: str | None, must_fail: bool = False) -> None:
+        if self.is_strict or must_fail:
+            violation = BoundaryViolation(f"{what} (at {place})" if place else what)
+            if self.is_over:
+                # Its message's reason can no longer tell of it.
+                self.warn(what, place)
+            self.loan.fail(violation)
+        self.warn(what, place)
+
+    def see(self, sql: str, driver: Any) -> None:
+        """Call it before a statement is sent on a connection of the client."""
+        # After the handler's own COMMIT, psycopg2 would begin another transaction.
+        has_ended = self.is_over or (is_a(driver, "psycopg2", "connection") and not driver.get_transaction_status())
+        if driver is self.driver and not has_ended:
+            self.nesting.see(sql)
+        elif write := write_of(sql):
+            self.stray_write = write
+            self.object_to((NOT_JOINED if self.joins else OUTSIDE).format(write), place_of_caller(), must_fail=self.joins)
+
+    @contextmanager
+    def waiting(self) -> Iterator[None]:
+        self.waits_for_pool = True
+        yield
+        self.waits_for_pool = False
+
+    def cause_of_stop(self) -> str:
+        if self.waits_for_pool:
+            return "; it waited for a second connection, while tx has one of the pool: use tx, the option join, or a larger pool"
+        if self.stray_write:
+            return f"; its write on a second connection ({self.stray_write}) may have waited for a lock of tx: use tx, or the option join"
+        return ""
+
+
+def current_run() -> Run | None:
+    run = current_scope()
+    return run if isinstance(run, Run) and not run.may_write else None
+
+
+def run_on(shared: Any) -> Run | None:
+    """The caller's run, if its inbox has this client."""
+    run = current_run()
+    return run if run and run.shared == shared else None

@@ -1,0 +1,70 @@
+"""Reads a handler's SQL, as far as its words tell. We cannot see into a function, a view or a trigger."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+WORD = r'(?:"[^"]+"|[\w$]+)'
+# Its group is the name without the schema.
+TABLE = rf"(?:only\s+)?(?:{WORD}\s*\.\s*)*({WORD})"
+
+COMMENT = r"--[^\n]*|/\*.*?\*/|\ufeff"
+STRING = r"\b[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|(?<![\w$])(\$(?:[^\W\d]\w*)?\$).*?\1"
+
+CHANGES = rf"(insert|merge)\s+into\s+{TABLE}|(delete)\s+from\s+{TABLE}|(update)\s+{TABLE}(?:\s+as)?(?:\s+{WORD})?\s+set\b"
+COMMANDS = rf"(truncate)\s+(?:table\s+)?{TABLE}|(call)\s+{TABLE}|(copy)\s+{TABLE}\s*(?:\([^)]*\)\s*)?\bfrom\b"
+
+
+def text_of(query: Any, context: Any) -> str:
+    """The drivers also take bytes, composed SQL and template strings. `context` is a cursor or a connection."""
+    if hasattr(query, "as_string"):
+        return str(query.as_string(context))
+    return query.decode(errors="replace") if isinstance(query, bytes) else "_".join(getattr(query, "strings", [str(query)]))
+
+
+def sql_of_call(context: Any, method: str, arguments: Sequence[Any], options: dict[str, Any]) -> str:
+    """What a method of a driver's cursor or connection will send, without the parameters."""
+    if method.startswith("copy_") and method != "copy_expert":
+        table = options.get("table") or options.get("table_name") or arguments[0 if method.endswith("_table") else 1]
+        return f'COPY "{table}" {"TO STDOUT" if method == "copy_to" else "FROM STDIN"}'
+    named = (options[it] for it in ("query", "sql", "statement", "command") if it in options)
+    return text_of(arguments[0] if arguments else next(named, ""), context)
+
+
+def statements_of(sql: str) -> list[str]:
+    """Without comments, and with empty strings."""
+
+    def blank(found: re.Match[str]) -> str:
+        if found[0].startswith('"'):
+            return re.sub(r"[;()]", "_", found[0])
+        return " " if found[0][0] in "-/\ufeff" else "''"
+
+    return [it.strip() for it in re.sub(rf'(?s){COMMENT}|{STRING}|"[^"]*"', blank, sql).split(";") if it.strip()]
+
+
+def writes_in(statement: str) -> list[tuple[str, str]]:
+    """The verb and the table of each write."""
+    pattern = rf"(?i)[()]\s*(?:{CHANGES})" if re.match(r"(?i)with\b", statement) else rf"(?i)^(?:{CHANGES}|{COMMANDS})"
+    pairs = (filter(None, groups) for groups in re.findall(pattern, statement))
+    return [(verb.upper(), table.strip('"')) for verb, table in pairs]
+
+
+def write_of(sql: str) -> str | None:
+    """The first write, such as "UPDATE stock"."""
+    return next((" ".join(write) for it in statements_of(sql) for write in writes_in(it)), None)
+
+
+def tables_read_by(statement: str) -> set[str]:
+    """In lower case, and with some names that are no tables. An INSERT does not read its own table."""
+    names = re.findall(rf"(?i)\b(?:from|join|using|update|table|copy|truncate(?!\s+table)|merge\s+into)\b[\s(]*{TABLE}", statement)
+    for listed in re.findall(r"(?is)\b(?:from|using|truncate)\b(.*?)(?=\b(?:where|group\s+by|order\s+by|returning)\b|$)", statement):
+        names += re.findall(rf"(?i),\s*{TABLE}", listed)
+    return {it.strip('"').lower() for it in names}
+
+
+def savepoint_in(statement: str) -> tuple[str, str] | None:
+    """The verb (savepoint, release or rollback) and the savepoint's name."""
+    found = re.fullmatch(rf"(?i)(savepoint|release|rollback(?:\s+\w+)?\s+to)\s+(?:savepoint\s+)?({WORD})", statement)
+    return (found[1].split()[0].lower(), found[2].strip('"').lower()) if found else None

@@ -1,0 +1,76 @@
+"""Warns of a handler that may lose or double its work, although its messages succeed."""
+
+from __future__ import annotations
+
+import re
+
+from ..batch.invocation import Invocation
+from ..batch.report import _count
+from ..record.messages import Message
+
+# In how many first runs we look for writes.
+SAMPLES = 10
+
+NOTHING_WRITTEN = (
+    "a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it "
+    "uses tx: a write through db can happen twice"
+)
+RETRY_WROTE_NOTHING = (
+    "a retry has written nothing, although this handler usually writes. If Powertools' @idempotent_function or a similar check is inside "
+    'the handler, it has skipped work that was rolled back, and THE MESSAGE IS LOST: see the guide "Switching"'
+)
+
+_logged: set[tuple[str, str | None]] = set()
+
+
+class Warnings:
+    """Those of one run of a handler."""
+
+    def __init__(self, invocation: Invocation, message: Message):
+        self._invocation, self._id, self._is_counted = invocation, message.record["messageId"], False
+
+    def warn(self, text: str, place: str | None, repeats: bool = False) -> None:
+        if repeats or (text, place) not in _logged:
+            _logged.add((text, place))
+            self._invocation.log("warn", text, {"message_id": self._id, "place": place})
+        if not self._is_counted:
+            self._is_counted = True
+            _count(self._invocation.consumer, ["handler_warnings"])
+
+
+class Habit:
+    """Whether a handler usually writes."""
+
+    _sampled = _wrote = 0
+    _has_looked = False
+
+    def looks_at(self, is_retry: bool) -> bool:
+        return 2 * self._wrote >= self._sampled if is_retry else self._sampled < SAMPLES
+
+    def note(self, wrote: bool, is_retry: bool) -> str | None:
+        """Returns the warning that is due."""
+        is_first, self._has_looked = not self._has_looked, True
+        if is_retry:
+            return None if wrote else RETRY_WROTE_NOTHING
+        self._sampled, self._wrote = self._sampled + 1, self._wrote + wrote
+        return NOTHING_WRITTEN if is_first and not wrote else None
+
+
+def note_run(message: Message) -> bool:
+    """Returns whether this is a retry."""
+    is_retry = False
+    for it in message.members or [message]:
+        is_retry = is_retry or it.has_run or it.receives > 1
+        it.has_run = True
+    return is_retry
+
+
+def failure_in(result: object) -> str | None:
+    """Says so if a handler's result looks like the report of a failure."""
+    fix = "but only an error that it raises rolls its writes back and retries the message"
+    status = result.get("statusCode") if isinstance(result, dict) else None
+    if isinstance(status, (int, str)) and re.fullmatch("[5-9][0-9]{2}", f"{status}"):
+        return f"the handler has returned the statusCode {status}, {fix}: raise one instead"
+    if isinstance(result, (list, tuple)) and any(isinstance(it, BaseException) for it in result):
+        return f"the handler has returned a list with an exception, {fix}: raise it, or remove return_exceptions from gather"
+    return None
