@@ -259,6 +259,7 @@ class DynamoDB(unittest.TestCase):
             *((message("returns", **it), "or [] if") for it in ({}, {"value": ""}, {"value": {"TransactItems": []}})),
             *((message("returns", value=[it]), "write 1 must be") for it in (None, [], {"PutRequest": {}}, {"Put": {}, "Delete": {}})),
             (message("forgets an await"), "write 2 must be"),
+            *([(message("leaves a writer running"), "could still add to it")] if function.language == "python" else []),
             (message("misspells its condition"), "conditionExpression" if function.language == "node" else "ParamValidationError"),
             (message("returns", value=[{"Delete": {"Key": {}}}]), "no TableName" if function.language == "node" else "ParamValidationError"),
             (message("writes many", count=100), "at most 99"),

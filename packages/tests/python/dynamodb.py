@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import sys
+import threading
 import time
 from contextlib import suppress
 from functools import cache
@@ -37,6 +38,15 @@ def add(id, is_typed, **fields):
     return {"Update": {"TableName": "effects", "UpdateExpression": "ADD n :n", **values, **fields}}
 
 
+def growing(write, is_async):
+    async def add_later():
+        writes.append(write)
+
+    writes = []
+    asyncio.ensure_future(add_later()) if is_async else threading.Timer(1, writes.append, [write]).start()
+    return writes
+
+
 def writes_of(message, is_typed, client):
     id, body = message.id, message.body if isinstance(message.body, dict) else {}
     print(json.dumps({"ran": id}))
@@ -48,6 +58,7 @@ def writes_of(message, is_typed, client):
         "adds its amount": lambda: [add(id, False, ExpressionAttributeValues={":n": body["amount"]})],
         "misspells its condition": lambda: [add(id, is_typed, conditionExpression="attribute_exists(id)")],
         "reads": lambda: client.Table(body["table"]).get_item(Key={"id": id}) and [write],
+        "leaves a writer running": lambda: growing(write, asyncio._get_running_loop()),
         "returns": lambda: body.get("value"),
         "forgets an await": lambda: [write, asyncio.sleep(0, write)],
         "writes many": lambda: [write, *(add(f"{id} {place}", is_typed) for place in range(body["count"] - 1))],

@@ -9,10 +9,12 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
+from lambda_inbox._core.ground.statement import write_of
 from lambda_inbox._core.key.key import idempotency_key
 from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
 from lambda_inbox._core.outcome.actions import action_of
 from lambda_inbox._core.postgres.parking.table import row_id
+from lambda_inbox._core.postgres.warnings import failure_in
 from lambda_inbox._core.record.messages import read_event
 from lambda_inbox._core.record.reading import reading_of
 
@@ -154,6 +156,14 @@ class Conformance(unittest.TestCase):
         for case in json.loads((FOLDER / "errors/actions.json").read_bytes()):
             error = type("DriverError", (Exception,), {"sqlstate": case["sqlstate"]})()
             self.assertEqual(action_of(case["stage"], error), case["action"], case["name"])
+
+    def test_a_write_is_told_from_a_read(self):
+        for case in json.loads((FOLDER / "handlers/writes.json").read_bytes()):
+            self.assertEqual(write_of(case["sql"]), case["write"], case["sql"])
+
+    def test_a_result_may_mean_failure(self):
+        for case in json.loads((FOLDER / "handlers/results.json").read_bytes()):
+            self.assertEqual(bool(failure_in(case["result"])), case["is_failure"], case["result"])
 
 
 if __name__ == "__main__":

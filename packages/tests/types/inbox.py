@@ -15,7 +15,7 @@ from psycopg_pool import AsyncConnectionPool, ConnectionPool
 from pydantic import BaseModel, TypeAdapter
 from sqlalchemy import create_engine
 from sqlalchemy.ext.asyncio import AsyncSession, async_sessionmaker, create_async_engine
-from sqlalchemy.orm import Session, sessionmaker
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from typing_extensions import assert_type
 
 URL, QUEUE = "postgresql://", "arn:aws:sqs:eu-west-1:123456789012:parcels"
@@ -147,3 +147,13 @@ async def released(record: dict[str, Any], claim: Claim) -> None:
     await claim(AsyncSession(async_engine))
     await claim(await async_engine.connect())
     await claim(async_engine)  # type: ignore[arg-type]
+
+
+joined = create_inbox("orders", scoped_session(sessionmaker(engine)), schema=Order, join=True, strict=True)
+
+
+@joined.handler
+def place(message: InboxMessage[Order]) -> None:
+    assert_type(joined.outside(lambda: message.body.id), str)
+    with joined.outside():
+        pass

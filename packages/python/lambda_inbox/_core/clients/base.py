@@ -181,7 +181,6 @@ class Client:
     can_replace = True
     # Where the user's other code gets its connections: a pool, a synchronous engine, or an alias of Django.
     shared: Any = None
-    joins = False
 
     def apart(self) -> AbstractContextManager[None]:
         """If the client ties a connection or session to the thread, the thread has another within this block."""

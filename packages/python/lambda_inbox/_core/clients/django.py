@@ -49,7 +49,7 @@ class Django(Client):
         if not is_connection(connection.connection) or not all(hasattr(connection, it) for it in (*MUTED, "run_and_clear_commit_hooks")):
             return DjangoLink(connection)
         link = link_of(connection.connection, lambda _, is_usable: None if is_usable else _close(connection))
-        link.orm = partial(HeldAtomicLoan, connection, self.joins)
+        link.orm = partial(HeldAtomicLoan, connection)
         return link
 
     @contextmanager
@@ -139,15 +139,13 @@ class AtomicLoan(Loan):
 class HeldAtomicLoan(AtomicLoan):
     """On a connection that we hold. The outermost `atomic` does only Django's book-keeping."""
 
-    def __init__(self, connection: Any, joins: bool, link: PlainLink):
+    def __init__(self, connection: Any, link: PlainLink):
         super().__init__(link.is_idle)
-        self.tx, self._joins, self._link = connection, joins, link
+        self.tx, self._link = connection, link
 
     async def start(self, connection: Any) -> None:
         with self._muted():
             await super().start(self.tx)
-        # Django allows `durable=True` within a block that has this mark.
-        self._atomic._from_testcase = self._joins
 
     async def commit(self, send: Commit) -> None:
         hooks, self.tx.run_on_commit = self.tx.run_on_commit, []

@@ -67,7 +67,6 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         check_variables()
         self._settings = Settings(OFFER, consumer, options)
         self._db, self._client = db, client_of(db, self._settings.joins)
-        self._client.joins = self._settings.joins
         self._check_join()
         self._schema, self._is_json, self._streak = schema, json, Streak()
         self._outbox = Outbox(**self._settings.senders, log=self._settings.log)

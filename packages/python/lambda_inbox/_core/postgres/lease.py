@@ -36,10 +36,6 @@ class Lease:
             try:
                 self.link = await self._client.open()
                 self._driver = self.link.driver()
-                if self._client.joins:
-                    from ..clients.join import join
-
-                    join(self._client, self.link)
                 return await step(self.link)
             except Exception as error:
                 if isinstance(error, Unusable) or action_of("claim", error) != "reconnect":

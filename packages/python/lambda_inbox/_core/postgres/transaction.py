@@ -136,11 +136,18 @@ class Transaction:
         message, settings = self.message, self._invocation.settings
         if not self.lease.link:
             claim = self._claim_sql(message, until - time.monotonic(), settings.claim_wait_ms)
-            self._id = await self.lease.start(lambda link: link.begin(claim, settings.isolation_level))
+            self._id = await self.lease.start(lambda link: self._begin(link, claim))
         self.attempt.stage = "known" if self._id is None else "claimed"
         assert self.lease.link
         self._needs_cancel = not self.lease.link.cancels_queries
         return self.lease.link
+
+    async def _begin(self, link: Link, claim: str) -> str | None:
+        if self._invocation.settings.joins:
+            from ..clients.join import join
+
+            join(self._handling.client, link, is_set=bool(self.message.members))
+        return await link.begin(claim, self._invocation.settings.isolation_level)
 
     def _claim_sql(self, message: Message, limit: float, wait_ms: int) -> str:
         # The server ends the transaction a little later than we do.

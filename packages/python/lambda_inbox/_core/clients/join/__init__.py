@@ -22,16 +22,20 @@ def check_can_join(client: Client) -> None:
         raise Unusable(CANNOT_JOIN)
 
 
-def join(client: Client, link: Link) -> None:
-    """Makes the link lend its connection to all users of the client. Django's models use it anyway."""
-    if isinstance(client.shared, str):
-        return
+def join(client: Client, link: Link, is_set: bool) -> None:
+    """Makes the link lend its connection to all users of the client."""
     if not isinstance(link, PlainLink):
         raise Unusable(CANNOT_JOIN)
-    if isinstance(link.orm, partial):
+    if not isinstance(link.orm, partial):
+        link.orm = JoinedLoan
+    elif isinstance(client.shared, str):
+        from .django import JoinedDjangoLoan
+
+        link.orm = partial(JoinedDjangoLoan, *link.orm.args)
+    else:
         from .session import JoinedSessionLoan
 
         link.orm = partial(JoinedSessionLoan, **link.orm.keywords)
-    else:
-        link.orm = JoinedLoan
-    link.lends_before_claim, link.first_savepoint = False, "inbox_1"
+    link.lends_before_claim = False
+    # Only its own result tells whether a set's claim has won each key, so nothing may follow it in its query.
+    link.first_savepoint = "" if is_set else "inbox_1"

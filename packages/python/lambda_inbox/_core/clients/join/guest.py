@@ -207,8 +207,8 @@ class Guest:
         host = self.host
         if sqlstate(error) == "25001":
             host.refuse("a statement that needs a transaction of its own, or none,")
-        if sqlstate(error) == "40001" or host.driver.closed:
-            # The program's own retry would have the same snapshot, or the same connection.
+        if sqlstate(error) in ("40001", "25P02") or host.driver.closed:
+            # The program's own retry would have the same snapshot, or the same connection. 25P02 follows an error that we have missed.
             host.loan.violation = host.loan.violation or error
         elif host.driver.info.transaction_status == IN_ERROR:
             work.has_failed = True

@@ -57,20 +57,23 @@ def _see(engine: Any, connection: Any, _cursor: Any, sql: str, *_: Any) -> None:
     if not (run := run_on(engine)):
         return
     driver = _driver_of(connection)
-    if not run.joins:
-        run.see(sql, unwrapped(driver))
-    elif not hasattr(driver, "_guest"):
-        # Even a read would miss what the handler has committed. We end the session's transaction, so that it joins the next message.
-        for session in list(orm.session._sessions.values()):
-            if connection in getattr(session.get_transaction(), "_connections", ()):
+    if hasattr(driver, "_guest"):
+        return
+    if unwrapped(driver) is not run.driver:
+        # A global session's transaction may be older than the handler.
+        for reference in orm.session._sessions.valuerefs():
+            if (session := reference()) and connection in getattr(session.get_transaction(), "_connections", ()):
                 _note(session)
+    if run.joins:
+        # Even a read would miss what the handler has committed. The session is rolled back, and joins the next message.
         run.object_to(TAKEN_EARLIER, place_of_caller(), must_fail=True)
+    run.see(sql, unwrapped(driver))
 
 
 @cache
 def _watch_sessions() -> None:
-    for name in "after_transaction_create", "after_attach", "do_orm_execute":
-        event.listen(orm.Session, name, lambda it, *_: _note(it if isinstance(it, orm.Session) else it.session))
+    for name in "after_transaction_create", "after_attach":
+        event.listen(orm.Session, name, lambda session, _: _note(session))
 
 
 def _note(session: Any) -> None:

@@ -1,0 +1,235 @@
+"""What a handler may do on purpose gets a warning, and fails with `strict`. What commits half of a message always fails."""
+
+# ruff: noqa: B023 - each handler runs within its turn of the loop
+
+import asyncio
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from functools import partial
+from types import SimpleNamespace
+
+import asyncpg
+import psycopg2.extras
+import psycopg_pool
+from python.existing import Existing, create_inbox, put, run, save, taken
+from python.short_clients import Django
+from python.test_python import Effect, exactly_once
+from sqlalchemy import create_engine, text
+from sqlalchemy.ext.asyncio import AsyncSession
+from sqlalchemy.orm import Session
+from support import record
+
+from lambda_inbox._core.ground.loop import run_on_loop  # isort: skip
+from lambda_inbox.testing import deliver_with_failure, sqs_event  # isort: skip
+
+OUTSIDE = r"the handler writes outside of tx \(INSERT effect\).*join.*inbox.outside"
+
+
+class Strict(Existing):
+    def objects(self, db, handler, why, rows, file="test_strict"):
+        seen = self.handle(db, handler, record("1"), record("2"))
+        self.assertEqual((seen.outcomes, seen.rows, len(seen.warnings), seen.counted), (["processed"] * 2, list(rows), 1, 2), seen)
+        self.assertRegex(seen.warnings[0]["message"], why)
+        self.assertRegex(seen.warnings[0]["place"], rf"{file}\.py:\d+$")
+        self.assert_failed(self.handle(db, handler, strict=True), why)
+
+    def async_clients(self):
+        """Each with the names of the methods that take a connection and that nest, and with what makes a statement."""
+
+        async def connect():
+            return await asyncpg.create_pool(self.database.url, min_size=1)
+
+        first, second = run_on_loop(connect(), None), psycopg_pool.AsyncConnectionPool(self.database.url, min_size=2, open=False)
+        self.addCleanup(run_on_loop, first.close(), None)
+        self.addCleanup(run_on_loop, second.close(), None)
+        yield first, "acquire", "transaction", str
+        yield second, "connection", "transaction", str
+        yield self.async_engine(), "begin", "begin_nested", text
+
+    def test_a_write_outside_of_tx(self):
+        def handler(message, tx):
+            with suppress(Exception):
+                save(db, message.body)
+
+        def with_dicts(message, tx):
+            with taken(db) as connection, connection:
+                connection.cursor(cursor_factory=psycopg2.extras.RealDictCursor).execute(put(message.body))
+
+        for db in self.clients():
+            self.objects(db, handler, OUTSIDE, "12", file="existing")
+        self.objects(db, with_dicts, OUTSIDE, "12")
+
+    def test_a_write_outside_of_tx_with_asyncio(self):
+        async def handler(message, tx):
+            async with getattr(db, take)() as connection:
+                await connection.execute(sql(put(message.body)))
+
+        async def on_purpose(message, tx):
+            await tx.execute(sql(put("a")))
+            await inbox.outside(lambda: handler(message, tx))
+
+        for db, take, _, sql in self.async_clients():
+            self.objects(db, handler, OUTSIDE, "12")
+            inbox = create_inbox("payments", db, strict=True)
+            self.assert_stored(self.send(inbox.handler(on_purpose)), "0a")
+
+    def test_reads_and_outside_and_the_threads_of_others_are_allowed(self):
+        def handler(message, tx):
+            run(tx, put("a"))
+            with taken(db) as connection:
+                run(connection, "SELECT FROM account")
+            inbox.outside(lambda client: save(client, "b"))
+            with inbox.outside():
+                save(db, "c")
+            may_write.set()
+            other.join()
+
+        for db in self.clients():
+            inbox, may_write = create_inbox("payments", db, strict=True), threading.Event()
+            (other := threading.Thread(target=lambda: may_write.wait(10) and save(db, "d"))).start()
+            self.assert_stored(self.send(inbox.handler(handler)), "abcd")
+
+    def test_a_thread_of_a_failed_handler_cannot_write(self):
+        def handler(message, tx):
+            jobs.append(threads.submit(lambda: has_failed.wait(10) and save(engine, "a")))
+            raise ValueError
+
+        with ThreadPoolExecutor(1) as threads:
+            for option in "strict", "join":
+                engine, has_failed, jobs = self.engine(), threading.Event(), []
+                self.handle(engine, handler, **{option: True})
+                has_failed.set()
+                self.assertEqual((type(jobs[0].exception()).__name__, self.take_rows()), ("BoundaryViolation", []))
+
+    def test_changes_that_are_never_flushed(self):
+        def handler(message, tx):
+            with Session(engine) as session:
+                session.add(Effect(id="a"))
+
+        self.objects(engine := self.engine(), handler, r"never flushed \(Effect\)", "")
+
+    def test_a_write_after_the_commit_of_an_adapter(self):
+        def query(sql, tx):
+            (cursor := tx.cursor()).execute(sql)
+            return cursor
+
+        with closing(psycopg2.connect(self.database.url)) as connection:
+            adapter = SimpleNamespace(transaction=lambda: connection, query=query)
+            self.assert_failed(self.handle(adapter, lambda _, tx: (tx.rollback(), run(tx, put("a")), tx.commit()), strict=True), OUTSIDE)
+
+    def test_a_result_that_means_failure(self):
+        for result, why in ({"statusCode": 503}, "statusCode 503"), ([1, ValueError()], "list with an exception"):
+            self.objects(self.connecting(), lambda message, tx: run(tx, put(message.body)) or result, why, "12")
+
+    def test_a_stop_names_the_second_connection(self):
+        engine = next(self.engines(pool_size=1, max_overflow=0))
+        engine.connect().close()
+        self.assert_failed(self.handle(engine, lambda *_: engine.connect(), seconds=1.7), "waited for a second connection")
+
+    def test_a_retry_that_writes_nothing_is_named_if_the_handler_usually_writes(self):
+        for first_runs, count in ("", 2), ("012", 2), ("100", 0):
+            function = create_inbox("payments", self.connecting(), strict=True).handler(lambda it, tx: it.body and run(tx, put(it.id)))
+            for body in first_runs:
+                self.send(function, record(body))
+            seen = self.send(function, *(record(body, receives=2) for body in "010"))
+            lost = [it for it in seen.warnings if "@idempotent_function" in it["message"]]
+            self.assertEqual((seen.outcomes, len(lost), seen.counted), (["processed"] * 3, count, count))
+
+    def test_a_nested_transaction_must_not_undo_another_task(self):
+        async def handler(message, tx):
+            async def write(id):
+                await has_begun.wait()
+                await tx.execute(sql(put(id)))
+
+            has_begun = asyncio.Event()
+            other = asyncio.create_task(write("a")) if message.body else None
+            with suppress(ValueError):
+                async with getattr(tx, nest)():
+                    await tx.execute(sql("SELECT 1"))
+                    has_begun.set()
+                    await (other or asyncio.create_task(write("a")))
+                    raise ValueError
+            await write("b")
+
+        for db, _, nest, sql in self.async_clients():
+            self.assert_failed(self.handle(db, handler, record("1")), "undoes what another task")
+            self.assert_stored(self.handle(db, handler), "b")
+
+    def test_a_thread_with_tx_is_waited_for(self):
+        def handler(message, tx):
+            run(tx, put("a"))
+            threads.submit(lambda: (time.sleep(0.02), step(tx)))
+
+        with ThreadPoolExecutor(1) as threads:
+            step, ended = partial(run, sql=put("b")), threading.Event()
+            self.assert_stored(self.handle(self.connecting(), handler), "ab")
+            for step, why in (lambda _: 1 / 0, "ZeroDivisionError"), (lambda _: ended.wait(10), "a thread that has its tx"):
+                self.assert_failed(self.handle(self.connecting(), handler), why)
+            ended.set()
+
+    def test_django(self):
+        client = Django(self.database.url, 1)
+        from django.db import close_old_connections, connection, transaction
+
+        def write(id):
+            try:
+                client.run(None, put(id))
+            finally:
+                close_old_connections()
+
+        def in_a_thread(message, tx):
+            with ThreadPoolExecutor(1) as threads:
+                threads.submit(write, message.body)
+
+        self.addCleanup(connection.close)
+        self.assert_stored(self.handle(connection, lambda *_: (write("a"), write("b")), strict=True), "ab")
+        durable = transaction.atomic(durable=True)(lambda message, tx: write("a"))
+        self.assert_failed(self.handle(connection, durable), "remove durable=True")
+        self.assert_stored(self.handle(connection, durable, join=True), "a")
+        self.objects(connection, in_a_thread, OUTSIDE, "12", file="short_clients")
+        self.assert_failed(self.handle(connection, in_a_thread, join=True), "cannot join")
+        inbox = create_inbox("payments", connection, strict=True)
+        self.assert_failed(self.send(inbox.handler(lambda *_: (inbox.outside(lambda: write("n")), write("a"), 1 / 0))), "Zero", rows="n")
+
+    def test_the_test_helper_objects_to_a_second_commit(self):
+        def handler(record, claim):
+            with Session(db) as session:
+                claim(session)
+                for statement in statements:
+                    session.execute(text(statement))
+                    session.commit()
+
+        async def with_asyncio(record, claim):
+            async with AsyncSession(db) as session:
+                await claim(session)
+                for statement in statements:
+                    await session.execute(text(statement))
+                    await session.commit()
+
+        async def with_asyncpg(record, claim):
+            connection = await asyncpg.connect(self.database.url)
+            try:
+                async with connection.transaction():
+                    await claim(connection.fetchval)
+                await connection.execute(statements[1])
+            finally:
+                await connection.close()
+
+        def check(handler):
+            function = exactly_once("payments", self.database.connection.execute)(handler)
+            with self.subTest(db=db), self.assertLogs("lambda_inbox"):
+                statements[:] = put("a"), "SELECT FROM effect"
+                self.assertEqual([it.outcome for it in deliver_with_failure(function, sqs_event({}))], ["failed", "processed"])
+                statements[:] = put("b"), put("c")
+                self.assertRaisesRegex(RuntimeError, "INSERT effect at .*commit once", deliver_with_failure, function, sqs_event({}))
+            self.take_rows()
+
+        statements = []
+        for db in *self.engines(), create_engine(self.url("pg8000")):
+            check(handler)
+            db.dispose()
+        db = self.async_engine()
+        check(with_asyncio)
+        check(with_asyncpg)
