@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-rust test-postgres test-valkey hostile test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-rust test-postgres test-valkey hostile services test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
 
 demo: ## A thousand payments through crashes and duplicates, each booked once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
@@ -32,6 +32,9 @@ test-valkey: ## The tests of the inbox on Redis, on Valkey (needs cargo-nextest,
 
 hostile: ## Random handlers that try to break the promise (ARGS="--minutes 30"; ARGS=--help tells more)
 	@scripts/with-postgres --redis scripts/dev/hostile $(ARGS)
+
+services: ## Random service code must store the same rows alone and joined (needs npm; ARGS="--language node"; ARGS=--help tells more)
+	@scripts/with-postgres scripts/dev/services $(ARGS)
 
 torture: ## The real programs under random faults (Linux; ARGS=long has 100,000 messages; ARGS=--help tells more)
 	@scripts/with-postgres --redis true
