@@ -137,6 +137,11 @@ class Strict(Existing):
             lost = [it for it in seen.warnings if "@idempotent_function" in it["message"]]
             self.assertEqual((seen.outcomes, len(lost), seen.counted), (["processed"] * 3, count, count))
 
+    def test_a_retry_is_known_without_its_receive_count(self):
+        steps, message = [lambda: None, lambda: 1 / 0], record("0")
+        function = create_inbox("payments", self.connecting()).handler(lambda *_: steps.pop()())
+        self.assertEqual([self.send(function, message).counted for _ in range(2)], [0, 1])
+
     def test_a_nested_transaction_must_not_undo_another_task(self):
         async def handler(message, tx):
             async def write(id):
@@ -168,6 +173,15 @@ class Strict(Existing):
             for step, why in (lambda _: 1 / 0, "ZeroDivisionError"), (lambda _: ended.wait(10), "a thread that has its tx"):
                 self.assert_failed(self.handle(self.connecting(), handler), why)
             ended.set()
+
+    def test_an_error_in_a_thread_that_nobody_takes(self):
+        def handler(message, tx, takes=False):
+            with ThreadPoolExecutor(1) as threads:
+                job = threads.submit(lambda: (run(tx, put(message.body)), 1 / 0))
+            return takes and job.exception()
+
+        self.objects(self.connecting(), handler, r"has failed in its thread \(ZeroDivisionError\)", "12")
+        self.assert_stored(self.handle(self.connecting(), partial(handler, takes=True), strict=True), "0")
 
     def test_django(self):
         client = Django(self.database.url, 1)

@@ -28,6 +28,8 @@ class Tracers(unittest.TestCase):
                 results = seen[client][0]
                 self.assertEqual([it for it, _ in results], ["processed", "failed", "failed", "processed", "processed"], results)
                 self.assertEqual(database.one(f"SELECT array_agg(does ORDER BY does) FROM traced WHERE client = '{client}'"), list("abc"))
+        joined = "SELECT string_agg(does, ' ') FROM traced WHERE client LIKE 'joined %' GROUP BY client"
+        self.assertEqual(set(database.connection.execute(joined)), {("COMMIT",)})
         self.assertGreaterEqual(seen[traces][1], 3, "the tracer must see the handlers' queries")
 
     def test_the_tracer_of_powertools(self):

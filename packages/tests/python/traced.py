@@ -58,7 +58,7 @@ def sentry():
 
 def outcomes_with(name, client):
     from lambda_inbox import create_inbox
-    from lambda_inbox.testing import batch_of, deliver, sqs_event
+    from lambda_inbox.testing import batch_of, deliver, deliver_with_failure, sqs_event
 
     earlier = []
 
@@ -83,6 +83,16 @@ def outcomes_with(name, client):
 
     function = create_inbox("payments", client.db).handler(handle if client.is_async else handle_at_once)
     results = deliver(function, batch_of(*(sqs_event({"does": it}) for it in ("a", "COMMIT", "ROLLBACK", "b", "c"))))
+    if not client.is_async and "pg8000" not in name:
+
+        @create_inbox("payments", client.db, join=True).handler
+        def joined(message, tx):
+            for end in "ROLLBACK", "COMMIT":
+                for sql in "BEGIN", f"INSERT INTO traced VALUES ('joined {name}', '{end}')", end:
+                    client.run(tx, sql)
+
+        last = deliver_with_failure(joined, sqs_event({}))[-1]
+        assert last.outcome == "processed", last.reason
     return [(it.outcome, it.reason) for it in results]
 
 

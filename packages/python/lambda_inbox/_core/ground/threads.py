@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -41,11 +41,11 @@ class Scope:
 
     def threads_with(self, handles: list[Any]) -> list[Any]:
         """The threads and futures that still run, and were given one of these objects."""
-        if not (running := [it for it in self._started if _runs(it[0])]):
-            return []
-        from .tasks import reaches
+        return self._given(handles, _runs)
 
-        return [work for work, given in running if reaches(given, handles)]
+    def untaken_error(self, handles: list[Any]) -> BaseException | None:
+        """An executor logs no error, so nobody would learn of it."""
+        return next((it.exception() for it in self._given(handles, _has_untaken_error)), None)
 
     def wait_for_threads(self, handles: list[Any], waits_for_all: bool) -> bool:
         """Raises if the handler's work is incomplete. Returns whether each has ended for which we have waited."""
@@ -65,6 +65,25 @@ class Scope:
                 it.result()
         return not any(map(_runs, awaited))
 
+    def _given(self, handles: list[Any], counts: Callable[[Any], bool]) -> list[Any]:
+        if not (found := [it for it in self._started if counts(it[0])]):
+            return []
+        from .tasks import reaches
+
+        return [work for work, given in found if reaches(given, handles)]
+
+
+class _Job(Future[Any]):
+    was_asked = False
+
+    def result(self, timeout: float | None = None) -> Any:
+        self.was_asked = True
+        return super().result(timeout)
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        self.was_asked = True
+        return super().exception(timeout)
+
 
 def current_scope() -> Scope | None:
     return _current.get(getattr(threading.current_thread(), "_inbox_scope", None))
@@ -81,6 +100,10 @@ def within(scope: Scope | None) -> Iterator[None]:
 
 def _runs(work: Any) -> bool:
     return not work.done() if isinstance(work, Future) else bool(work.is_alive())
+
+
+def _has_untaken_error(work: Any) -> bool:
+    return isinstance(work, _Job) and not work.was_asked and work.done() and not work.cancelled() and work.exception() is not None
 
 
 @cache
@@ -102,6 +125,8 @@ def _follow_threads() -> None:
         # The executor may start a thread now, which will serve others too.
         with within(None):
             future = usual_submit(executor, within(scope)(job), *arguments, **options)
+        if type(future) is Future:
+            future.__class__ = _Job
         scope.note(future, job, *arguments, *options.values())
         return future
 

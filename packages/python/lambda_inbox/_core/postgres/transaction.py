@@ -26,7 +26,7 @@ from ..record.state import Attempt
 from ..source.item import Permanent
 from .claim_sql import cancel_sql, claim_message_sql, prove_sql
 from .lease import Lease
-from .warnings import NOTHING_WRITTEN, Habit, Warnings, failure_in, note_run
+from .warnings import NOTHING_WRITTEN, Habit, Warnings, failure_in
 
 if TYPE_CHECKING:
     from ..ground.tasks import Begun
@@ -44,6 +44,7 @@ LISTENER_FIX = "; a listener has run a query before the level could be set, so s
 CURSOR_FIX = "; this function of psycopg2 does not take `tx`, so give it `tx.cursor()`"
 DURABLE_FIX = "; the handler runs within the inbox's `atomic`, so remove durable=True, or give create_inbox the option join"
 THREAD_LEFT = "the handler has left a thread running, and its message commits without it. If the thread should write, wait for it"
+UNTAKEN = "a job that has tx has failed in its thread ({}), so a part of the work may be missing: ask its future for the result"
 HOOK_FAILED = "a hook after the commit has failed"
 IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
 CANNOT_DISCARD = (
@@ -73,7 +74,7 @@ class Transaction:
         self._begun: Begun | None = None
         self._watched: Run | None = None
         self._warnings = Warnings(invocation, message)
-        self._is_retry = self._has_returned = self._has_hooks = self._needs_cancel = False
+        self._has_returned = self._has_hooks = self._needs_cancel = False
         # What should follow its error.
         self.action: Action | None = None
 
@@ -155,7 +156,6 @@ class Transaction:
 
     def _watch(self, link: Link, loan: Loan) -> Run:
         settings, shared = self._invocation.settings, self._handling.client.shared
-        self._is_retry = note_run(self.message)
         self._watched = Run(shared, unwrapped(link.driver()), loan, self._warnings.warn, settings.is_strict, settings.joins)
         watch(self._watched, watches_tx=self._handling.is_async or not link.loan)
         return self._watched
@@ -197,6 +197,8 @@ class Transaction:
         await self._run(run.loan)
         if not run.wait_for_threads(run.loan.handles(), waits_for_all=run.joins):
             run.warn(THREAD_LEFT, self._handling.place)
+        if error := run.untaken_error(run.loan.handles()):
+            run.object_to(UNTAKEN.format(type(error).__name__), self._handling.place)
 
     async def _run_async(self, link: Link, loan: Loan, deadline: Deadline) -> None:
         from ..ground.tasks import Begun
@@ -234,9 +236,10 @@ class Transaction:
     async def _prove(self, link: Link, id: str) -> None:
         """On a connection that we hold, the proof needs a query of its own only while we look for writes."""
         message, handling = self.message, self._handling
-        looks = handling.habit.looks_at(self._is_retry) and not message.is_ignored
+        is_retry = handling.habit.is_retry(message)
+        looks = handling.habit.looks_at(is_retry) and not message.is_ignored
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
-        warning = handling.habit.note(answer != "nothing", self._is_retry) if looks else None
+        warning = handling.habit.note(answer != "nothing", is_retry) if looks else None
         if warning is NOTHING_WRITTEN:
             self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
         # A write outside of `tx` has had its own warning, and explains this one.
@@ -276,6 +279,8 @@ class Transaction:
             return
         if self._has_hooks and is_disconnect(error):
             self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": IN_DOUBT})
+        if self._watched:
+            self._handling.habit.note_failure(self.message)
         state = sqlstate(error)
         if not isinstance(error, Permanent):
             self.action = action_of("commit" if attempt.has_tried_to_commit else "handler" if attempt.is_past_claim else "claim", error)

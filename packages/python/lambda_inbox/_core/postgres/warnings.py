@@ -11,6 +11,9 @@ from ..record.messages import Message
 # In how many first runs we look for writes.
 SAMPLES = 10
 
+# How many failed messages we remember. It is the size of the largest batch.
+FAILED_MAX = 10_000
+
 NOTHING_WRITTEN = (
     "a handler has written nothing through tx, and its message is done. If it should write, check that it awaits its queries, and that it "
     "uses tx: a write through db can happen twice"
@@ -44,6 +47,18 @@ class Habit:
     _sampled = _wrote = 0
     _has_looked = False
 
+    def __init__(self) -> None:
+        # The receive count does not show a second run in one invocation, and a poller may not ask for it.
+        self._failed: dict[str, None] = {}
+
+    def note_failure(self, message: Message) -> None:
+        self._failed.update(dict.fromkeys(str(it.record["messageId"]) for it in message.members or [message]))
+        while len(self._failed) > FAILED_MAX:
+            del self._failed[next(iter(self._failed))]
+
+    def is_retry(self, message: Message) -> bool:
+        return any(it.receives > 1 or str(it.record["messageId"]) in self._failed for it in message.members or [message])
+
     def looks_at(self, is_retry: bool) -> bool:
         return 2 * self._wrote >= self._sampled if is_retry else self._sampled < SAMPLES
 
@@ -54,15 +69,6 @@ class Habit:
             return None if wrote else RETRY_WROTE_NOTHING
         self._sampled, self._wrote = self._sampled + 1, self._wrote + wrote
         return NOTHING_WRITTEN if is_first and not wrote else None
-
-
-def note_run(message: Message) -> bool:
-    """Returns whether this is a retry."""
-    is_retry = False
-    for it in message.members or [message]:
-        is_retry = is_retry or it.has_run or it.receives > 1
-        it.has_run = True
-    return is_retry
 
 
 def failure_in(result: object) -> str | None:

@@ -52,8 +52,6 @@ class Message:
     needs_no_hash: bool = False
     # Whether it is S3's test message, which has a key, and for which no handler runs.
     is_ignored: bool = False
-    # Whether a handler has begun with it in this invocation, alone or in a set.
-    has_run = False
     parking: ParkingState | None = None
     # For a bulk handler: the set that it stands for, and the call that claims that set, given the seconds left and the wait in ms.
     members: Sequence[Message] = ()
