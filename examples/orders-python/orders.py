@@ -16,6 +16,7 @@ inbox = create_inbox(
     unwrap=["sns"],
     key="/order/id",
     schema=OrderPlaced,
+    strict=True,
     sqs=boto3.client("sqs"),
 )
 

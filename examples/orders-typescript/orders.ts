@@ -12,6 +12,7 @@ const inbox = createInbox('orders', db, {
   unwrap: ['sns'],
   key: '/order/id',
   schema: OrderPlaced,
+  strict: true,
   sqs: new SQSClient(),
 });
 

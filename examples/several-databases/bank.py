@@ -23,7 +23,7 @@ class Payment(BaseModel):
 
 def function_for(url: str) -> Callable[[Any, Any], dict[str, Any]]:
     key = JsonPointer("/id", scope_at="/tenant")
-    inbox = create_inbox("bank", lambda: psycopg.connect(url), key=key, schema=Payment, sqs=sqs)
+    inbox = create_inbox("bank", lambda: psycopg.connect(url), key=key, schema=Payment, sqs=sqs, strict=True)
 
     @inbox.handler
     def book(message: InboxMessage[Payment], tx: psycopg.Connection) -> None:

@@ -4,6 +4,7 @@
 
 const { checkDatabase } = require('./database');
 const { lambdaContext } = require('./events');
+const { findingLateWrites } = require('./second-commit');
 
 /** @import * as Testing from './index.js' */
 
@@ -30,13 +31,20 @@ async function deliverTwice(handler, event, options) {
 
 /** @type {typeof Testing.deliverWithFailure} */
 async function deliverWithFailure(handler, event, options) {
-  const first = await invoke(handler, copyOf(event, 0), lambdaContext(options), true);
+  const first = await invoke(handler, copyOf(event, 0), lambdaContext(options), { failsBeforeCommit: true });
   if (first.some(({ outcome }) => outcome === 'processed')) {
     throw new Error('a message has committed although it was to fail: migrate the database, and pass the whole context on to the inbox');
   }
   // With exactlyOnce, the database refuses the handler's COMMIT.
   for (const result of first) if (result.reason?.includes('the inbox commits after the handler returns')) result.reason = PLANNED_FAILURE;
-  return [...first, ...(await invoke(handler, copyOf(event, 1), lambdaContext(options)))];
+  /** @type {string[]} */
+  const late = [];
+  const second = await invoke(handler, copyOf(event, 1), lambdaContext(options), { aroundHandler: findingLateWrites.bind(null, late) });
+  if (!late.length) return [...first, ...second];
+  throw new Error(
+    `the handler writes after it has committed its claim (${late[0]}). If it fails in between, the message counts as done and THAT ` +
+      'WRITE IS LOST: commit once, or use createInbox with the option join',
+  );
 }
 
 /**
@@ -52,8 +60,10 @@ function copyOf(event, earlierDeliveries) {
   return copy;
 }
 
-/** @type {(handler: Testing.LambdaFunction, event: unknown, context: object, failsBeforeCommit?: boolean) => Promise<Testing.Result[]>} */
-async function invoke(handler, event, context, failsBeforeCommit = false) {
+/** @typedef {{ failsBeforeCommit?: boolean, aroundHandler?: (handle: () => unknown) => unknown }} Plan */
+
+/** @type {(handler: Testing.LambdaFunction, event: unknown, context: object, plan?: Plan) => Promise<Testing.Result[]>} */
+async function invoke(handler, event, context, { failsBeforeCommit = false, aroundHandler } = {}) {
   /** @type {Omit<Testing.Result, 'isRetried'>[]} */
   const results = [];
   /** @type {(id: string, outcome: Testing.Outcome, reason?: string, isLogged?: boolean) => void} */
@@ -65,7 +75,11 @@ async function invoke(handler, event, context, failsBeforeCommit = false) {
   /** @type {any} */
   let response;
   try {
-    response = await handler(event, { ...context, printOutcome, lambdaInbox: { failsBeforeCommit, checkDatabase } }, () => {});
+    response = await handler(
+      event,
+      { ...context, printOutcome, lambdaInbox: { failsBeforeCommit, aroundHandler, checkDatabase } },
+      () => {},
+    );
   } catch (/** @type {any} */ error) {
     // Other sources than SQS take no single record back.
     if (error?.name === 'LambdaInbox.Incomplete') return results.map((result) => ({ ...result, isRetried: true }));

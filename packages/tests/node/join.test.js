@@ -30,7 +30,7 @@ for (const name of JOINING) {
         transaction(async (own) => {
           await run("SET LOCAL shop.tenant = '7'", own);
           await run(insert('own'), own);
-          await run('SELECT 1 FROM pg_database');
+          await run("SELECT 1 / CAST(current_setting('shop.tenant') = '' AS int)");
         }),
       ]);
       await run("INSERT INTO booking SELECT 'tenant' || current_setting('shop.tenant')");

@@ -103,3 +103,14 @@ test('a retry that writes nothing is named, unless the handler seldom writes', a
   await deliver(bulk, orders('x', 'y', 'bad'));
   assert.equal(shop.logged.match(/makeIdempotent/g).length, 3);
 });
+
+test('deliverWithFailure objects if a handler of exactlyOnce writes after its commit', async (t) => {
+  const { run, transaction } = await service(t, 'drizzle on pg');
+  const withLastStep = (sql) =>
+    require('lambda-inbox').exactlyOnce('twice', run, async (_, claim) => {
+      await transaction((own) => claim((text) => run(text, own)).then(() => run(insert('first'), own)));
+      await run(sql);
+    });
+  await deliverWithFailure(withLastStep('SELECT 1'), orders('a', 'b'));
+  await assert.rejects(deliverWithFailure(withLastStep(insert('second')), orders('c')), /INSERT booking.*commit once/);
+});

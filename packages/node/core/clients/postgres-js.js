@@ -129,7 +129,7 @@ function lend(reserved, connection) {
   const inTime = (send) => (query) => {
     if (isOver()) return query.reject(refusal());
     // The promise of a cursor may never end.
-    if (!query.cursorFn) queries.note(sqlOf(query), Promise.prototype.then.call(query));
+    if (!query.cursorFn) queries.note(sqlOf(query), Promise.prototype.then.call(query)).catch(() => {});
     send(query);
   };
   /** @type {(call: Function) => (...args: any[]) => any} */

@@ -7,7 +7,7 @@ const { nextTurn } = require('../ground/deadline');
 const { Violation, reason } = require('../ground/errors');
 const { mayWrite, statementsOf } = require('./statement');
 
-/** @typedef {{ last?: Promise<void> }} Scope A transaction, with the end of the last nested one that it has begun. */
+/** @typedef {Set<Promise<void>>} Scope A transaction, as the set of its nested ones that have not ended. */
 /** @typedef {{ scope: Scope, isShared: boolean }} Savepoint It is shared if a rollback to it would undo the work of other code. */
 
 /**
@@ -25,10 +25,11 @@ const UNDONE =
 
 class Queries {
   /** @type {Set<Promise<void>>} */
-  #running = new Set();
-  #answered = Promise.resolve();
+  #queries = new Set();
+  /** Nested transactions, and with `join` the queries through the client. @type {Set<Promise<void>>} */
+  #other = new Set();
   /** @type {Scope} */
-  #root = {};
+  #root = new Set();
   /** @type {Set<Scope>} */
   #open = new Set();
   /** @type {Map<string, Savepoint>} */
@@ -45,46 +46,56 @@ class Queries {
   /** Notes a query that has just been sent. @type {<T>(sql: string, answer: Promise<T>) => Promise<T>} */
   note(sql, answer) {
     if (this.#stage === 'draining') this.#fault ??= `the handler has returned, and its work on tx went on: ${AWAIT}`;
-    if (this.#savepoints.size || /savepoint/i.test(sql)) for (const statement of statementsOf(sql)) this.#read(statement, answer);
-    /** @param {string} [fault] */
-    const ended = (fault) => {
-      if (this.#stage !== 'handling') [this.#stage, this.#fault] = ['draining', this.#fault ?? fault];
+    const earlier = this.#beginning;
+    if (this.#savepoints.size || /savepoint/i.test(sql)) for (const statement of statementsOf(sql)) this.#read(statement);
+    const begun = this.#beginning !== earlier && this.#beginning;
+    const end = hold(this.#queries);
+    // With a second listener on `answer`, the stack of its error would lack the handler.
+    const follow = async () => {
+      try {
+        return await answer;
+      } catch (error) {
+        if (this.#stage === 'handling') throw error;
+        this.#fault ??= `a query of tx has failed after the handler had returned (${reason(error, 0)}): ${AWAIT}`;
+        followed.catch(() => {});
+        throw error;
+      } finally {
+        if (this.#stage === 'returned') this.#stage = 'draining';
+        if (this.#beginning === begun) this.#beginning = undefined;
+        end();
+      }
     };
-    const answered = this.waitFor(
-      answer.then(
-        () => ended(),
-        (error) => ended(`a query of tx has failed after the handler had returned (${reason(error, 0)}): ${AWAIT}`),
-      ),
-    );
-    this.#answered = this.#answered.then(() => answered);
-    return answer;
+    /** @type {typeof answer} */
+    const followed = follow();
+    return followed;
   }
 
   /** Resolves once no query runs. */
   async answered() {
-    for (let last; last !== this.#answered;) await (last = this.#answered);
+    while (this.#queries.size) await Promise.all(this.#queries);
   }
 
-  /** The message commits only after `work` has ended. @type {(work: unknown) => Promise<void>} */
+  /** The message commits only after `work` has ended. @type {<T>(work: Promise<T>) => Promise<T>} */
   waitFor(work) {
-    const end = () => void this.#running.delete(ended);
-    const ended = Promise.resolve(work).then(end, end);
-    this.#running.add(ended);
-    return ended;
+    return work.finally(hold(this.#other));
   }
 
   /** Nested transactions take turns, because savepoints form a stack, and share their locks. @type {(begin: () => unknown) => unknown} */
   nest(begin) {
     const around = this.#around();
-    const [parent, scope] = [around[around.length - 1], {}];
+    const [parent, scope] = [around[around.length - 1], new Set()];
     const start = () => scopes.run([...around, scope], begin);
     this.#open.add(scope);
-    const nested = parent.last ? parent.last.then(start) : start();
-    const ended = (parent.last = this.waitFor(nested).then(() => {
-      if (parent.last === ended) parent.last = undefined;
+    const nested = parent.size ? [...parent][parent.size - 1].then(start) : start();
+    const leave = hold(parent);
+    const ended = this.waitFor(Promise.resolve(nested)).finally(() => {
       this.#open.delete(scope);
       for (const [name, it] of this.#savepoints) if (it.scope === scope) this.#savepoints.delete(name);
-    }));
+      leave();
+    });
+    if (nested instanceof Promise) return ended;
+    // Knex's own object has more methods.
+    ended.catch(() => {});
     return nested;
   }
 
@@ -105,7 +116,7 @@ class Queries {
     // An ORM takes a moment to send a query.
     await nextTurn();
     this.#stage = 'draining';
-    while (this.#running.size) await Promise.all(this.#running).then(nextTurn);
+    while (this.#queries.size || this.#other.size) await Promise.all([...this.#queries, ...this.#other]).then(nextTurn);
     if (this.#fault) throw new Violation(this.#fault);
   }
 
@@ -113,8 +124,8 @@ class Queries {
     return [this.#root, ...(scopes.getStore() ?? []).filter((it) => this.#open.has(it))];
   }
 
-  /** @type {(statement: import('./statement.js').Statement, answer: Promise<unknown>) => void} */
-  #read(statement, answer) {
+  /** @type {(statement: import('./statement.js').Statement) => void} */
+  #read(statement) {
     const [, verb, name] = SAVEPOINT.exec(statement.words.toLowerCase()) ?? [];
     const around = this.#around();
     if (this.#open.size && mayWrite(statement)) this.share(around);
@@ -124,11 +135,19 @@ class Queries {
     if (this.#beginning) this.#beginning.isShared = true;
     const savepoint = { scope: around[around.length - 1], isShared: Boolean(this.#beginning) };
     this.#savepoints.set(name, (this.#beginning = savepoint));
-    const end = () => {
-      if (this.#beginning === savepoint) this.#beginning = undefined;
-    };
-    answer.then(end, end);
   }
+}
+
+/** Keeps a promise in `running` until the returned function is called. @type {(running: Set<Promise<void>>) => () => void} */
+function hold(running) {
+  let resolve = () => {};
+  /** @type {Promise<void>} */
+  const ended = new Promise((it) => (resolve = it));
+  running.add(ended);
+  return () => {
+    running.delete(ended);
+    resolve();
+  };
 }
 
 module.exports = { Queries };

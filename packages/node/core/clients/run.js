@@ -43,6 +43,7 @@ class Run {
   /** With `join`, it makes what the handler gets in place of a connection of the pool. @type {(() => any) | undefined} */
   lend;
   hasEnded = false;
+  hasWrittenOutside = false;
   #isCounted = false;
   /** @type {(hasCommitted: boolean) => void} */
   #decide = () => {};
@@ -94,6 +95,7 @@ class Run {
   async guard(write, send, { origin, fix = USE_TX } = {}) {
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
     const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
+    this.hasWrittenOutside = true;
     const answer = Promise.resolve(isAllowed && send());
     // The caller gets its error below.
     answer.catch(() => {});

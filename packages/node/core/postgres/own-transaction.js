@@ -91,7 +91,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
     if (isPastClaim(attempt)) attempt.error = undefined;
   };
   try {
-    await Promise.race([guard.watch(attempt, record.messageId, handle), late]);
+    await Promise.race([guard.watch(attempt, record.messageId, () => context?.lambdaInbox?.aroundHandler?.(handle) ?? handle()), late]);
   } catch (error) {
     attempt.error = error ?? new Error('it was rejected without a reason');
   }

@@ -43,12 +43,14 @@ class Writes {
   /** @type {(answer: unknown, isRetry: boolean, message: Message, run: InstanceType<typeof Run>) => void} */
   note(answer, isRetry, message, run) {
     const { log, joins } = run.rules;
-    if (answer === 'nothing' && isRetry) {
+    // A write outside of `tx` has had its own warning.
+    const isIdle = answer === 'nothing' && !run.hasWrittenOutside;
+    if (isIdle && isRetry) {
       for (const { record } of message.members ?? [message]) log('warn', RETRY, { message_id: record.messageId });
       run.count();
     }
     if (answer === 'proven' || isRetry) return;
-    if (answer === 'nothing' && !this.#sampled) log('warn', joins ? NOTHING_JOINED : NOTHING, { message_id: run.messageId });
+    if (isIdle && !this.#sampled) log('warn', joins ? NOTHING_JOINED : NOTHING, { message_id: run.messageId });
     this.#sampled += 1;
     this.#wrote += Number(answer === 'wrote');
   }

@@ -5,7 +5,7 @@ import psycopg
 
 from lambda_inbox import InboxMessage, create_inbox
 
-inbox = create_inbox("payments", lambda: psycopg.connect(os.environ["DATABASE_URL"]))
+inbox = create_inbox("payments", lambda: psycopg.connect(os.environ["DATABASE_URL"]), strict=True)
 
 
 @inbox.handler

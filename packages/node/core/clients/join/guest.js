@@ -4,6 +4,7 @@
 // of one: programs rely on it that such a statement can fail without harm.
 
 const { hasState } = require('../../ground/errors');
+const { inOrder } = require('../../ground/in-order');
 const { caller } = require('../../ground/place');
 const { first } = require('../../ground/sql');
 const { resultOf } = require('../fence');
@@ -32,8 +33,7 @@ class Guest {
   #transaction;
   /** It then keeps its turn, because the others would work with them too. */
   #hasSettings = false;
-  /** @type {Promise<unknown>} */
-  #last = Promise.resolve();
+  #queue = inOrder();
 
   /**
    * @param {InstanceType<typeof Shared>} shared
@@ -61,10 +61,8 @@ class Guest {
   }
 
   /** @type {<T>(work: () => Promise<T>) => Promise<T>} */
-  async #inOrder(work) {
-    const done = this.#last.then(work);
-    this.#last = this.shared.fence.queries.waitFor(done);
-    return await done;
+  #inOrder(work) {
+    return this.shared.fence.queries.waitFor(this.#queue(work));
   }
 
   /** @param {any[]} args */
@@ -99,6 +97,7 @@ class Guest {
     const settings = this.#transaction ?? new LocalSettings();
     await settings.remember(statements, args, (sql) => shared.control(sql));
     if (this.#transaction) {
+      shared.restoreSql = settings.restoreSql;
       for (const { table } of statements.flatMap(writesOf)) shared.written.add(table.toLowerCase());
       return shared.send(args);
     }

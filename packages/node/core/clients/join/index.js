@@ -2,6 +2,7 @@
 
 // The option `join`: all that a handler does through its client runs on the message's connection.
 
+const { inOrder } = require('../../ground/in-order');
 const { caller, here } = require('../../ground/place');
 const { withCallback } = require('../fence');
 const { Guest } = require('./guest');
@@ -37,18 +38,10 @@ async function joined(run, fence, work) {
   if (shared.holder || shared.guests.size) run.fail(UNFINISHED, caller([...shared.guests.values()][0]));
 }
 
-/** @type {Promise<unknown>} */
-let last = Promise.resolve();
-
 /**
  * Joined invocations wait for each other. Code that collects the queries of several callers, as Prisma does, would put one message's
  * writes into the transaction of another.
- * @type {<T>(invoke: () => Promise<T>) => Promise<T>}
  */
-function oneAtATime(invoke) {
-  const done = last.then(invoke);
-  last = done.catch(() => {});
-  return done;
-}
+const oneAtATime = inOrder();
 
 module.exports = { joined, oneAtATime };

@@ -4,6 +4,7 @@
 // share their locks, so a guest with an open transaction keeps the turn, and the others wait.
 
 const { hasState, reason } = require('../../ground/errors');
+const { inOrder } = require('../../ground/in-order');
 const { caller } = require('../../ground/place');
 const { hasEnded } = require('../driver');
 
@@ -23,12 +24,13 @@ class Shared {
   isLong = false;
   /** The tables that its transaction has written, in lower case. @type {Set<string>} */
   written = new Set();
+  /** Undoes its SET LOCAL. */
+  restoreSql = '';
   /** The guests that are not released, with the place at which each was taken. @type {Map<unknown, Error>} */
   guests = new Map();
   /** @type {{ guest: unknown, wake: () => void }[]} */
   #waiting = [];
-  /** @type {Promise<unknown>} */
-  #last = Promise.resolve();
+  #queue = inOrder();
   #busy = 0;
   #mustRelease = false;
   /** @type {NodeJS.Timeout | undefined} */
@@ -66,6 +68,7 @@ class Shared {
     const next = this.#waiting.shift();
     this.holder = next?.guest;
     this.isLong = false;
+    this.restoreSql = '';
     this.written.clear();
     next?.wake();
   }
@@ -74,12 +77,10 @@ class Shared {
   exclusively(work) {
     this.#busy += 1;
     clearTimeout(this.#timer);
-    const done = this.#last.then(work).finally(() => {
+    return this.#queue(work).finally(() => {
       this.#busy -= 1;
       this.#restartTimer();
     });
-    this.#last = done.catch(() => {});
-    return done;
   }
 
   /** Sends a query of the handler's. Alone, it would not have met these errors, or could have retried. @param {any[]} args */
@@ -111,7 +112,7 @@ class Shared {
   }
 
   begin(isReadOnly = false) {
-    return this.control(`SAVEPOINT inbox_joined${isReadOnly ? '; SET TRANSACTION READ ONLY' : ''}`);
+    return this.control(`SAVEPOINT inbox_joined${isReadOnly ? `; SET TRANSACTION READ ONLY; ${this.restoreSql}` : ''}`);
   }
 
   /** The RELEASE goes with our next statement, which saves a round trip. The message's COMMIT needs none. */
