@@ -8,11 +8,12 @@ from contextlib import suppress
 from typing import Any
 
 import psycopg
+from psycopg.conninfo import conninfo_to_dict
 
 from ._core.connection.variables import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
 from ._core.settings import _variable, mark_as_read
 
-__all__ = ["connect", "connect_async"]
+__all__ = ["connect", "connect_async", "connection_parameters"]
 
 # A deployment may set LAMBDA_INBOX_CONNECTIONS. These functions make no pool, so the inbox's `concurrency` limits the connections.
 mark_as_read([*VARIABLES, "CONNECTIONS"])
@@ -48,6 +49,19 @@ async def connect_async(**options: Any) -> psycopg.AsyncConnection[Any]:
     try:
         return await psycopg.AsyncConnection.connect(url, **_defaults(url) | options)
     except Exception as error:  # noqa: BLE001 - any error may quote the URL
+        reason = why_not_connected(error, url)
+    raise psycopg.OperationalError(reason)
+
+
+def connection_parameters() -> dict[str, Any]:
+    """The keyword arguments of `psycopg.connect`, for a framework that connects by itself, such as Django.
+
+    Call it for each new connection, because it reads the secret or signs a token anew. The result has the password, so do not log it.
+    """
+    url = _url()
+    try:
+        return conninfo_to_dict(url) | _defaults(url)
+    except psycopg.Error as error:
         reason = why_not_connected(error, url)
     raise psycopg.OperationalError(reason)
 
