@@ -1,0 +1,2 @@
+ALTER TABLE account ENABLE ROW LEVEL SECURITY;
+CREATE POLICY of_tenant ON account USING (tenant = current_setting('app.tenant', true));
