@@ -1,6 +1,7 @@
 """Runs programs alone, and then delivers them to an inbox as a queue would."""
 
 import json
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
@@ -17,14 +18,18 @@ RETRIES = 3
 
 def play_all(programs, mode="joined", on_verdict=lambda _: None):
     """Returns the verdicts. The programs of one client share a database and two processes."""
-    groups = {}
+    groups, stop = {}, threading.Event()
     for program in programs:
         groups.setdefault((program.language, program.client), []).append(program)
     with ThreadPoolExecutor(4) as threads:
-        return [it for verdicts in threads.map(partial(_play_group, mode, on_verdict), groups.values()) for it in verdicts]
+        try:
+            return [it for verdicts in threads.map(partial(_play_group, mode, on_verdict, stop), groups.values()) for it in verdicts]
+        finally:
+            # After Ctrl-C, no other program starts.
+            stop.set()
 
 
-def _play_group(mode, on_verdict, programs):
+def _play_group(mode, on_verdict, stop, programs):
     tables, verdicts = Tables(), []
     with ExitStack() as stack:
         stack.callback(tables.drop)
@@ -35,6 +40,8 @@ def _play_group(mode, on_verdict, programs):
                 verdicts.append(judge(program, _run_alone(program, tables, alone), _deliver(program, tables, function)))
             except ChildProcessError as error:
                 verdicts.append(Verdict(program, "wrong", "a process has ended", details=f"{error}\nfaults: {program.faults}"))
+            if stop.is_set():
+                break
             on_verdict(verdicts[-1])
     return verdicts
 
