@@ -38,9 +38,9 @@ for (const name of WATCHED) {
 }
 
 for (const name of WATCHED.filter((it) => !BY_HAND.includes(it))) {
-  test(`${name}: a write beside a nested transaction fails the message only if that rolls back`, async (t) => {
+  test(`${name}: with strict, a write beside a nested transaction fails the message only if that rolls back`, async (t) => {
     const { db, run, nest } = await service(t, name);
-    const handler = inboxOn(db).handler(async ({ body: { id } }, tx) => {
+    const handler = inboxOn(db, { strict: true }).handler(async ({ body: { id } }, tx) => {
       const begun = gate();
       const beside = begun.then(() => run(id === 'reads' ? 'SELECT id FROM booking' : insert(id), tx));
       await nest(tx, async () => {

@@ -28,7 +28,7 @@ for (const name of JOINING) {
         transaction((own) => run(insert('undone'), own).then(refuse)),
         run(insert('beside')),
         transaction(async (own) => {
-          await run("SET LOCAL shop.tenant = '7'", own);
+          await run(`SET LOCAL "shop.tenant" = '7'`, own);
           await run(insert('own'), own);
           await run("SELECT 1 / CAST(current_setting('shop.tenant') = '' AS int)");
         }),
@@ -61,6 +61,8 @@ const REFUSED = {
     /a query \(SELECT\) waits for a transaction.*\(at .*tests/,
   ],
   'a stronger level': [({ run }) => run('BEGIN ISOLATION LEVEL SERIALIZABLE; COMMIT'), /isolationLevel: 'serializable'/],
+  'a lock of the session': [({ run }) => run('SELECT pg_advisory_lock(1)'), /pg_advisory_xact_lock/],
+  'a bound connect': [({ connect }) => connect().then((it) => it.query(insert('b')).finally(() => it.release())), /bound connect/],
   'BEGIN on the pool': [({ run }) => run('BEGIN'), /in an open transaction/],
   'a connection that it keeps': [({ db }) => db.connect(), /still has a connection.*join\.test\.js/],
   'a statement that no transaction allows': [({ run }) => run('VACUUM booking'), /cannot run in the message's transaction/],
@@ -72,8 +74,8 @@ const REFUSED = {
 for (const [what, [work, cause]] of Object.entries(REFUSED)) {
   test(`the message fails, even if it catches the error, for ${what}`, async (t) => {
     const client = await service(t, 'pg');
+    Object.assign(client, { early: await client.db.connect(), connect: client.db.connect.bind(client.db) });
     const handler = joined(client.db).handler((_, tx) => client.run(insert('a')).then(() => work(client, tx).catch(ignore)));
-    client.early = await client.db.connect();
     const [{ reason }] = await deliver(handler, orders('a')).finally(client.early.release);
     assert.match(reason, /^BoundaryViolation/);
     assert.match(reason, cause);
@@ -153,10 +155,11 @@ test('overlapping invocations of two inboxes wait for each other, and other call
   assert.deepEqual([steps.join(''), await shop.booked()], ['aabb', ['b', 'request']]);
 });
 
-test('a bulk handler joins', async (t) => {
+test('a bulk handler joins, also through an earlier copy of Knex', async (t) => {
   const { db, run } = await service(t, 'knex');
+  const copy = db.withUserParams({});
   const handler = joined(db).bulkHandler(async (messages) => {
-    for (const { body } of messages) await (body.id === 'bad' ? refuse() : run(insert(body.id)));
+    for (const { body } of messages) await (body.id === 'bad' ? refuse() : run(insert(body.id), copy));
   });
   await deliver(handler, orders('a', 'b', 'bad', 'c'));
   assert.deepEqual(await shop.booked(), ['a', 'b', 'c']);
@@ -183,6 +186,45 @@ test('what cannot join is refused at the start', async (t) => {
   const { db } = await service(t, 'pg');
   assert.throws(() => joined(db, { concurrency: 2 }), /one message runs at a time/);
   assert.throws(() => joined(db, { strict: 'false' }), /strict must be true or false/);
+  class TenantPool extends db.constructor {
+    connect(callback) {
+      return super.connect(callback);
+    }
+  }
+  assert.throws(() => joined(new TenantPool()), /your own version/);
   db.connect = db.connect.bind(db);
   assert.throws(() => joined(db), /wrap that method after createInbox/);
+});
+
+test('Sequelize joins although its pool is made anew for each invocation', async (t) => {
+  const { db, run } = await service(t, 'sequelize');
+  const handler = joined(db).handler(() => run(insert('a')));
+  await assertOnce(
+    (...args) => {
+      db.connectionManager.initPools();
+      delete db.connectionManager.getConnection;
+      return handler(...args).finally(() => db.connectionManager.close());
+    },
+    ['a'],
+  );
+});
+
+test('the message fails if Prisma stops waiting for a turn', async (t) => {
+  const { db, joinable, run } = await service(t, 'prisma');
+  const book = (id) => db.$transaction((own) => run(`INSERT INTO booking SELECT '${id}' FROM pg_sleep(2.3)`, own)).catch(ignore);
+  const [{ reason }] = await deliver(
+    joined(joinable).handler(() => Promise.all(['x', 'y'].map(book))),
+    orders('a'),
+  );
+  assert.match(reason, /maxWait/);
+});
+
+test('a query that nobody awaits is not rejected because its handler throws', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  let audit;
+  await deliver(
+    joined(db).handler(() => refuse((audit = run(insert('audit'))))),
+    orders('a'),
+  );
+  assert.deepEqual([(await audit).rowCount, await shop.booked()], [1, []]);
 });

@@ -114,3 +114,16 @@ test('deliverWithFailure objects if a handler of exactlyOnce writes after its co
   await deliverWithFailure(withLastStep('SELECT 1'), orders('a', 'b'));
   await assert.rejects(deliverWithFailure(withLastStep(insert('second')), orders('c')), /INSERT booking.*commit once/);
 });
+
+test("a hook of Knex may write, and a test's spy stays one", async (t) => {
+  const { db, run } = await service(t, 'knex');
+  t.mock.method(db.client.pool, 'acquire');
+  let hook;
+  await deliver(
+    inboxOn(db, { strict: true }).handler((_, tx) => void (hook = tx.executionPromise.then(() => run(insert('hook'))))),
+    orders('a'),
+  );
+  await hook;
+  assert.doesNotMatch(shop.logged, /outside of tx/);
+  assert.ok(db.client.pool.acquire.mock.callCount());
+});

@@ -79,3 +79,14 @@ for (const name of Object.keys(require('./short-clients')).filter((it) => it !==
     if (!/postgres|promise/.test(name)) assert.match(traced.join(), /INSERT INTO booking/);
   });
 }
+
+test('a service joins', async (t) => {
+  const { db, run } = await open(t, 'drizzle on pg');
+  const handler = inboxOn(db, { join: true }).handler(async ({ body: { id } }) => {
+    await run(db, insert(id));
+    await db.transaction((own) => run(own, insert(id)));
+    assert.equal(id, 'good');
+  });
+  await invoke(() => deliver(handler, orders('bad', 'good')));
+  assert.deepEqual(await shop.booked(), ['good', 'good']);
+});

@@ -3,7 +3,7 @@
 // Sees a handler take a node-postgres connection from its client's pool. We watch that connection, or with `join` lend it the message's.
 
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
-const { here } = require('../ground/place');
+const { caller, here } = require('../ground/place');
 const { withCallback } = require('./fence');
 const { context, guarded, runOn, unwatched } = require('./run');
 const { sqlIn, writeIn } = require('./statement');
@@ -16,8 +16,10 @@ const holders = new WeakMap();
 const guests = new WeakSet();
 
 const WAITS = 'it waited for a second connection of the pool: use tx or the option join, or make the pool larger';
-const KEPT = 'the handler uses a connection that was taken from the pool before it began, which cannot join: take it in the handler';
-const FAILED = 'the message of this work has failed, so its queries are refused. Start background work in inbox.outside()';
+const KEPT =
+  'the handler uses a connection that cannot join, because it was taken before it began or by a bound connect: call pool.connect() in the handler';
+const FAILED =
+  'a query was refused, because the handler that has started its work has failed. If a timer, queue or socket serves several messages, bind its callbacks with AsyncResource.bind';
 
 /** @type {(pool: any) => Checkout} */
 const ofPool = (pool) => ({
@@ -38,16 +40,8 @@ function watchCheckouts(checkouts, joins) {
   const present = checkouts.filter(({ owner, take }) => typeof owner?.[take] === 'function');
   for (const checkout of present) {
     const { owner, take, giveBack = [] } = checkout;
-    wrap(owner, take, (call, args) => {
-      const callback = typeof args[0] === 'function' && args.shift();
-      const taken = checkOut(checkout, args, () => (callback ? byCallback(call) : call(...args)));
-      if (!callback) return taken;
-      taken.then(
-        (client) => callback(undefined, client, client.release),
-        (error) => callback(error, undefined, () => {}),
-      );
-    });
-    if (take === 'connect') wrap(owner, 'query', watchPoolQuery);
+    wrap(owner, take, (call, args) => onTake(checkout, call, args));
+    if (take === 'connect') watchPool(owner);
     for (const method of giveBack) wrap(owner, method, (call, args) => (guests.has(args[0]) ? args[0].end() : call(...args)));
     if (joins && hasCodeBelow(owner, take)) {
       throw new TypeError(`with join, a handler would skip your own version of the client's ${take}(): wrap that method after createInbox`);
@@ -55,6 +49,36 @@ function watchCheckouts(checkouts, joins) {
   }
   return present.map(({ owner }) => owner);
 }
+
+/** @type {(checkout: Checkout, call: (...args: any[]) => any, args: any[]) => unknown} */
+function onTake(checkout, call, args) {
+  if (checkout.isPending) {
+    /** @type {any} */
+    let pending;
+    return { promise: checkOut(checkout, () => (pending = call(...args)).promise), abort: () => pending?.abort() };
+  }
+  const [callback] = args;
+  if (typeof callback !== 'function') return checkOut(checkout, () => call(...args));
+  checkOut(checkout, () => byCallback(call)).then(
+    (client) => callback(undefined, client, client.release),
+    (error) => callback(error, undefined, () => {}),
+  );
+}
+
+/** Code may have taken a connection, or bound `connect`, before we have wrapped that. @param {any} pool */
+function watchPool(pool) {
+  wrap(pool, 'query', watchPoolQuery);
+  if (pool.listeners?.('release').includes(forgetHolder) !== false) return;
+  pool.on('release', forgetHolder);
+  pool.on('connect', (/** @type {unknown} */ client) => watchClient(pool, client));
+  for (const client of pool._clients ?? []) watchClient(pool, client);
+}
+
+/** @type {(error: unknown, client: object) => void} */
+const forgetHolder = (_, client) => void holders.delete(client);
+
+/** @type {(owner: unknown, client: unknown) => void} */
+const watchClient = (owner, client) => wrap(client, 'query', (send, args) => watchQuery(owner, client, send, args));
 
 /** Here the stack still shows the caller, and a write need not wait for a connection to be refused. @type {Parameters<typeof wrap>[2]} */
 function watchPoolQuery(send, args, pool) {
@@ -69,22 +93,25 @@ function watchPoolQuery(send, args, pool) {
 /** @type {(connect: (callback: (error: unknown, client: unknown) => void) => void) => Promise<unknown>} */
 const byCallback = (connect) => new Promise((resolve, reject) => connect((error, client) => (error ? reject(error) : resolve(client))));
 
-/** @type {(checkout: Checkout, args: any[], take: () => Promise<any>) => Promise<any>} */
-async function checkOut({ owner, announce }, args, take) {
+/** @type {(checkout: Checkout, take: () => Promise<any>) => Promise<any>} */
+async function checkOut({ owner, announce }, take) {
   const run = runOn(owner);
   if (run?.lend && !run.hasEnded) {
     const guest = run.lend();
     guests.add(guest);
-    await announce?.(guest, args);
+    announce?.(guest);
     return guest;
   }
   const [holder, wait] = [{ isOurs: context.getStore() === null, origin: run && here() }, { cause: WAITS }];
-  if (run?.lend && !(await run.committed)) throw new Error(FAILED);
+  if (run?.lend && !(await run.committed)) {
+    run.warn(FAILED, caller(holder.origin));
+    throw new Error(FAILED);
+  }
   run?.waits.add(wait);
   // A new socket would keep the handler's context.
   const client = await Promise.resolve(unwatched(take)).finally(() => run?.waits.delete(wait));
-  holders.set(client, holder);
-  wrap(client, 'query', (send, given) => watchQuery(owner, client, send, given));
+  holders.set(Object(client), holder);
+  watchClient(owner, client);
   return client;
 }
 
@@ -100,4 +127,4 @@ function watchQuery(owner, client, send, args) {
   return send(...args.map((it) => (typeof it === 'function' ? AsyncResource.bind(it) : it)));
 }
 
-module.exports = { ofPool, watchCheckouts };
+module.exports = { forgetHolder, ofPool, watchCheckouts };

@@ -20,8 +20,9 @@
  * @typedef {object} Checkout
  * @property {any} owner
  * @property {string} take The name of a method.
+ * @property {boolean} [isPending] Whether it returns an object that has the `promise`, as Knex's pool does.
  * @property {string[]} [giveBack] The names of the methods that take a connection back. Without them, it has `release`.
- * @property {(guest: any, args: any[]) => unknown} [announce] Runs the user's listeners for a connection that we lend.
+ * @property {(guest: any) => void} [announce] Runs the user's listeners for a connection that we lend.
  */
 
 /**

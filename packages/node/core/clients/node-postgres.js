@@ -2,7 +2,7 @@
 
 // node-postgres, by itself and below the ORMs.
 
-const { ofPool } = require('./checkout');
+const { forgetHolder, ofPool } = require('./checkout');
 const { isOurs, lacksStandby } = require('./driver');
 const { Fence, sessionOf } = require('./fence');
 
@@ -85,6 +85,7 @@ function listen(emitter) {
 }
 
 /** @type {(pool: import('node:events').EventEmitter) => boolean} */
-const hasListeners = (pool) => [...pool.listeners('acquire'), ...pool.listeners('release')].some((it) => it !== listen);
+const hasListeners = (pool) =>
+  [...pool.listeners('acquire'), ...pool.listeners('release')].some((it) => it !== listen && it !== forgetHolder);
 
 module.exports = { hasListeners, hold, nodePostgres };

@@ -8,7 +8,13 @@ const { Violation, reason } = require('../ground/errors');
 const { mayWrite, statementsOf } = require('./statement');
 
 /** @typedef {Set<Promise<void>>} Scope A transaction, as the set of its nested ones that have not ended. */
-/** @typedef {{ scope: Scope, isShared: boolean }} Savepoint It is shared if a rollback to it would undo the work of other code. */
+
+/**
+ * @typedef {object} Savepoint
+ * @property {Scope} scope
+ * @property {boolean} isTangled Whether another has begun at the same time.
+ * @property {boolean} [isShared] Whether a write has come from another context. That may also be a stream's callback within it.
+ */
 
 /**
  * The nested transactions around the caller, from the outermost.
@@ -40,6 +46,8 @@ class Queries {
   #stage = 'handling';
   /** @type {string | undefined} */
   #fault;
+  /** What may be a fault. @type {string | undefined} */
+  doubt;
   /** Is told of a query that was refused, because the transaction had ended. */
   onLate = () => {};
 
@@ -107,7 +115,9 @@ class Queries {
   /** @param {import('./statement.js').Statement} statement */
   checkRollback({ words }) {
     const [, verb, name] = SAVEPOINT.exec(words.toLowerCase()) ?? [];
-    if (verb?.startsWith('rollback') && this.#savepoints.get(name)?.isShared) this.#fault ??= UNDONE;
+    const savepoint = verb?.startsWith('rollback') ? this.#savepoints.get(name) : undefined;
+    if (savepoint?.isTangled) this.#fault ??= UNDONE;
+    if (savepoint?.isShared) this.doubt = `${UNDONE}. If that work is a callback within it, bind that with AsyncResource.bind`;
   }
 
   /** Waits for what the handler has left running. We refuse none of it, because an error that nobody awaits would end the process. */
@@ -129,11 +139,11 @@ class Queries {
     const [, verb, name] = SAVEPOINT.exec(statement.words.toLowerCase()) ?? [];
     const around = this.#around();
     if (this.#open.size && mayWrite(statement)) this.share(around);
-    if (verb === 'release' && !this.#savepoints.get(name)?.isShared) this.#savepoints.delete(name);
+    if (verb === 'release' && !this.#savepoints.get(name)?.isTangled) this.#savepoints.delete(name);
     if (verb !== 'savepoint') return this.checkRollback(statement);
     // Those that are made by hand cannot take turns, and we cannot tell their queries apart.
-    if (this.#beginning) this.#beginning.isShared = true;
-    const savepoint = { scope: around[around.length - 1], isShared: Boolean(this.#beginning) };
+    if (this.#beginning) this.#beginning.isTangled = true;
+    const savepoint = { scope: around[around.length - 1], isTangled: Boolean(this.#beginning) };
     this.#savepoints.set(name, (this.#beginning = savepoint));
   }
 }

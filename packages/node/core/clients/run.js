@@ -30,6 +30,8 @@ const context = new AsyncLocalStorage();
 let lastJoined;
 
 const OUTSIDE = 'If it must survive a rollback, put it into inbox.outside()';
+const STALE =
+  'a write came from a timer, queue or socket of an earlier message, and cannot join: bind its callback with AsyncResource.bind';
 const USE_TX = 'use tx, or give createInbox the option join';
 
 /** @type {(text: string, place?: string) => string} */
@@ -43,7 +45,10 @@ class Run {
   /** With `join`, it makes what the handler gets in place of a connection of the pool. @type {(() => any) | undefined} */
   lend;
   hasEnded = false;
+  /** Whether it has a hook that runs after the COMMIT in its context. */
+  awaitsCommit = false;
   hasWrittenOutside = false;
+  #isInHook = false;
   #isCounted = false;
   /** @type {(hasCommitted: boolean) => void} */
   #decide = () => {};
@@ -63,6 +68,7 @@ class Run {
   /** Only the first call counts. @param {boolean} hasCommitted */
   decide(hasCommitted) {
     this.hasEnded = true;
+    this.#isInHook ||= this.awaitsCommit && hasCommitted;
     this.#decide(hasCommitted);
   }
 
@@ -83,6 +89,12 @@ class Run {
     this.count();
   }
 
+  /** For what a program may do on purpose. @param {string} text */
+  objectTo(text) {
+    if (this.rules.isStrict || this.rules.joins) this.fail(text);
+    else this.warn(text);
+  }
+
   count() {
     if (!this.#isCounted) count(this.rules.consumer, ['handler_warnings']);
     this.#isCounted = true;
@@ -93,6 +105,7 @@ class Run {
    * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string }) => Promise<unknown>}
    */
   async guard(write, send, { origin, fix = USE_TX } = {}) {
+    if (this.#isInHook) return send();
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
     const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
     this.hasWrittenOutside = true;
@@ -112,7 +125,9 @@ class Run {
   /** After the COMMIT, a write cannot happen twice, and refusing it would lose it. @type {(write: string, place?: string) => Promise<void>} */
   async #checkLate(write, place) {
     // A queue in the process may do the work of a later message in this one's context.
-    const isSafe = (await this.committed) && (!this.rules.joins || lastJoined?.hasEnded || (await lastJoined?.committed));
+    const later = this.rules.joins && !lastJoined?.hasEnded && lastJoined;
+    if (later) later.waits.add({ cause: withPlace(STALE, place) });
+    const isSafe = (await this.committed) && (!later || (await later.committed));
     const fate = isSafe ? 'so a crash can lose it' : 'and it was refused, because a message has failed';
     const text = `the handler writes outside of tx (${write}) after its end, ${fate}: await that work, or put it into inbox.outside()`;
     this.warn(text, place);

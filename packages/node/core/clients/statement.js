@@ -9,6 +9,10 @@ const TABLE = String.raw`\s+(?:only\s+)?(?:[^\s(.]+\.)*([^\s(,)]+)`;
 const CHANGE = String.raw`insert\s+into|delete\s+from|merge\s+into|update(?=(?:\s+\S+){1,4}\s+set\b)`;
 const WRITE = new RegExp(String.raw`^(${CHANGE}|truncate(?:\s+table)?|call|copy(?=\s+[^\s(].*\bfrom\b))${TABLE}`, 'gis');
 const WRITE_IN_WITH = new RegExp(String.raw`[()]\s*(${CHANGE})${TABLE}`, 'gi');
+const WRITE_IN_BLOCK = new RegExp(String.raw`\b(${CHANGE})${TABLE}`, 'gi');
+
+/** Code that runs at once. Sequelize's findOrCreate has its INSERT in such a function. */
+const BLOCK = /^(do\b|create or replace function pg_temp\.)/i;
 
 /**
  * @typedef {object} Statement
@@ -25,8 +29,11 @@ function statementsOf(sql) {
 }
 
 /** @type {(statement: Statement) => { verb: string, table: string }[]} */
-function writesOf({ words }) {
-  const found = words.matchAll(/^with\b/i.test(words) ? WRITE_IN_WITH : WRITE);
+function writesOf({ sql, words }) {
+  const body = BLOCK.test(words) && /(\$\w*\$)(.*?)\1/s.exec(sql)?.[2];
+  const found = body
+    ? statementsOf(body).flatMap((it) => [...it.words.matchAll(WRITE_IN_BLOCK)])
+    : words.matchAll(/^with\b/i.test(words) ? WRITE_IN_WITH : WRITE);
   return [...found].map(([, verb, table]) => ({ verb: verb.split(/\s/)[0].toUpperCase(), table }));
 }
 

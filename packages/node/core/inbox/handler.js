@@ -51,6 +51,7 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
         const listed = checkResult(await call(message, tx, invocation), run, origin);
         await Promise.all([...listed, ...published.filter(({ isAwaited }) => !isAwaited)]);
         await queries.finish();
+        if (queries.doubt) run.objectTo(queries.doubt);
       };
       try {
         await context.run(run, () => (rules.joins ? require('../clients/join/index').joined(run, fence, work) : work()));
@@ -61,19 +62,16 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
       }
       if (asked !== 'read committed' && !run.failure) {
         actual ??= first(await client.query("SELECT current_setting('transaction_isolation')", tx));
-        if (isStronger(asked, actual)) objectToLevel(run, asked, actual);
+        if (isStronger(asked, actual)) run.objectTo(weakerLevel(asked, actual));
       }
       if (run.failure) throw run.failure;
     },
   };
 }
 
-/** @type {(run: Parameters<Handler['run']>[0], asked: string, actual: unknown) => void} */
-function objectToLevel(run, asked, actual) {
-  const fix = `give createInbox the option isolationLevel: '${asked}'`;
-  const text = `a nested transaction asks for ${asked}, but runs as ${actual}, like its message's transaction: ${fix}`;
-  if (run.rules.isStrict || run.rules.joins) run.fail(text);
-  else run.warn(text);
-}
+/** @type {(asked: string, actual: unknown) => string} */
+const weakerLevel = (asked, actual) =>
+  `a nested transaction asks for ${asked}, but runs as ${actual}, like its message's transaction: ` +
+  `give createInbox the option isolationLevel: '${asked}'`;
 
 module.exports = { handlerOf };

@@ -9,7 +9,7 @@ const { caller } = require('../../ground/place');
 const { first } = require('../../ground/sql');
 const { resultOf } = require('../fence');
 const { isStronger, levelOf } = require('../isolation');
-const { sqlIn, statementsOf, writeIn, writesOf } = require('../statement');
+const { mayWrite, sqlIn, statementsOf, writeIn, writesOf } = require('../statement');
 const { LocalSettings, setsForSession } = require('./settings');
 
 /** @import { Statement } from '../statement.js' */
@@ -24,15 +24,22 @@ const MODES = /^set\s+transaction\s+(?!snapshot)/i;
 const isControl = ({ words }) => [BEGIN, COMMIT, ROLLBACK, MODES].some((it) => it.test(words));
 
 const CURSOR = 'a cursor, a stream or COPY cannot join: run it on tx, or if it only reads, in inbox.outside()';
+const LOCK = 'a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction';
+const CANCEL = "pg_cancel_backend would hit another query on the message's connection: use SET LOCAL statement_timeout";
+const GAVE_UP = "a transaction has given up while it waited for its turn: raise Prisma's maxWait, or await one transaction after the other";
 const MIXED = 'one query has both a transaction and a write outside of it, which cannot join: send them as two queries';
 const TWICE = 'the handler has begun two transactions on tx at once: take a connection of the pool for each';
 const LEFT_OPEN = "a connection went back to the pool in an open transaction: send BEGIN and COMMIT on one client of the pool's connect()";
+
+/** If a transaction has waited so long, and then only rolls back, its client has timed out. Alone it would have run. */
+const LONG_WAIT_MS = 1000;
 
 class Guest {
   /** It is there while a transaction is open. @type {InstanceType<typeof LocalSettings> | undefined} */
   #transaction;
   /** It then keeps its turn, because the others would work with them too. */
   #hasSettings = false;
+  #hasWaitedLong = false;
   #queue = inOrder();
 
   /**
@@ -71,13 +78,17 @@ class Guest {
     if (args[0]?.submit && !this.isTx) throw this.#fail(CURSOR);
     const statements = statementsOf(sqlIn(args));
     const words = statements.map((it) => it.words).join('; ');
+    if (!this.isTx && /\bpg_(try_)?advisory_lock/i.test(words)) throw this.#fail(LOCK);
+    if (!this.isTx && /\bpg_cancel_backend/i.test(words)) throw this.#fail(CANCEL);
     // An ORM would otherwise log that it cannot roll back.
     if (shared.isOver && ROLLBACK.test(words)) return resultOf('ROLLBACK');
     if (shared.holder !== this) {
       const mayPass = shared.isLong && /^\(*(select|with|show)\b(?!.*(;|set_config|advisory|pg_notify))/is.test(words) && !args[0].submit;
       const passed = mayPass && (await shared.exclusively(() => shared.pass(words, args)));
       if (passed) return passed;
-      await shared.takeTurn(this, `a query (${writeIn(words) ?? /\w*/.exec(words)?.[0].toUpperCase()})`);
+      const began = Date.now();
+      await shared.takeTurn(this, `a query (${writeIn(sqlIn(args)) ?? /\w*/.exec(words)?.[0].toUpperCase()})`);
+      this.#hasWaitedLong = Date.now() - began >= LONG_WAIT_MS;
     }
     try {
       return await shared.exclusively(() => (statements.some(isControl) ? this.#oneByOne(statements) : this.#send(statements, args)));
@@ -90,12 +101,14 @@ class Guest {
   /** @type {(statements: Statement[], args: any[]) => Promise<unknown>} */
   async #send(statements, args) {
     const { shared } = this;
+    this.#hasWaitedLong = false;
     if (this.isTx) for (const statement of statements) shared.fence.queries.checkRollback(statement);
-    else shared.fence.queries.share();
+    else if (statements.some(mayWrite)) shared.fence.queries.share();
     if (this.isTx && !this.#transaction) return shared.send(args);
-    this.#hasSettings ||= !this.isTx && statements.some(setsForSession);
+    const values = args[1] ?? args[0].values;
+    this.#hasSettings ||= !this.isTx && statements.some((it) => setsForSession(it, values));
     const settings = this.#transaction ?? new LocalSettings();
-    await settings.remember(statements, args, (sql) => shared.control(sql));
+    await settings.remember(statements, values, (sql) => shared.control(sql));
     if (this.#transaction) {
       shared.restoreSql = settings.restoreSql;
       for (const { table } of statements.flatMap(writesOf)) shared.written.add(table.toLowerCase());
@@ -141,7 +154,9 @@ class Guest {
       // After an error, the server takes a COMMIT for a ROLLBACK.
       if (!hasState(error, /^25P02$/)) throw error;
     }
-    return shared.undo().then(() => resultOf('ROLLBACK'));
+    if (this.#hasWaitedLong) this.#fail(GAVE_UP);
+    else await shared.undo();
+    return resultOf('ROLLBACK');
   }
 
   /** @param {string} words */

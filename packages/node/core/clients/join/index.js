@@ -2,6 +2,7 @@
 
 // The option `join`: all that a handler does through its client runs on the message's connection.
 
+const { within } = require('../../ground/deadline');
 const { inOrder } = require('../../ground/in-order');
 const { caller, here } = require('../../ground/place');
 const { withCallback } = require('../fence');
@@ -13,6 +14,9 @@ const { Shared } = require('./shared');
 
 const UNFINISHED =
   'the handler has returned, and still has a connection or a transaction of its own: await that work, and release the connection';
+
+/** How long the queries of a handler that has failed may go on. */
+const DRAIN_MS = 500;
 
 /** The pool's listeners for errors would pile up on the message's connection. */
 const NO_EVENTS = ['on', 'once', 'off', 'addListener', 'removeListener'];
@@ -34,7 +38,15 @@ async function joined(run, fence, work) {
       end: () => guest.release(true),
     });
   };
-  await work().finally(() => (fence.route = undefined));
+  try {
+    await work();
+  } catch (error) {
+    // If we refused a query that nobody awaits, its error would end the process.
+    await within(DRAIN_MS, fence.queries.finish()).catch(() => {});
+    throw error;
+  } finally {
+    fence.route = undefined;
+  }
   if (shared.holder || shared.guests.size) run.fail(UNFINISHED, caller([...shared.guests.values()][0]));
 }
 

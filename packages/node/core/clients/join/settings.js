@@ -9,14 +9,17 @@ const { first, literal } = require('../../ground/sql');
 /** @type {Record<string, string>} */
 const SPELLINGS = { time: 'timezone', schema: 'search_path', session: 'session_authorization', names: 'client_encoding' };
 
-/** Whether it changes a setting until the connection's end. @param {Statement} statement */
-const setsForSession = ({ words }) => /^set\s+(?!\s|(local|transaction|constraints)\b)|\bset_config\b.*,\s*false\s*\)/is.test(words);
+/** Whether it changes a setting until the connection's end. @type {(statement: Statement, values?: unknown[]) => boolean} */
+function setsForSession({ words }, values) {
+  if (!/\bset_config\b/i.test(words)) return /^set\s+(?!\s|(local|transaction|constraints)\b)/i.test(words);
+  return [...words.matchAll(/,\s*(?:false|\$(\d+))\s*\)/gi)].some(([, number]) => !number || values?.[Number(number) - 1] === false);
+}
 
 /** @type {(statement: Statement, values?: unknown[]) => string[]} */
 function localNames(statement, values) {
-  const name = /^set\s+local\s+([\w.]+)/i.exec(statement.words)?.[1].toLowerCase();
+  const name = /^set\b/i.test(statement.words) && /\bset\s+local\s+([\w."]+)/i.exec(statement.sql)?.[1].replaceAll('"', '').toLowerCase();
   if (name) return [SPELLINGS[name] ?? name];
-  if (!/\bset_config\b/i.test(statement.words) || setsForSession(statement)) return [];
+  if (!/\bset_config\b/i.test(statement.words) || setsForSession(statement, values)) return [];
   const calls = statement.sql.matchAll(/\bset_config\s*\(\s*(?:'([\w.]+)'|\$(\d+))/gi);
   return [...calls].map(([, quoted, number]) => (quoted ?? String(values?.[Number(number) - 1])).toLowerCase());
 }
@@ -26,8 +29,8 @@ class LocalSettings {
   /** @type {Map<string, string>} */
   #earlier = new Map();
 
-  /** @type {(statements: Statement[], args: any[], run: (sql: string) => Promise<unknown>) => Promise<void>} */
-  async remember(statements, [query, values = query.values], run) {
+  /** @type {(statements: Statement[], values: unknown[] | undefined, run: (sql: string) => Promise<unknown>) => Promise<void>} */
+  async remember(statements, values, run) {
     for (const name of statements.flatMap((it) => localNames(it, values))) {
       if (this.#earlier.has(name)) continue;
       this.#earlier.set(name, String(first(await run(`SELECT current_setting(${literal(name)}, true)`)) ?? ''));

@@ -4,6 +4,7 @@ const { ofPool } = require('../checkout');
 const { watching } = require('../nested');
 const { fenced, lendToOrm } = require('../lend');
 const { hasListeners, hold } = require('../node-postgres');
+const { context } = require('../run');
 
 /** @import { Client } from '../driver.js' */
 
@@ -31,9 +32,10 @@ function knex(db) {
     watchNested,
     checkouts: () => [
       {
-        owner: db.client,
-        take: 'acquireConnection',
-        giveBack: ['releaseConnection'],
+        owner: db.client.pool,
+        take: 'acquire',
+        isPending: true,
+        giveBack: ['release'],
         announce: (guest) => db.client.pool?.emitter?.emit('acquireSuccess', 0, guest),
       },
       ofPool(db.client.config.connectionPool),
@@ -68,6 +70,8 @@ function withHooks(tx, hooks) {
   const { executionPromise } = tx;
   const get = () => {
     hooks.push(() => executionPromise);
+    const run = context.getStore();
+    if (run) run.awaitsCommit = true;
     return executionPromise;
   };
   return Object.defineProperty(tx, 'executionPromise', { get });

@@ -43,14 +43,7 @@ function sequelize(db) {
     adapter,
     watchNested,
     level,
-    checkouts: () => [
-      {
-        owner: db.connectionManager,
-        take: 'getConnection',
-        giveBack: ['releaseConnection', 'destroyConnection'],
-        announce: (guest, [options = {}]) => db.hasHook('afterPoolAcquire') && db.runHooks('afterPoolAcquire', guest, options),
-      },
-    ],
+    checkouts: () => [{ owner: db.connectionManager.pool, take: 'acquire', giveBack: ['release', 'destroy'] }],
     needsItBack: () => isOverridden(db, 'transaction') || db.hasHook('afterPoolAcquire'),
     size: pool().maxSize ?? Infinity,
     idle: () => pool().available,
