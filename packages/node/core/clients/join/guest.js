@@ -25,7 +25,6 @@ const isControl = ({ words }) => [BEGIN, COMMIT, ROLLBACK, MODES].some((it) => i
 
 const CURSOR = 'a cursor, a stream or COPY cannot join: run it on tx, or if it only reads, in inbox.outside()';
 const LOCK = 'a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction';
-const CANCEL = "pg_cancel_backend would hit another query on the message's connection: use SET LOCAL statement_timeout";
 const GAVE_UP = "a transaction has given up while it waited for its turn: raise Prisma's maxWait, or await one transaction after the other";
 const MIXED = 'one query has both a transaction and a write outside of it, which cannot join: send them as two queries';
 const TWICE = 'the handler has begun two transactions on tx at once: take a connection of the pool for each';
@@ -79,7 +78,6 @@ class Guest {
     const statements = statementsOf(sqlIn(args));
     const words = statements.map((it) => it.words).join('; ');
     if (!this.isTx && /\bpg_(try_)?advisory_lock/i.test(words)) throw this.#fail(LOCK);
-    if (!this.isTx && /\bpg_cancel_backend/i.test(words)) throw this.#fail(CANCEL);
     // An ORM would otherwise log that it cannot roll back.
     if (shared.isOver && ROLLBACK.test(words)) return resultOf('ROLLBACK');
     if (shared.holder !== this) {

@@ -89,7 +89,8 @@ class Shared {
     try {
       return await this.#send(args);
     } catch (error) {
-      if (hasState(error, /^40(001|P01)$/)) this.run.failure ??= error;
+      // A cancel may have been meant for another guest's query.
+      if (hasState(error, /^(40001|40P01|57014)$/)) this.run.failure ??= error;
       if (hasState(error, /^(25001|2D000|55P04)$/) && !this.isOver) {
         this.run.fail(
           `a statement cannot run in the message's transaction (${reason(error, 0)}): remove it, or put it into inbox.outside()`,
