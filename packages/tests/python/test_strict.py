@@ -129,7 +129,7 @@ class Strict(Existing):
         self.assert_failed(self.handle(engine, lambda *_: engine.connect(), seconds=1.7), "waited for a second connection")
 
     def test_a_retry_that_writes_nothing_is_named_if_the_handler_usually_writes(self):
-        for first_runs, count in ("", 2), ("012", 2), ("100", 0):
+        for first_runs, count in ("", 2), ("012", 2), ("001", 0):
             function = create_inbox("payments", self.connecting(), strict=True).handler(lambda it, tx: it.body and run(tx, put(it.id)))
             for body in first_runs:
                 self.send(function, record(body))
@@ -141,6 +141,11 @@ class Strict(Existing):
         steps, message = [lambda: None, lambda: 1 / 0], record("0")
         function = create_inbox("payments", self.connecting()).handler(lambda *_: steps.pop()())
         self.assertEqual([self.send(function, message).counted for _ in range(2)], [0, 1])
+
+    def test_each_message_of_a_lost_set_is_named(self):
+        runs, records = [], [*map(record, "1234")]
+        function = create_inbox("payments", self.connecting()).bulk_handler(lambda *_: runs.append(0) or 1 / (len(runs) - 1))
+        self.assertCountEqual([it["message_id"] for it in self.send(function, *records).warnings], [it["messageId"] for it in records])
 
     def test_a_nested_transaction_must_not_undo_another_task(self):
         async def handler(message, tx):

@@ -240,10 +240,12 @@ class Transaction:
         looks = handling.habit.looks_at(is_retry) and not message.is_ignored
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
         warning = handling.habit.note(answer != "nothing", is_retry) if looks else None
+        if self._watched and self._watched.stray_write:
+            # That write has had its own warning, which says more.
+            warning = None
         if warning is NOTHING_WRITTEN:
             self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
-        # A write outside of `tx` has had its own warning, and explains this one.
-        elif warning and not (self._watched and self._watched.stray_write):
+        elif warning:
             self._warnings.warn(warning, handling.place, repeats=True)
         self.attempt.stage = "committing"
 

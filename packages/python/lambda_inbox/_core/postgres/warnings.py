@@ -8,7 +8,7 @@ from ..batch.invocation import Invocation
 from ..batch.report import _count
 from ..record.messages import Message
 
-# In how many first runs we look for writes.
+# In how many first runs we look for writes at most. Each look costs a round trip, so we stop as soon as half of them have written.
 SAMPLES = 10
 
 # How many failed messages we remember. It is the size of the largest batch.
@@ -30,12 +30,14 @@ class Warnings:
     """Those of one run of a handler."""
 
     def __init__(self, invocation: Invocation, message: Message):
-        self._invocation, self._id, self._is_counted = invocation, message.record["messageId"], False
+        self._invocation, self._message, self._is_counted = invocation, message, False
 
     def warn(self, text: str, place: str | None, repeats: bool = False) -> None:
+        """One that repeats is logged for each message, also of a set."""
         if repeats or (text, place) not in _logged:
             _logged.add((text, place))
-            self._invocation.log("warn", text, {"message_id": self._id, "place": place})
+            for it in (repeats and self._message.members) or [self._message]:
+                self._invocation.log("warn", text, {"message_id": it.record["messageId"], "place": place})
         if not self._is_counted:
             self._is_counted = True
             _count(self._invocation.consumer, ["handler_warnings"])
@@ -60,7 +62,8 @@ class Habit:
         return any(it.receives > 1 or str(it.record["messageId"]) in self._failed for it in message.members or [message])
 
     def looks_at(self, is_retry: bool) -> bool:
-        return 2 * self._wrote >= self._sampled if is_retry else self._sampled < SAMPLES
+        usually_writes = 2 * self._wrote >= self._sampled
+        return usually_writes if is_retry else not self._sampled or (not usually_writes and self._sampled < SAMPLES)
 
     def note(self, wrote: bool, is_retry: bool) -> str | None:
         """Returns the warning that is due."""

@@ -198,7 +198,7 @@ class Guest:
         return (self.autocommit or self._is_adrift) and self not in self.host.open
 
     def _sound_work(self) -> Work:
-        if (work := self.begin()).has_failed:
+        if (work := self.begin()).has_failed and not self.host.loan.violation:
             raise self.host.errors.InFailedSqlTransaction("current transaction is aborted, commands ignored until end of transaction block")
         return work
 
