@@ -22,6 +22,7 @@ TENANT = "INSERT INTO effect VALUES (concat('{}', current_setting('shop.tenant',
 
 # Each step has the number of its connection, and then a method, a row to insert, or SQL. The program catches each error.
 AS_ALONE = [
+    "1 SET shop.mode = x | 2 SET shop.mode = x | 1 +a | 1 commit | 2 +b | 2 commit",
     "1 SELECT 1 | 2 +a | 2 commit | 1 rollback",
     "1 +a | 2 +b | 2 commit | 1 +c | 1 commit",
     "1 +a | 2 SELECT 1 | 1 rollback | 2 +b | 2 commit",
@@ -36,6 +37,9 @@ AS_ALONE = [
     "1 CREATE TEMP TABLE t () ON COMMIT DROP | 1 commit | 1 CREATE TEMP TABLE t () ON COMMIT DROP | 1 +a | 1 commit",
 ]
 REFUSED = {
+    "1 SELECT 1 | 2 SET shop.tenant = x | 2 commit | 1 +a | 1 commit": "plain SET",
+    "1 SET shop.tenant = x | 2 +a | 2 commit": "plain SET",
+    "1 SELECT pg_advisory_lock(1) | 1 +a | 1 commit": "pg_advisory_xact_lock",
     "1 +a | 2 +b | 2 commit | 1 rollback": "overlapped",
     "1 +a | 2 SELECT put('b') | 2 commit | 1 rollback": "overlapped",
     "1 +a | 2 SELECT FROM account, effect | 1 commit": "the table effect",
@@ -145,6 +149,22 @@ class Join(Existing):
         self.assert_failed(self.handle(connection, lambda _: transaction.atomic().__enter__(), join=True), "within its own transaction")
         self.as_alone(connection, work)
         self.assertEqual(hooks, [2, 2, 5, 5])
+
+    def test_a_connection_reports_its_own_status(self):
+        def work():
+            with taken(db) as connection:
+                for _ in range(2):
+                    run(connection, put(f"status {connection.info.transaction_status:d}"))
+                connection.commit()
+
+        for db in self.pools():
+            self.as_alone(db, work)
+
+    def test_outside_cannot_commit_the_changes_of_a_global_session(self):
+        for engine in self.engines():
+            session, inbox = Session(engine), create_inbox("payments", engine, join=True)
+            function = inbox.handler(lambda _: (session.add(Effect(id="a")), inbox.outside(session.commit)))
+            self.assert_failed(self.send(function, record("0")), "open a new one")
 
     def test_tx_may_commit_and_roll_back(self):
         def handler(message, tx):

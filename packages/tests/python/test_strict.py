@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import asyncpg
 import psycopg2.extras
+import psycopg2.pool
 import psycopg_pool
 from python.existing import Existing, create_inbox, put, run, save, taken
 from python.short_clients import Django
@@ -170,23 +171,34 @@ class Strict(Existing):
     def test_a_thread_with_tx_is_waited_for(self):
         def handler(message, tx):
             run(tx, put("a"))
-            threads.submit(lambda: (time.sleep(0.02), step(tx)))
+            threads.submit(lambda: (time.sleep(0.1), step(tx)))
 
         with ThreadPoolExecutor(1) as threads:
             step, ended = partial(run, sql=put("b")), threading.Event()
             self.assert_stored(self.handle(self.connecting(), handler), "ab")
-            for step, why in (lambda _: 1 / 0, "ZeroDivisionError"), (lambda _: ended.wait(10), "a thread that has its tx"):
-                self.assert_failed(self.handle(self.connecting(), handler), why)
+            for step in lambda _: 1 / 0, lambda _: ended.wait(10):  # noqa: B007 - the handler calls it
+                self.assert_failed(self.handle(self.connecting(), handler, strict=True), "left a thread running")
+            seen = self.handle(self.connecting(), handler)
+            self.assertEqual((seen.rows, seen.counted), (["a"], 1))
             ended.set()
 
-    def test_an_error_in_a_thread_that_nobody_takes(self):
-        def handler(message, tx, takes=False):
-            with ThreadPoolExecutor(1) as threads:
-                job = threads.submit(lambda: (run(tx, put(message.body)), 1 / 0))
-            return takes and job.exception()
+    def test_a_heartbeat_may_go_on(self):
+        def handler(message, tx):
+            threading.Thread(target=lambda _: ended.wait(), args=[tx], daemon=True).start()
+            run(tx, put("a"))
 
-        self.objects(self.connecting(), handler, r"has failed in its thread \(ZeroDivisionError\)", "12")
-        self.assert_stored(self.handle(self.connecting(), partial(handler, takes=True), strict=True), "0")
+        self.addCleanup((ended := threading.Event()).set)
+        self.assert_stored(self.handle(self.connecting(), handler, strict=True), "a")
+
+    def test_a_watched_connection_keeps_its_kind_of_rows(self):
+        def handler(message, tx):
+            with taken(pool) as connection, connection.cursor() as cursor:
+                cursor.execute("SELECT 'a' AS id")
+                run(tx, put(cursor.fetchone()["id"]))
+
+        pool = psycopg2.pool.SimpleConnectionPool(2, 2, self.database.url, connection_factory=psycopg2.extras.RealDictConnection)
+        self.addCleanup(pool.closeall)
+        self.assert_stored(self.handle(pool, handler), "a")
 
     def test_django(self):
         client = Django(self.database.url, 1)

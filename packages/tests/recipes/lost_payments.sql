@@ -1,2 +1,2 @@
 SELECT message_id FROM lambda_inbox.inbox AS i
-WHERE consumer = 'payments' AND NOT EXISTS (SELECT FROM payment WHERE id = i.message_id);
+WHERE consumer = 'payments' AND NOT EXISTS (SELECT FROM payment WHERE lambda_inbox.stored_id(id::text) = i.message_id);

@@ -41,6 +41,12 @@ class Switching:
         self.old_function("old", "new")
         self.assert_paid("old", "new", "not copied", "not copied")
 
+    def test_a_copied_uuid_may_be_in_upper_case(self):
+        self.old_function(id := "0B7C5D1E-8A42-4F63-9D10-3E5F7A9B2C4D")
+        self.run_file("copy_ids.sql")
+        self.succeeds(self.start(), "payments.handler", payments(id))
+        self.assert_paid(id)
+
     def with_powertools(self, count):
         self.table = uuid.uuid4().hex
         emulator.client("dynamodb").create_table(

@@ -77,7 +77,7 @@ class Run {
    * @type {(why: string, place?: string) => Error}
    */
   fail(why, place = caller()) {
-    this.failure ??= new Violation(withPlace(why, place));
+    this.failure ??= new Violation(`${withPlace(why, place)}. Nothing was stored`);
     return new Error(why);
   }
 
@@ -116,7 +116,7 @@ class Run {
     if (!isAllowed && !isLate) this.failure ??= violation;
     // The stack of a lazy query shows its caller only once that awaits it.
     const place = caller(origin) ?? (await nextTurn().then(() => caller()));
-    violation.message = withPlace(text, place);
+    violation.message = `${withPlace(text, place)}. Nothing was stored`;
     if (!isAllowed) return isLate ? this.#checkLate(write, place).then(send) : Promise.reject(new Error(text));
     this.warn(text, place);
     return answer;

@@ -15,6 +15,8 @@ STRING = r"\b[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|(?<![\w$])(\$(?:[^\W\d]\w*)?\$).*?
 
 CHANGES = rf"(insert|merge)\s+into\s+{TABLE}|(delete)\s+from\s+{TABLE}|(update)\s+{TABLE}(?:\s+as)?(?:\s+{WORD})?\s+set\b"
 COMMANDS = rf"(truncate)\s+(?:table\s+)?{TABLE}|(call)\s+{TABLE}|(copy)\s+{TABLE}\s*(?:\([^)]*\)\s*)?\bfrom\b"
+# Code that runs at once.
+BLOCK = r"(?is)(?:^|;)\s*(?:do\b|create or replace function pg_temp\.)[^$;]*(\$\w*\$)(.*?)\1"
 
 
 def text_of(query: Any, context: Any) -> str:
@@ -44,16 +46,20 @@ def statements_of(sql: str) -> list[str]:
     return [it.strip() for it in re.sub(rf'(?s){COMMENT}|{STRING}|"[^"]*"', blank, sql).split(";") if it.strip()]
 
 
-def writes_in(statement: str) -> list[tuple[str, str]]:
+def writes_in(statement: str, is_in_block: bool = False) -> list[tuple[str, str]]:
     """The verb and the table of each write."""
     pattern = rf"(?i)[()]\s*(?:{CHANGES})" if re.match(r"(?i)with\b", statement) else rf"(?i)^(?:{CHANGES}|{COMMANDS})"
-    pairs = (filter(None, groups) for groups in re.findall(pattern, statement))
+    pairs = (filter(None, groups) for groups in re.findall(rf"(?i)\b(?:{CHANGES})" if is_in_block else pattern, statement))
     return [(verb.upper(), table.strip('"')) for verb, table in pairs]
 
 
 def write_of(sql: str) -> str | None:
     """The first write, such as "UPDATE stock"."""
-    return next((" ".join(write) for it in statements_of(sql) for write in writes_in(it)), None)
+    statements = statements_of(sql)
+    writes = [write for it in statements for write in writes_in(it)]
+    if any(re.match(r"(?i)do\b|create\b", it) for it in statements):
+        writes += [write for _, body in re.findall(BLOCK, sql) for it in statements_of(body) for write in writes_in(it, is_in_block=True)]
+    return " ".join(writes[0]) if writes else None
 
 
 def tables_read_by(statement: str) -> set[str]:

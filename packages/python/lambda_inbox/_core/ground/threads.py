@@ -5,14 +5,13 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache, wraps
+from types import FunctionType
 from typing import Any
-
-from .errors import BoundaryViolation
 
 _current: ContextVar[Scope | None] = ContextVar("scope")
 
@@ -23,7 +22,9 @@ class Scope:
     is_over = False
 
     def __init__(self) -> None:
-        _follow_threads()
+        # A test's mock is no function, and would take our wrapper away with it.
+        if isinstance(ThreadPoolExecutor.submit, FunctionType) and isinstance(getattr(threading.Thread, "start", None), FunctionType):
+            _follow_threads()
         # Each thread or future, with its function and arguments.
         self._started: list[tuple[Any, list[Any]]] = []
 
@@ -41,16 +42,15 @@ class Scope:
 
     def threads_with(self, handles: list[Any]) -> list[Any]:
         """The threads and futures that still run, and were given one of these objects."""
-        return self._given(handles, _runs)
+        if not (running := [it for it in self._started if _runs(it[0])]):
+            return []
+        from .tasks import reaches
 
-    def untaken_error(self, handles: list[Any]) -> BaseException | None:
-        """An executor logs no error, so nobody would learn of it."""
-        return next((it.exception() for it in self._given(handles, _has_untaken_error)), None)
+        return [work for work, given in running if reaches(given, handles)]
 
     def wait_for_threads(self, handles: list[Any], waits_for_all: bool) -> bool:
-        """Raises if the handler's work is incomplete. Returns whether each has ended for which we have waited."""
-        awaited = self.threads_with(handles)
-        awaited += [it for it, _ in self._started if waits_for_all and _runs(it) and not getattr(it, "daemon", False)]
+        """Waits a moment for those that have one of these objects, or for all. Returns whether they have ended without an error."""
+        awaited = [it for it, _ in self._started if _runs(it)] if waits_for_all else self.threads_with(handles)
         if not awaited:
             return True
         from .tasks import WAIT
@@ -58,31 +58,7 @@ class Scope:
         until = time.monotonic() + WAIT
         while any(map(_runs, awaited)) and time.monotonic() < until:
             time.sleep(0.002)
-        if self.threads_with(handles):
-            raise BoundaryViolation("the handler returned while a thread that has its tx was still running: wait for that thread")
-        for it in awaited:
-            if isinstance(it, Future) and it.done() and not it.cancelled():
-                it.result()
-        return not any(map(_runs, awaited))
-
-    def _given(self, handles: list[Any], counts: Callable[[Any], bool]) -> list[Any]:
-        if not (found := [it for it in self._started if counts(it[0])]):
-            return []
-        from .tasks import reaches
-
-        return [work for work, given in found if reaches(given, handles)]
-
-
-class _Job(Future[Any]):
-    was_asked = False
-
-    def result(self, timeout: float | None = None) -> Any:
-        self.was_asked = True
-        return super().result(timeout)
-
-    def exception(self, timeout: float | None = None) -> BaseException | None:
-        self.was_asked = True
-        return super().exception(timeout)
+        return not any(_runs(it) or (isinstance(it, Future) and not it.cancelled() and it.exception()) for it in awaited)
 
 
 def current_scope() -> Scope | None:
@@ -99,11 +75,8 @@ def within(scope: Scope | None) -> Iterator[None]:
 
 
 def _runs(work: Any) -> bool:
-    return not work.done() if isinstance(work, Future) else bool(work.is_alive())
-
-
-def _has_untaken_error(work: Any) -> bool:
-    return isinstance(work, _Job) and not work.was_asked and work.done() and not work.cancelled() and work.exception() is not None
+    """A daemon, such as a heartbeat, is meant to go on."""
+    return not work.done() if isinstance(work, Future) else bool(work.is_alive() and not work.daemon)
 
 
 @cache
@@ -125,8 +98,6 @@ def _follow_threads() -> None:
         # The executor may start a thread now, which will serve others too.
         with within(None):
             future = usual_submit(executor, within(scope)(job), *arguments, **options)
-        if type(future) is Future:
-            future.__class__ = _Job
         scope.note(future, job, *arguments, *options.values())
         return future
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, over
 from ..batch.invocation import RESERVE, Form, Invocation, Worker, end_process
 from ..clients import client_of
 from ..clients.base import is_asynchronous
+from ..clients.watch.run import current_run
 from ..ground.driver import _finish
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.function import function_of, is_async_def
@@ -179,6 +180,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
     @contextmanager
     def _apart(self) -> Iterator[None]:
+        if run := current_run():
+            run.before_outside()
         with within(None), self._client.apart():
             yield
 

@@ -91,7 +91,7 @@ class InboxOptions(Options, total=False):
     isolation_level: str | None
     # All that the handler does through the client belongs to the message's transaction. Its own commits become savepoints.
     join: bool
-    # A message fails where we would warn: of a write outside of `tx`, of changes that are never flushed, or of a returned failure.
+    # These fail the message in place of a warning: a write outside of `tx`, changes that are never flushed, and a returned failure.
     strict: bool
     # If it is False, the body is not decoded.
     json: bool

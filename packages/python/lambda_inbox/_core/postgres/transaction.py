@@ -43,8 +43,7 @@ LEVEL_FIX = "; if the handler needs another isolation level, give create_inbox t
 LISTENER_FIX = "; a listener has run a query before the level could be set, so set isolation_level on the engine instead"
 CURSOR_FIX = "; this function of psycopg2 does not take `tx`, so give it `tx.cursor()`"
 DURABLE_FIX = "; the handler runs within the inbox's `atomic`, so remove durable=True, or give create_inbox the option join"
-THREAD_LEFT = "the handler has left a thread running, and its message commits without it. If the thread should write, wait for it"
-UNTAKEN = "a job that has tx has failed in its thread ({}), so a part of the work may be missing: ask its future for the result"
+THREAD_LEFT = "the handler has left a thread running, which has then failed or not ended. If that thread should write, wait for it"
 HOOK_FAILED = "a hook after the commit has failed"
 IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
 CANNOT_DISCARD = (
@@ -195,10 +194,9 @@ class Transaction:
 
     async def _run_sync(self, run: Run) -> None:
         await self._run(run.loan)
+        tell = run.object_to if run.threads_with(run.loan.handles()) else run.warn
         if not run.wait_for_threads(run.loan.handles(), waits_for_all=run.joins):
-            run.warn(THREAD_LEFT, self._handling.place)
-        if error := run.untaken_error(run.loan.handles()):
-            run.object_to(UNTAKEN.format(type(error).__name__), self._handling.place)
+            tell(THREAD_LEFT, self._handling.place)
 
     async def _run_async(self, link: Link, loan: Loan, deadline: Deadline) -> None:
         from ..ground.tasks import Begun

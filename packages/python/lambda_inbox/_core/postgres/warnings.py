@@ -19,8 +19,8 @@ NOTHING_WRITTEN = (
     "uses tx: a write through db can happen twice"
 )
 RETRY_WROTE_NOTHING = (
-    "a retry has written nothing, although this handler usually writes. If Powertools' @idempotent_function or a similar check is inside "
-    'the handler, it has skipped work that was rolled back, and THE MESSAGE IS LOST: see the guide "Switching"'
+    "a retry has written nothing in its transaction. If Powertools' @idempotent_function or a similar check is inside the handler, "
+    'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See the guide "Switching"'
 )
 
 _logged: set[tuple[str, str | None]] = set()

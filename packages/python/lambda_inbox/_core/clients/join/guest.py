@@ -16,21 +16,22 @@ from ...ground.statement import TABLE, savepoint_in, statements_of, tables_read_
 from ..base import PlainLink
 from ..loan import Loan
 from .joint import Joint, Stretch, Work
+from .settings import SET_CONFIG, SessionSettings
 
 # How long a thread waits for the end of another thread's transaction, in seconds. That one may wait for this one.
 PATIENCE = 1.0
 
-# The status of a failed transaction, in both drivers.
-IN_ERROR = 3
+# The status of a transaction, in both drivers.
+IDLE, OPEN, IN_ERROR = 0, 2, 3
 
 CONTROL = r"(?i)(begin|start|commit|end|rollback|abort|savepoint|release|set\s+transaction)\b"
 UNSUPPORTED = r"(?i)^prepare\s+transaction|^set\s+session\s+characteristics|\band\s+chain$|\bon\s+commit\s+delete\s+rows"
 LOCKS = r"(?i)\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b"
 DROPPED_AT_COMMIT = rf"(?is)^create\s[\w\s]*?table\s+(?:if not exists\s+)?{TABLE}.*\bon\s+commit\s+drop"
 SET_LOCAL = r'(?i)^set\s+local\s+(time\s+zone|session\s+authorization|[\w."]+)'
-SET_CONFIG = r"(?is)set_config\s*\(\s*'([\w.]+)'.*?,\s*'?(t|f)(?:rue|alse)?'?(?:::\w+)?\s*\)"
 SETTINGS = {"time zone": "timezone", "schema": "search_path", "session authorization": "session_authorization"}
 
+SESSION_LOCK = "a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction"
 STRONGER_LEVEL = "the handler asks for {}, and its transaction has begun with {}: give create_inbox the option isolation_level"
 UNCOMMITTED_READ = (
     "a statement uses the table {}, which another of the handler's connections has changed or locked and not committed; joined, it "
@@ -49,6 +50,7 @@ class Host:
         self.errors = sys.modules["psycopg2.errors" if self.is_psycopg2 else "psycopg.errors"]
         self.lock, self.thread = threading.Condition(), threading.get_ident()
         self.open: dict[Guest, Work] = {}
+        self.settings = SessionSettings()
         self._dropped: list[Guest] = []
 
     @contextmanager
@@ -93,7 +95,7 @@ class Host:
 
 
 class Guest:
-    is_tx = is_read_only = False
+    is_tx = is_read_only = pool_resets = False
     level: str | None = None
     # The thread whose transaction the other threads wait for.
     _thread: int | None = None
@@ -104,6 +106,11 @@ class Guest:
 
     def __init__(self, host: Host):
         self.host, self.autocommit = host, host.link.had_autocommit
+
+    @property
+    def status(self) -> int:
+        work = self.host.open.get(self)
+        return IDLE if not work else IN_ERROR if work.has_failed else OPEN
 
     def begin(self) -> Work:
         host = self.host
@@ -176,10 +183,11 @@ class Guest:
             is_lone, work = self._is_lone(), self._sound_work()
             with host.busy():
                 with host.step():
+                    host.settings.see(self, sql, host.open, self.pool_resets)
                     stretch = host.joint.enter(work)
                     for statement in statements_of(sql):
                         self._note(statement, stretch)
-                    host.joint.hide(stretch, [name.lower() for name, is_local in re.findall(SET_CONFIG, sql) if is_local in "tT"])
+                    host.joint.hide(stretch, [name.lower() for name, is_local in re.findall(SET_CONFIG, sql) if is_local[0] in "tT"])
                 try:
                     yield
                 except (Exception, GeneratorExit) as error:
@@ -216,6 +224,8 @@ class Guest:
                 host.joint.undo(work, _kept(work))
 
     def _note(self, statement: str, stretch: Stretch) -> None:
+        if re.search(r"(?i)\bpg_(try_)?advisory_lock", statement):
+            raise BoundaryViolation(SESSION_LOCK)
         written = {table.lower() for verb, table in writes_in(statement) if verb != "CALL"}
         locks = re.search(LOCKS, statement)
         others = [(guest, it) for guest, work in self.host.open.items() if guest is not self for it in work.stretches]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
@@ -17,12 +18,25 @@ from ..psycopg2 import LEVELS, QUERIES
 from ..watch.run import current_run
 from .guest import Guest
 
-JOINED_ALREADY = "inbox.outside has used a session or connection that has joined the message's transaction: open a new one within it"
+JOINED_ALREADY = (
+    "inbox.outside has used a session or connection that has joined the message's transaction: "
+    "open a new one within it, or give create_inbox your scoped_session"
+)
 
 # Each stand-in has its own.
 SETTINGS = ("autocommit", "isolation_level", "readonly", "read_only", "deferrable", "row_factory", "cursor_factory")
 
 _owners: WeakKeyDictionary[Any, StandIn] = WeakKeyDictionary()
+
+
+class _Info:
+    """Some code commits only if it has found no transaction open."""
+
+    def __init__(self, real: Any, status: int):
+        self._real, self.transaction_status = real, type(real.transaction_status)(status)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._real, name)
 
 
 class StandIn:
@@ -32,6 +46,12 @@ class StandIn:
     def __init__(self, guest: Guest, lent: Any):
         run = current_run()
         vars(self).update(_guest=guest, _lent=lent, _shared=run and run.shared, autocommit=guest.autocommit)
+        # psycopg's pool would call it between two uses.
+        guest.pool_resets = bool(getattr(self._shared, "_reset", None))
+
+    @property
+    def info(self) -> _Info:
+        return _Info(self._lent.info, self._guest.status)
 
     @property  # type: ignore[misc]
     def __class__(self) -> Any:
@@ -101,6 +121,14 @@ class Psycopg2StandIn(StandIn):
         self._active().begin()
         return self
 
+    @property
+    def status(self) -> int:
+        """STATUS_BEGIN or STATUS_READY."""
+        return 2 if self._guest.status else 1
+
+    def get_transaction_status(self) -> int:
+        return self._guest.status
+
     def set_isolation_level(self, level: int | None) -> None:
         self.rollback()
         self.autocommit, self.isolation_level = level == 0, level or None
@@ -151,8 +179,8 @@ def _joined(kind: Any) -> Any:
 
     def prepare(cursor: Any, name: str, arguments: Any, options: Any) -> tuple[Guest, str]:
         guest, sql = _owners[cursor]._active(), sql_of_call(cursor, name, arguments, options)
-        if name == "execute" and arguments[1:] and "set_config" in sql.lower():
-            # The setting's name may be a parameter.
+        if name == "execute" and arguments[1:] and re.search(r"(?i)^\s*set\s|set_config", sql):
+            # The setting's name or value may be a parameter.
             sql = sql_of_call(cursor, name, [_merging(cursor, guest).mogrify(*arguments[:2])], {})
         return guest, sql
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache, partial, wraps
 from typing import Any
 
 from sqlalchemy import event, exc, orm
@@ -12,7 +12,6 @@ from sqlalchemy import event, exc, orm
 from ...ground.driver import unwrapped
 from ...ground.errors import BoundaryViolation
 from ...ground.place import place_of_caller
-from ..base import replaced
 from ..sqlalchemy import _driver_of
 from .pools import watch_connection
 from .run import Run, current_run, run_on
@@ -29,6 +28,8 @@ TAKEN_EARLIER = (
 def watch_engine(run: Run) -> None:
     engine = run.shared
     _watch_sessions()
+    run.checks.append(partial(_check_all, run))
+    run.cleanup.callback(_forget_all, run)
     if not hasattr(engine, "_inbox_watches"):
         engine._inbox_watches = True
         event.listen(engine, "before_cursor_execute", partial(_see, engine))
@@ -43,7 +44,7 @@ def _watch_pool(engine: Any) -> None:
         if not (run := run_on(engine)):
             return take()
         if run.joins:
-            return run.loan.connect()
+            return run.connect()
         with run.waiting():
             pooled = take()
         # No listener sees the cursors of raw_connection().
@@ -72,27 +73,41 @@ def _see(engine: Any, connection: Any, _cursor: Any, sql: str, *_: Any) -> None:
 
 @cache
 def _watch_sessions() -> None:
-    for name in "after_transaction_create", "after_attach":
-        event.listen(orm.Session, name, lambda session, _: _note(session))
+    event.listen(orm.Session, "after_transaction_create", lambda session, _: _note(session))
+    event.listen(orm.Session, "after_attach", lambda session, _: _note(session, has_added=True))
+    usual_close = orm.Session.close
 
-
-def _note(session: Any) -> None:
-    run = current_run()
-    if not run or run.is_over or session in run.sessions or session is getattr(run.loan.tx, "sync_session", run.loan.tx):
-        return
-    usual_close = session.close
-
-    def close() -> None:
+    @wraps(usual_close)
+    def close(session: Any) -> None:
         # After an error, the changes are dropped on purpose. The loan keeps a violation, and the session must still close.
-        if not sys.exc_info()[0]:
+        if (run := current_run()) and not run.is_over and session in run.sessions and not sys.exc_info()[0]:
+            run.kept.discard(session)
             with suppress(BoundaryViolation):
                 _check_flushed(run, session, is_closing=True)
-        usual_close()
+        usual_close(session)
 
-    run.sessions[session] = place_of_caller()
-    run.checks.append(partial(_check_flushed, run, session, is_closing=False))
-    run.cleanup.enter_context(replaced(session, close=close))
-    run.cleanup.callback(_forget, run, session)
+    orm.Session.close = close  # type: ignore[method-assign, assignment]
+
+
+def _note(session: Any, has_added: bool = False) -> None:
+    run = current_run()
+    if not run or run.is_over or session is getattr(run.loan.tx, "sync_session", run.loan.tx):
+        return
+    if session not in run.sessions:
+        run.sessions[session] = place_of_caller()
+    if has_added:
+        run.kept.add(session)
+
+
+def _check_all(run: Run) -> None:
+    for session in list(run.sessions):
+        _check_flushed(run, session, is_closing=False)
+
+
+def _forget_all(run: Run) -> None:
+    for session in list(run.sessions):
+        _forget(run, session)
+    run.kept.clear()
 
 
 def _unflushed(run: Run, session: Any) -> str | None:
@@ -112,8 +127,8 @@ def _is_ours(run: Run, session: Any, mapper: Any = None) -> bool:
 
 def _check_flushed(run: Run, session: Any, is_closing: bool) -> None:
     if kind := _unflushed(run, session):
-        # A joined program that commits elsewhere may mean to drop these. If it never commits, its commits were probably removed.
-        must_fail = run.joins and not (is_closing and run.loan.has_commits())
+        # A joined program may mean to drop these. If it adds and never commits, its commits were probably removed.
+        must_fail = run.joins and not (is_closing and (run.loan.has_commits() or not session.new))
         run.object_to(UNFLUSHED.format(kind), run.sessions[session], must_fail)
 
 

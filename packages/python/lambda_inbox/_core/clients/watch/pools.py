@@ -41,8 +41,10 @@ def watch_connection(given: Any, owner: Any = None) -> None:
         connection.cursor_factory = _subclass(connection.cursor_factory, ("_convert_query",), _seeing)
         connection.__class__ = _subclass(connection.__class__, ("_exec_command",), _seeing)
     elif is_a(connection, "psycopg2", "connection"):
-        usual = connection.cursor_factory or sys.modules["psycopg2.extensions"].cursor
-        connection.cursor_factory = _subclass(usual, OF_PSYCOPG2, _seeing)
+        extensions = sys.modules["psycopg2.extensions"]
+        # A class such as RealDictConnection chooses its cursors only as long as it has no factory.
+        if connection.cursor_factory or type(connection).cursor is extensions.connection.cursor:
+            connection.cursor_factory = _subclass(connection.cursor_factory or extensions.cursor, OF_PSYCOPG2, _seeing)
         if "psycopg2.extras" in sys.modules:
             _watch_extras()
     else:
@@ -59,7 +61,7 @@ def _watch_synchronous(pool: Any) -> None:
             return take(*arguments, **options)
         if run.joins:
             has_keys = is_a(pool, "psycopg2", "AbstractConnectionPool")
-            return run.loan.connect(*arguments, **options) if has_keys else run.loan.connect()
+            return run.connect(*arguments, **options) if has_keys else run.connect()
         with run.waiting():
             connection = take(*arguments, **options)
         watch_connection(connection, pool)
@@ -87,8 +89,21 @@ def _watch_extras() -> None:
 def _subclass(kind: Any, names: tuple[str, ...], wrap: Callable[[str, Any], Any]) -> Any:
     if hasattr(kind, "_inbox_watches") or not isinstance(kind, type):
         return kind
-    methods = {name: wrap(name, getattr(kind, name)) for name in names if hasattr(kind, name)}
+    methods = {name: wrap(name, _inherited(kind, name)) for name in names if hasattr(kind, name)}
     return type(kind.__name__, (kind,), {"__slots__": (), "__module__": kind.__module__, "_inbox_watches": True, **methods})
+
+
+def _inherited(kind: Any, name: str) -> Any:
+    """Looks the method up at each call, because a test or a tracer may replace it."""
+
+    def call(self: Any, *arguments: Any, **options: Any) -> Any:
+        method = getattr(kind, name)
+        return (method.__get__(self, type(self)) if hasattr(method, "__get__") else method)(*arguments, **options)
+
+    async def call_later(self: Any, *arguments: Any, **options: Any) -> Any:
+        return await call(self, *arguments, **options)
+
+    return call_later if inspect.iscoroutinefunction(getattr(kind, name)) else call
 
 
 def _taking(_: str, method: Any) -> Any:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from ...ground.driver import is_a
 from ...ground.errors import BoundaryViolation
@@ -18,10 +19,8 @@ OUTSIDE = (
     "the handler writes outside of tx ({}), so that write can happen twice: use tx, or give create_inbox the option join; if the write "
     "must survive a rollback, put it into inbox.outside"
 )
-NOT_JOINED = (
-    "the handler writes outside of tx ({}), on a connection that cannot join: it was taken before the handler began, or by another "
-    "thread of Django. Close what was used at import, write in the handler's own thread, or use inbox.outside"
-)
+NOT_JOINED = "the handler writes outside of tx ({}), on a connection that was taken before it began and cannot join: take it in the handler"
+FAILED = "a query was refused, because the handler that has started its thread has failed: start a lasting thread in inbox.outside"
 
 
 class Run(Scope):
@@ -38,11 +37,25 @@ class Run(Scope):
         # What must hold when the handler has returned.
         self.checks: list[Callable[[], None]] = []
         # The sessions of SQLAlchemy that it has used besides `tx`, each with the place of its first use.
-        self.sessions: dict[Any, str | None] = {}
+        self.sessions: WeakKeyDictionary[Any, str | None] = WeakKeyDictionary()
+        # Those to which it has added an object must not vanish before we have looked at them.
+        self.kept: set[Any] = set()
+
+    def connect(self, *arguments: Any, **options: Any) -> Any:
+        """With `join`, it stands for the pool."""
+        if self.is_over:
+            self.warn(FAILED, place_of_caller())
+        return self.loan.connect(*arguments, **options)
+
+    def before_outside(self) -> None:
+        """A session with changes joins now. Otherwise `inbox.outside` could commit them."""
+        for session in list(self.sessions) if self.joins else ():
+            if session.is_active and (session.new or session.dirty or session.deleted):
+                session.connection(bind_arguments={"bind": session.bind or self.shared})
 
     def object_to(self, what: str, place: str | None, must_fail: bool = False) -> None:
         if self.is_strict or must_fail:
-            violation = BoundaryViolation(f"{what} (at {place})" if place else what)
+            violation = BoundaryViolation((f"{what} (at {place})" if place else what) + ". Nothing was stored")
             if self.is_over:
                 # Its message's reason can no longer tell of it.
                 self.warn(what, place)
