@@ -176,7 +176,7 @@ class Strict(Existing):
         with ThreadPoolExecutor(1) as threads:
             step, ended = partial(run, sql=put("b")), threading.Event()
             self.assert_stored(self.handle(self.connecting(), handler), "ab")
-            for step in lambda _: 1 / 0, lambda _: ended.wait(10):  # noqa: B007 - the handler calls it
+            for step in lambda _: 1 / 0, lambda _: ended.wait(10):
                 self.assert_failed(self.handle(self.connecting(), handler, strict=True), "left a thread running")
             seen = self.handle(self.connecting(), handler)
             self.assertEqual((seen.rows, seen.counted), (["a"], 1))
