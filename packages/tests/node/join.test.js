@@ -228,3 +228,33 @@ test('a query that nobody awaits is not rejected because its handler throws', as
   );
   assert.deepEqual([(await audit).rowCount, await shop.booked()], [1, []]);
 });
+
+test('Sequelize joins with replicas, and with a pool that the handler makes anew', async (t) => {
+  const { Sequelize } = require('sequelize');
+  const { host, port, username, password, database } = new Sequelize(shop.database.url).config;
+  const write = { host, port, username, password, database };
+  const db = new Sequelize({ dialect: 'postgres', logging: false, replication: { write, read: [{ ...write }] } });
+  t.after(() => db.close());
+  const handler = joined(db).handler(async () => {
+    const { pool } = db.connectionManager;
+    db.connectionManager.initPools();
+    await db.query(insert('a'));
+    db.connectionManager.pool = pool;
+  });
+  await assertOnce(handler, ['a']);
+});
+
+test('a read waits for a connection with a plain SET, and a returned failure stores nothing', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  let seen;
+  const handler = joined(db).handler(async () => {
+    const client = await db.connect();
+    await client.query("SET shop.tenant = 'x'");
+    seen = run("SELECT current_setting('shop.tenant') AS tenant");
+    for (const sql of [insert('a'), 'RESET shop.tenant']) await client.query(sql);
+    client.release();
+    return { statusCode: 500, seen: await seen };
+  });
+  await deliver(handler, orders('a'));
+  assert.deepEqual([(await seen).rows, await shop.booked()], [[{ tenant: '' }], []]);
+});

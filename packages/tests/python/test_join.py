@@ -22,6 +22,7 @@ TENANT = "INSERT INTO effect VALUES (concat('{}', current_setting('shop.tenant',
 
 # Each step has the number of its connection, and then a method, a row to insert, or SQL. The program catches each error.
 AS_ALONE = [
+    "1 SELECT 1 | 2 SET shop.mode = y | 2 +a | 2 RESET shop.mode | 2 commit | 1 +b | 1 commit",
     "1 SET shop.mode = x | 2 SET shop.mode = x | 1 +a | 1 commit | 2 +b | 2 commit",
     "1 SELECT 1 | 2 +a | 2 commit | 1 rollback",
     "1 +a | 2 +b | 2 commit | 1 +c | 1 commit",
@@ -37,6 +38,7 @@ AS_ALONE = [
     "1 CREATE TEMP TABLE t () ON COMMIT DROP | 1 commit | 1 CREATE TEMP TABLE t () ON COMMIT DROP | 1 +a | 1 commit",
 ]
 REFUSED = {
+    "1 SET shop.a = x | 1 SET shop.b = z | 2 SET shop.a = y | 2 SET shop.b = z | 1 +a | 1 commit": "plain SET",
     "1 SELECT 1 | 2 SET shop.tenant = x | 2 commit | 1 +a | 1 commit": "plain SET",
     "1 SET shop.tenant = x | 2 +a | 2 commit": "plain SET",
     "1 SELECT pg_advisory_lock(1) | 1 +a | 1 commit": "pg_advisory_xact_lock",
@@ -165,6 +167,10 @@ class Join(Existing):
             session, inbox = Session(engine), create_inbox("payments", engine, join=True)
             function = inbox.handler(lambda _: (session.add(Effect(id="a")), inbox.outside(session.commit)))
             self.assert_failed(self.send(function, record("0")), "open a new one")
+
+    def test_a_returned_failure_stores_nothing(self):
+        db = next(self.engines())
+        self.assert_failed(self.handle(db, lambda _: save(db, "a") or {"statusCode": 500}, join=True), "statusCode 500")
 
     def test_tx_may_commit_and_roll_back(self):
         def handler(message, tx):

@@ -14,7 +14,10 @@ function wrap(owner, method, around) {
   const wrapper = new Proxy(owner[method], {
     apply: (_, self, args) => around((own || Object.getPrototypeOf(owner)[method]).bind(self), args, self),
   });
-  wrapped.set(owner, { ...wrapped.get(owner), [method]: { wrapper, wasOverridden: Boolean(own) || isInASubclass(owner, method) } });
+  wrapped.set(owner, {
+    ...wrapped.get(owner),
+    [method]: { wrapper, wasOverridden: (own && method in Object.getPrototypeOf(owner)) || isInASubclass(owner, method) },
+  });
   owner[method] = wrapper;
 }
 

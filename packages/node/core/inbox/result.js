@@ -26,7 +26,8 @@ function checkResult(result, run, origin) {
   const failure = failureIn(result);
   if (failure) {
     const text = `the handler has returned ${failure.what}`;
-    if (run.rules.isStrict) throw failure.error ?? new Error(`${text}, which is a failure with the option strict`);
+    if (run.rules.isStrict || run.rules.joins)
+      throw failure.error ?? new Error(`${text}, which is a failure with the option strict or join`);
     run.warn(`${text}, and yet its message commits: throw an error instead, or give createInbox the option strict`, placeOf(origin));
   }
   // postgres.js lets a transaction return a list of queries. Those of the ORMs are no promises, and all but Prisma's run again at each `await`.

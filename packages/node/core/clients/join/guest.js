@@ -25,7 +25,8 @@ const isControl = ({ words }) => [BEGIN, COMMIT, ROLLBACK, MODES].some((it) => i
 
 const CURSOR = 'a cursor, a stream or COPY cannot join: run it on tx, or if it only reads, in inbox.outside()';
 const LOCK = 'a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction';
-const GAVE_UP = "a transaction has given up while it waited for its turn: raise Prisma's maxWait, or await one transaction after the other";
+const GAVE_UP =
+  'a transaction has given up while it waited for its turn: await one transaction after the other, or with Prisma raise maxWait';
 const MIXED = 'one query has both a transaction and a write outside of it, which cannot join: send them as two queries';
 const TWICE = 'the handler has begun two transactions on tx at once: take a connection of the pool for each';
 const LEFT_OPEN = "a connection went back to the pool in an open transaction: send BEGIN and COMMIT on one client of the pool's connect()";
@@ -81,7 +82,8 @@ class Guest {
     // An ORM would otherwise log that it cannot roll back.
     if (shared.isOver && ROLLBACK.test(words)) return resultOf('ROLLBACK');
     if (shared.holder !== this) {
-      const mayPass = shared.isLong && /^\(*(select|with|show)\b(?!.*(;|set_config|advisory|pg_notify))/is.test(words) && !args[0].submit;
+      const mayPass =
+        shared.letsReadsPass && /^\(*(select|with|show)\b(?!.*(;|set_config|advisory|pg_notify))/is.test(words) && !args[0].submit;
       const passed = mayPass && (await shared.exclusively(() => shared.pass(words, args)));
       if (passed) return passed;
       const began = Date.now();
@@ -91,8 +93,8 @@ class Guest {
     try {
       return await shared.exclusively(() => (statements.some(isControl) ? this.#oneByOne(statements) : this.#send(statements, args)));
     } finally {
-      shared.isLong = Boolean(this.#transaction) || this.#hasSettings;
-      if (!shared.isLong) shared.leave(this);
+      shared.letsReadsPass = Boolean(this.#transaction) && !this.#hasSettings;
+      if (!this.#transaction && !this.#hasSettings) shared.leave(this);
     }
   }
 

@@ -9,9 +9,9 @@ const { first, literal } = require('../../ground/sql');
 /** @type {Record<string, string>} */
 const SPELLINGS = { time: 'timezone', schema: 'search_path', session: 'session_authorization', names: 'client_encoding' };
 
-/** Whether it changes a setting until the connection's end. @type {(statement: Statement, values?: unknown[]) => boolean} */
+/** Whether it changes a setting that rows may depend on, until the connection's end. @type {(statement: Statement, values?: unknown[]) => boolean} */
 function setsForSession({ words }, values) {
-  if (!/\bset_config\b/i.test(words)) return /^set\s+(?!\s|(local|transaction|constraints)\b)/i.test(words);
+  if (!/\bset_config\b/i.test(words)) return /^set\s+(?!\s|(local|transaction|constraints|\w+_timeout|application_name)\b)/i.test(words);
   return [...words.matchAll(/,\s*(?:false|\$(\d+))\s*\)/gi)].some(([, number]) => !number || values?.[Number(number) - 1] === false);
 }
 

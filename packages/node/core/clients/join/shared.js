@@ -15,13 +15,15 @@ const { hasEnded } = require('../driver');
 const STALL_MS = 3000;
 
 const STALLED =
-  'waits for a transaction or connection that the handler has open, and with join they share one connection. If it runs inside of that transaction, pass the transaction to it';
+  'waits for a transaction that the handler has open, or for a connection with a plain SET, and with join they share one connection. If it runs inside of that transaction, pass the transaction to it';
+
+const CANCELLED =
+  'a query was cancelled or has timed out. With join that fails the message, because a cancel may be meant for another query';
 
 class Shared {
   /** The guest that has the turn. @type {unknown} */
   holder;
-  /** Whether it keeps the turn beyond one statement. */
-  isLong = false;
+  letsReadsPass = false;
   /** The tables that its transaction has written, in lower case. @type {Set<string>} */
   written = new Set();
   /** Undoes its SET LOCAL. */
@@ -67,7 +69,7 @@ class Shared {
     if (this.holder !== guest) return;
     const next = this.#waiting.shift();
     this.holder = next?.guest;
-    this.isLong = false;
+    this.letsReadsPass = false;
     this.restoreSql = '';
     this.written.clear();
     next?.wake();
@@ -89,8 +91,8 @@ class Shared {
     try {
       return await this.#send(args);
     } catch (error) {
-      // A cancel may have been meant for another guest's query.
-      if (hasState(error, /^(40001|40P01|57014)$/)) this.run.failure ??= error;
+      if (hasState(error, /^57014$/) && !this.isOver) this.run.failure ??= new Error(CANCELLED);
+      if (hasState(error, /^40(001|P01)$/)) this.run.failure ??= error;
       if (hasState(error, /^(25001|2D000|55P04)$/) && !this.isOver) {
         this.run.fail(
           `a statement cannot run in the message's transaction (${reason(error, 0)}): remove it, or put it into inbox.outside()`,

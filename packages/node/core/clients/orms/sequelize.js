@@ -1,8 +1,10 @@
 'use strict';
 
+const { watchCheckouts } = require('../checkout');
 const { levelOf } = require('../isolation');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
 const { hold } = require('../node-postgres');
+const { runOn } = require('../run');
 const { isOverridden, wrap } = require('../wrap');
 
 /** @import { Client } from '../driver.js' */
@@ -38,12 +40,19 @@ function sequelize(db) {
     return atCheckout(db.connectionManager, 'getConnection', async () => client, begin);
   }, level);
   const pool = () => db.connectionManager.pool.write ?? db.connectionManager.pool;
+  const checkouts = () => [{ owner: db.connectionManager.pool, take: 'acquire', giveBack: ['release', 'destroy'] }];
+  // Sequelize's recipe for Lambda makes a new pool in the handler.
+  wrap(db.connectionManager, 'initPools', (init, _, manager) => {
+    const rules = runOn(manager.pool)?.rules;
+    init();
+    rules?.watched.push(...watchCheckouts(checkouts(), rules.joins));
+  });
   return {
     query: adapter.query,
     adapter,
     watchNested,
     level,
-    checkouts: () => [{ owner: db.connectionManager.pool, take: 'acquire', giveBack: ['release', 'destroy'] }],
+    checkouts,
     needsItBack: () => isOverridden(db, 'transaction') || db.hasHook('afterPoolAcquire'),
     size: pool().maxSize ?? Infinity,
     idle: () => pool().available,

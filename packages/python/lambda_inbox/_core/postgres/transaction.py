@@ -188,7 +188,7 @@ class Transaction:
         if isinstance(result, dict) and result.get("batchItemFailures"):
             raise BoundaryViolation("the handler has returned batchItemFailures; raise an error instead")
         if failure := failure_in(result):
-            if self._invocation.settings.is_strict:
+            if self._invocation.settings.is_strict or self._invocation.settings.joins:
                 raise RuntimeError(failure)
             self._warnings.warn(failure, self._handling.place)
 

@@ -20,7 +20,7 @@ from .guest import Guest
 
 JOINED_ALREADY = (
     "inbox.outside has used a session or connection that has joined the message's transaction: "
-    "open a new one within it, or give create_inbox your scoped_session"
+    "open a new one within it, in Flask by a new app_context(); or give create_inbox your scoped_session"
 )
 
 # Each stand-in has its own.
