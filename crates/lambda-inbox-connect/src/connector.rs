@@ -15,6 +15,20 @@ use tokio::time::{Instant, timeout_at};
 /// The most time that one call of [`Connector::connect`] may take.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
+/// What stands between the function and the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pooler {
+    /// Nothing. The session is ours.
+    None,
+    /// A pooler that gives each client its own prepared statements, in whichever session it runs.
+    Tracking,
+    /// Any other pooler. sqlx calls each client's first prepared statement `sqlx_s_1`, so one client could run another's.
+    Plain,
+}
+
+/// A setting that means nothing to the server. We send it at start-up, so a session without it is a pooler's.
+pub const DIRECT_MARK: &str = "lambda_inbox.direct";
+
 /// Opens connections to one database.
 ///
 /// For a secret or a token, it takes AWS credentials from the environment or from the container's endpoint. On a laptop, run
@@ -22,7 +36,7 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 pub struct Connector {
     login: Login,
     tls: Tls,
-    pooled: bool,
+    pooler: Pooler,
     read_only: bool,
 }
 
@@ -31,7 +45,7 @@ impl Connector {
         Self {
             login,
             tls,
-            pooled: false,
+            pooler: Pooler::None,
             read_only: false,
         }
     }
@@ -44,20 +58,36 @@ impl Connector {
     }
 
     /// Use this to connect through RDS Proxy, or PgBouncer in transaction mode. It leaves out the start-up settings
-    /// that they refuse.
+    /// that they refuse. An inbox then keeps no prepared statements, so each query of a handler takes two round trips.
     ///
     /// RDS Proxy needs no bundle of certificates. It must know both users of a secret that alternates them, and it keeps
     /// Aurora Serverless from pausing. If its metric `DatabaseConnectionsCurrentlySessionPinned` stays high, size the database as
     /// if there were no proxy. Behind any pooler, a statement as the handler takes four round trips a batch instead of one.
     #[must_use]
     pub fn pooled(mut self) -> Self {
-        self.pooled = true;
+        self.pooler = Pooler::Plain;
+        self
+    }
+
+    /// Like [`pooled`](Self::pooled), for PgBouncer 1.21 or later with `max_prepared_statements` above 0. Handlers keep their
+    /// prepared statements, so a query takes one round trip.
+    ///
+    /// An inbox checks each new connection. If the pooler does not track statements, it warns and acts as with `pooled`.
+    #[must_use]
+    pub fn pooled_with_tracking(mut self) -> Self {
+        self.pooler = Pooler::Tracking;
         self
     }
 
     /// Whether the connections go through a pooler.
     pub fn is_pooled(&self) -> bool {
-        self.pooled
+        self.pooler != Pooler::None
+    }
+
+    /// The pooler that was declared.
+    #[doc(hidden)]
+    pub fn pooler(&self) -> Pooler {
+        self.pooler
     }
 
     /// The TLS mode that was asked for, if it lets another server take the database's place. `None` if the server must prove
@@ -72,7 +102,9 @@ impl Connector {
         self.login.forget();
     }
 
-    pub(crate) fn has_options(&self) -> bool {
+    /// Whether the user sends options of their own at start-up.
+    #[doc(hidden)]
+    pub fn has_options(&self) -> bool {
         let of_env = PgConnectOptions::new_without_pgpass();
         let options = self.login.fixed().unwrap_or(&of_env);
         options.get_options().is_some()
@@ -86,24 +118,43 @@ impl Connector {
     /// # Errors
     /// [`ConnectError`], whose text names the fix.
     pub async fn connect(&self, until: Instant) -> Result<PgConnection, ConnectError> {
+        // The caller gets sqlx as it is, with its cache of statements.
+        let pooler = match self.is_pooled() {
+            true => Pooler::Tracking,
+            false => Pooler::None,
+        };
+        self.connect_through(pooler, until).await
+    }
+
+    /// Like [`connect`](Self::connect), whatever pooler was declared.
+    #[doc(hidden)]
+    pub async fn connect_through(
+        &self,
+        pooler: Pooler,
+        until: Instant,
+    ) -> Result<PgConnection, ConnectError> {
         type Connecting<'a> =
             Pin<Box<dyn Future<Output = Result<PgConnection, ConnectError>> + Send + 'a>>;
         // Boxed, because the SDK's futures are nested too deeply for the compiler.
-        let connecting: Connecting<'_> = Box::pin(self.connect_unboxed(until));
+        let connecting: Connecting<'_> = Box::pin(self.connect_unboxed(pooler, until));
         connecting.await
     }
 
-    async fn connect_unboxed(&self, until: Instant) -> Result<PgConnection, ConnectError> {
+    async fn connect_unboxed(
+        &self,
+        pooler: Pooler,
+        until: Instant,
+    ) -> Result<PgConnection, ConnectError> {
         let until = until.min(Instant::now() + CONNECT_MAX);
         let mut attempt = self.login.attempt(until).await?;
         let mut is_first = true;
         loop {
-            let options = self.options(&attempt);
+            let options = self.options(&attempt, pooler);
             self.tls.warn_if_weak(&options);
             let refusal = match timeout_at(until, PgConnection::connect_with(&options)).await {
                 Ok(Ok(connection)) => return Ok(connection),
                 Ok(Err(error)) if is_login_refused(&error) => error,
-                Ok(Err(error)) => return Err(explain(error, &options, self.pooled)),
+                Ok(Err(error)) => return Err(explain(error, &options, pooler != Pooler::None)),
                 Err(_) => {
                     let address = address(&options);
                     return Err(ConnectError::NoAnswer { address });
@@ -122,24 +173,27 @@ impl Connector {
         }
     }
 
-    fn options(&self, attempt: &Attempt) -> PgConnectOptions {
+    fn options(&self, attempt: &Attempt, pooler: Pooler) -> PgConnectOptions {
         // By default sqlx logs slow statements with their text, and a claim's text has the message's key.
         let options = self
             .tls
             .apply(attempt.options.clone())
             .disable_statement_logging();
-        if self.pooled {
-            options.extra_float_digits(None)
-        } else {
-            // Sent at start-up, because RESET does not undo it then. The server stops a statement soon after its connection
-            // was closed, so a role's `statement_timeout` is not needed, and a short one would stop our own statements.
-            let options = options.options([
-                ("client_connection_check_interval", "100ms"),
-                ("statement_timeout", "0"),
-            ]);
-            match self.read_only {
-                true => options.options([("default_transaction_read_only", "on")]),
-                false => options,
+        match pooler {
+            Pooler::Plain => options.extra_float_digits(None).statement_cache_capacity(0),
+            Pooler::Tracking => options.extra_float_digits(None),
+            Pooler::None => {
+                // Sent at start-up, because RESET does not undo it then. The server stops a statement soon after its connection
+                // was closed, so a role's `statement_timeout` is not needed, and a short one would stop our own statements.
+                let options = options.options([
+                    ("client_connection_check_interval", "100ms"),
+                    ("statement_timeout", "0"),
+                    (DIRECT_MARK, "on"),
+                ]);
+                match self.read_only {
+                    true => options.options([("default_transaction_read_only", "on")]),
+                    false => options,
+                }
             }
         }
     }
@@ -168,7 +222,7 @@ impl fmt::Debug for Connector {
     // Written by hand, because the login may contain a password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connector")
-            .field("pooled", &self.pooled)
+            .field("pooled", &self.is_pooled())
             .finish_non_exhaustive()
     }
 }

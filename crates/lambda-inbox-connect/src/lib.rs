@@ -45,7 +45,7 @@ mod tls;
 
 pub use arn::Arn;
 pub use chain::{chain, sources};
-pub use connector::{Connector, is_behind_pooler};
+pub use connector::{Connector, DIRECT_MARK, Pooler, is_behind_pooler};
 pub use env_error::DatabaseEnvError;
 pub use error::{ConnectError, sqlstate};
 pub use misspelt::check_environment;

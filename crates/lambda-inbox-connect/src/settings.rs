@@ -1,12 +1,12 @@
 //! Which variables describe a database, and which go together. All binaries share these rules.
 
 use crate::ca::Ca;
-use crate::connector::Connector;
+use crate::connector::{Connector, Pooler};
 use crate::env_error::DatabaseEnvError;
 use crate::login::Login;
 use crate::misspelt::check_environment;
 use crate::place::Place;
-use crate::setting::{self, Setting, number, one_of, switch};
+use crate::setting::{self, Setting, number, one_of};
 use crate::table::*;
 use crate::tls::Tls;
 use sqlx::ConnectOptions;
@@ -38,6 +38,12 @@ const MODES: &[(&str, PgSslMode)] = &[
     ("disable", PgSslMode::Disable),
 ];
 
+const POOLERS: &[(&str, Pooler)] = &[
+    ("off", Pooler::None),
+    ("on", Pooler::Plain),
+    ("tracking", Pooler::Tracking),
+];
+
 impl Connector {
     /// Reads the settings from the environment; see "Configuration" in the guide. Also reads the file of
     /// certificates, but never connects.
@@ -65,10 +71,11 @@ impl Connector {
             (None, Some(_)) => from_parts(&env)?,
             (None, None) => return Err(DatabaseEnvError::NoDatabase),
         };
-        match env.get(DB_POOLED, switch)? {
-            false => Ok(connector),
-            true if connector.has_options() => Err(DatabaseEnvError::PooledOptions),
-            true => Ok(connector.pooled()),
+        match env.get(DB_POOLED, one_of(POOLERS))? {
+            Pooler::None => Ok(connector),
+            _ if connector.has_options() => Err(DatabaseEnvError::PooledOptions),
+            Pooler::Tracking => Ok(connector.pooled_with_tracking()),
+            Pooler::Plain => Ok(connector.pooled()),
         }
     }
 }

@@ -54,7 +54,8 @@ table! {
         /// A PEM file with more certificates to trust.
         DB_CA = "LAMBDA_INBOX_DB_CA", Exact("the path of a PEM file");
         /// Switch it on if the consumer connects through [RDS Proxy or PgBouncer](connecting.md#rds-proxy-and-pgbouncer).
-        DB_POOLED = "LAMBDA_INBOX_DB_POOLED", SWITCH, default: "off";
+        /// With `tracking`, Rust keeps its prepared statements behind a PgBouncer that tracks them.
+        DB_POOLED = "LAMBDA_INBOX_DB_POOLED", Word("on, off or tracking"), default: "off";
         /// The Postgres schema that holds the inbox's tables.
         SCHEMA = "LAMBDA_INBOX_SCHEMA", Text("a name"), default: "lambda_inbox";
         /// The [table of keys](pruning.md#the-time-ordered-layout).
@@ -62,6 +63,7 @@ table! {
     }
     "Consumers" {
         /// How many connections each execution environment holds, and so how many messages run at once.
+        /// On [Managed Instances](connecting.md#lambda-managed-instances), Rust's default is for each invocation, up to 32 in all.
         CONNECTIONS = "LAMBDA_INBOX_CONNECTIONS", NUMBER, default: "2";
         /// How long to wait for another delivery of the same message before this one is `busy`.
         CLAIM_WAIT_MS = "LAMBDA_INBOX_CLAIM_WAIT_MS", NUMBER, default: "250";
@@ -151,13 +153,15 @@ table! {
         RUST_LOG = "RUST_LOG", Text("a level, or tracing's filters"), default: "info";
         /// Names the function in metrics and warnings.
         AWS_LAMBDA_FUNCTION_NAME = "AWS_LAMBDA_FUNCTION_NAME", Exact("a name");
+        /// How many invocations run at once on Managed Instances.
+        AWS_LAMBDA_MAX_CONCURRENCY = "AWS_LAMBDA_MAX_CONCURRENCY", NUMBER;
         /// Set only on Lambda.
         AWS_LAMBDA_RUNTIME_API = "AWS_LAMBDA_RUNTIME_API", Exact("a host and a port");
         /// The region, if an address names none.
         AWS_REGION = "AWS_REGION", Exact("a region");
         /// For queues, if `AWS_REGION` is unset.
         AWS_DEFAULT_REGION = "AWS_DEFAULT_REGION", Exact("a region");
-        /// The fallback trace for published messages.
+        /// The trace for published messages, if neither the message nor Lambda's context has one.
         TRACE_ID = "_X_AMZN_TRACE_ID", Exact("a trace header");
         /// An emulator. Suffixes such as `_SQS` work.
         AWS_ENDPOINT_URL = "AWS_ENDPOINT_URL", Exact("a URL");

@@ -94,7 +94,7 @@ impl StoreError {
     /// A handler's `begin()` of a nested transaction did not succeed: see [`depth`](crate::connection::depth).
     pub(crate) fn lost_nested() -> Self {
         let text = "the handler's begin() of a nested transaction failed or was cancelled, and sqlx rolled back more than \
-                    that; put a timeout around the work instead";
+                    that; use lambda_inbox::nested, which may be cancelled";
         let source = sqlx::Error::Protocol(text.into());
         Self::of(Stage::Settle, ErrorKind::Conflict, source)
     }
@@ -207,15 +207,13 @@ const INCOMPLETE: &str = "the inbox's table lacks its primary key, or the trigge
                           missing too, then run the migrations in the database of the effects (a foreign or a \
                           distributed table cannot have them)";
 
-const UNDECLARED_POOLER: &str = "there is a pooler in front of the server, such as PgBouncer, which has dropped the options \
-                                 that clients send at start-up; set LAMBDA_INBOX_DB_POOLED=on, or use \
-                                 Connector::pooled(). If template.yaml deployed the function, give it the server's own \
-                                 address instead";
+const UNDECLARED_POOLER: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
+                                 or use Connector::pooled()";
 
 /// invalid_sql_statement_name.
 const UNKNOWN_STATEMENT: &str = "26000";
 /// duplicate_prepared_statement.
-const STATEMENT_EXISTS: &str = "42P05";
+pub(crate) const STATEMENT_EXISTS: &str = "42P05";
 
 const NOT_IN_THIS_ENCODING: &str = "the message has a character that the database's encoding lacks; only a database \
                                     with the encoding UTF8 takes all of them";
@@ -299,7 +297,9 @@ pub(crate) fn kind_of(stage: Stage, error: &sqlx::Error) -> ErrorKind {
         };
     };
     match (stage, answer.code()) {
-        (Begin, DIVISION_BY_ZERO | POOLER_FOUND) => ErrorKind::Setup,
+        (Begin, DIVISION_BY_ZERO) => ErrorKind::Setup,
+        // The next connection is made for a pooler.
+        (Begin, POOLER_FOUND) => ErrorKind::Connection,
         // There is no primary key any more.
         (Claim, "42P10") => ErrorKind::Setup,
         (Begin | Claim | Statement, "55P03") => ErrorKind::Busy,

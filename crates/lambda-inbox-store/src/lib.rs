@@ -28,7 +28,7 @@ mod tables;
 
 pub use claim::{
     BoundaryViolation, CarriedOver, Claim, Claimed, Failure, FreshRow, Held, Hints, Limits, Next,
-    RowClaim, Settled, Statement, StatementError,
+    RowClaim, Settled, Statement, StatementError, nested,
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};

@@ -4,6 +4,7 @@ use crate::batch::{Batch, Engine, response};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
+use crate::outbox::with_trace;
 use crate::record::{Delivery, Record, find_keys, read};
 use crate::settings::Settings;
 use crate::source::event::InboxEvent;
@@ -142,6 +143,7 @@ impl Service<LambdaEvent<InboxEvent>> for InboxService {
     }
 
     fn call(&mut self, event: LambdaEvent<InboxEvent>) -> Self::Future {
-        self.clone().invoke(event).boxed()
+        let trace = event.context.xray_trace_id.clone();
+        with_trace(trace, self.clone().invoke(event)).boxed()
     }
 }

@@ -75,7 +75,7 @@ pub(crate) type OutcomeHook = Arc<dyn Fn(&Report) + Send + Sync>;
 pub(crate) struct Settings {
     pub(crate) consumer: Consumer,
     pub(crate) table: Table,
-    /// How many messages run at once.
+    /// How many messages of one invocation run at once.
     pub(crate) connections: NonZeroUsize,
     pub(crate) key: KeyStrategy,
     /// Fields that do not count if two bodies are compared.

@@ -79,8 +79,8 @@ impl Connection {
         arguments: &Arguments,
         patience: Duration,
     ) -> Result<(Transaction, Result<Vec<PgRow>, StoreError>), StoreError> {
-        let shared = Arc::clone(&self.shared);
-        let statement = statement(&shared.statements);
+        let statements = Arc::clone(&self.session.statements);
+        let statement = statement(&statements);
         let to_prepare = Some(statement)
             .filter(|statement| !self.session.prepared.contains(&statement.name()))
             .and_then(PreparedStatement::prepare);
@@ -146,7 +146,7 @@ impl Connection {
                 self.has_answered();
                 Ok(Transaction { connection: self })
             }
-            Ok(Err(error)) => Err(StoreError::new(Stage::Begin, error)),
+            Ok(Err(error)) => Err(self.not_begun(error)),
             Err(_) => Err(StoreError::no_answer(Stage::Begin)),
         }
     }
@@ -159,7 +159,7 @@ impl Connection {
         let mut sql = self.begin_sql(limits);
         if let Some(prepare) = prepare {
             // The prepared statement survives a roll-back.
-            let check = self.shared.table().check();
+            let check = self.table().check();
             sql = format!("{sql}; {check}; {prepare}");
         }
         self.session.runs_statements = false;
@@ -185,7 +185,7 @@ impl Connection {
     pub(crate) fn begin_sql(&self, limits: &Limits) -> String {
         let statement = milliseconds(limits.statement);
         let idle = milliseconds(limits.idle);
-        match self.shared.table().profile {
+        match self.table().profile {
             Profile::Direct => format!(
                 "{BEGIN}; {}; SET LOCAL statement_timeout = {statement}; \
                  SET LOCAL idle_in_transaction_session_timeout = {idle}",

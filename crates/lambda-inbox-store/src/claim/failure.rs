@@ -26,7 +26,7 @@ pub enum BoundaryViolation {
     /// An SQL error had aborted the transaction, but the handler returned `Ok`.
     #[error(
         "the handler ignored an SQL error and returned Ok; return the error instead, or if the statement may fail use ON \
-         CONFLICT DO NOTHING, or run it in connection.begin() and roll that back"
+         CONFLICT DO NOTHING, or run it in lambda_inbox::nested"
     )]
     SwallowedError,
     /// The transaction is not the one that holds the claim.

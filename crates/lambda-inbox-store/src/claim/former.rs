@@ -70,8 +70,8 @@ impl Connection {
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<Committed, sqlx::Error> {
-        let statements = &self.shared.statements;
-        let order = sorted(entries.iter(), self.shared.table().layout);
+        let statements = &self.session.statements;
+        let order = sorted(entries.iter(), self.table().layout);
         let arguments = arguments(entries, &order, limits.claim_wait);
         let claim = statements.claim_many.unprepared(&arguments);
         let mut sql = format!("{claim}; {}", self.roll_back_sql());

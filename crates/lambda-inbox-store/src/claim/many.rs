@@ -24,7 +24,7 @@ impl Connection {
         are_new: bool,
         limits: &Limits,
     ) -> Result<Claimed, Box<Failure>> {
-        let order = sorted(entries.iter(), self.shared.table().layout);
+        let order = sorted(entries.iter(), self.table().layout);
         let arguments = arguments(entries, &order, limits.claim_wait);
         let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
         let patience = limits.claim_wait + ROW_MAX.saturating_mul(count);

@@ -7,6 +7,7 @@ mod citus;
 mod failure;
 mod former;
 mod many;
+mod nested;
 mod roll_back;
 mod rows;
 mod settle;
@@ -15,6 +16,7 @@ mod with_effect;
 
 pub use begin::Limits;
 pub use failure::{BoundaryViolation, Failure};
+pub use nested::nested;
 pub use settle::{CarriedOver, Next, Settled};
 pub use with_effect::{FreshRow, Statement, StatementError};
 
@@ -24,6 +26,7 @@ use crate::key::{Entry, StoredFingerprint, TransactionId, epoch_milliseconds};
 use crate::sql::literal::Arguments;
 use crate::sql::milliseconds;
 use begin::Transaction;
+use lambda_inbox_connect::Pooler;
 use sqlx::postgres::PgRow;
 use sqlx::{PgConnection, Row};
 use std::fmt;
@@ -187,6 +190,11 @@ impl Claim {
     /// prepared statement.
     pub fn has_a_used_session(&self) -> bool {
         self.connection.session.handlers > 1
+    }
+
+    /// The pooler between this connection and the server.
+    pub fn pooler(&self) -> Pooler {
+        self.connection.session.pooler
     }
 }
 

@@ -73,7 +73,7 @@ impl Connection {
 
     /// Also releases the locks of the message before, because a claim that won no row has not done it.
     pub(super) fn roll_back_sql(&self) -> &'static str {
-        match self.shared.table().profile {
+        match self.table().profile {
             Profile::Direct => "ROLLBACK; SELECT pg_advisory_unlock_all()",
             Profile::Pooled => "ROLLBACK",
         }

@@ -169,7 +169,7 @@ impl Connection {
     /// Also releases the session's locks, which would outlive the response. This comes after the COMMIT, because whoever
     /// waits for a lock must see what it protected. If another claim follows, it does this.
     pub(super) fn commit_sql(&self) -> &'static str {
-        match self.shared.table().profile {
+        match self.table().profile {
             Profile::Direct => "COMMIT; SELECT pg_advisory_unlock_all()",
             Profile::Pooled => "COMMIT",
         }
@@ -178,10 +178,9 @@ impl Connection {
     /// The SQL that commits and claims the next message. `None` if it might harm the message that commits, or gain
     /// nothing.
     fn behind_commit(&mut self, entry: &Entry, limits: &Limits) -> Option<String> {
-        let claim = &self.shared.statements.claim;
+        let claim = &self.session.statements.claim;
         let is_prepared = self.session.prepared.contains(&claim.name());
-        if self.shared.table().profile == Profile::Pooled || !is_prepared || entry.former.is_some()
-        {
+        if self.table().profile == Profile::Pooled || !is_prepared || entry.former.is_some() {
             return None;
         }
         let execute = claim.execute(&arguments(entry, limits));

@@ -59,7 +59,7 @@ impl Connection {
             .numbers(columns.sent_at.iter().copied())
             .number(columns.sent_at.iter().flatten().copied().min())
             .number(columns.sent_at.iter().flatten().copied().max());
-        self.shared.statements.fingerprints.with(&arguments)
+        self.session.statements.fingerprints.with(&arguments)
     }
 }
 
@@ -92,7 +92,7 @@ impl Transaction {
         let connection = &mut self.connection;
         let (read, commit) = (connection.read_sql(entries), connection.commit_sql());
         let flush = match flushes {
-            true => flush(&connection.shared.table().schema),
+            true => flush(&connection.table().schema),
             false => String::new(),
         };
         // A flush may wait for a standby. A read alone that takes long means that the connection is dead.

@@ -58,6 +58,13 @@ async fn commit(claim: Claim, until: Instant) -> Result<Option<Connection>, Box<
 /// A user's statement, composed with the claim.
 #[derive(Clone, Debug)]
 pub struct Statement {
+    direct: Composed,
+    /// We may find a pooler at any time.
+    pooled: Composed,
+}
+
+#[derive(Clone, Debug)]
+struct Composed {
     plain: SqlStr,
     on_conflict: SqlStr,
 }
@@ -94,12 +101,21 @@ impl Statement {
         if sql.contains(';') {
             return Err(StatementError::Several);
         }
+        Ok(Self {
+            direct: Composed::new(sql, &table.with_profile(Profile::Direct)),
+            pooled: Composed::new(sql, &table.with_profile(Profile::Pooled)),
+        })
+    }
+}
+
+impl Composed {
+    fn new(sql: &str, table: &Table) -> Self {
         // The text is safe to build: the schema's name is checked and quoted, and the statement is the user's own.
         let with = |insert| AssertSqlSafe(composed(table, insert, sql)).into_sql_str();
-        Ok(Self {
+        Self {
             plain: with(Insert::Plain),
             on_conflict: with(Insert::OnConflict),
-        })
+        }
     }
 }
 
@@ -136,6 +152,10 @@ impl Connection {
         rows: &[FreshRow<'_>],
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
+        let statement = match self.table().profile {
+            Profile::Direct => &statement.direct,
+            Profile::Pooled => &statement.pooled,
+        };
         if rows.iter().all(|row| row.entry.former.is_none()) {
             return self.claim_and_run(statement, rows, limits).await;
         }
@@ -150,7 +170,7 @@ impl Connection {
 
     async fn claim_and_run(
         mut self,
-        statement: &Statement,
+        statement: &Composed,
         rows: &[FreshRow<'_>],
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
@@ -235,7 +255,7 @@ impl Connection {
             HAS_CITUS.to_owned()
         } else {
             // A function may have used the connection before.
-            let check = self.shared.table().check();
+            let check = self.table().check();
             format!("{CLEAN_UP}; {check}; {}; {HAS_CITUS}", settings())
         };
         let until = self.first_answer(until, Duration::ZERO);
@@ -246,19 +266,19 @@ impl Connection {
                 self.has_answered();
                 Ok(())
             }
-            Ok(Err(error)) => Err(StoreError::new(Stage::Begin, error)),
+            Ok(Err(error)) => Err(self.not_begun(error)),
             Err(_) => Err(StoreError::no_answer(Stage::Begin)),
         }
     }
 
     fn is_pooled(&self) -> bool {
-        self.shared.table().profile == Profile::Pooled
+        self.table().profile == Profile::Pooled
     }
 
     /// Tries a plain INSERT first, if that is likely to work.
     async fn send(
         &mut self,
-        statement: &Statement,
+        statement: &Composed,
         rows: &[FreshRow<'_>],
         limits: &Limits,
     ) -> Result<Vec<RowClaim>, StoreError> {
@@ -322,7 +342,7 @@ impl Connection {
         rows: &[FreshRow<'_>],
         wait: Duration,
     ) -> Result<Vec<RowClaim>, StoreError> {
-        let order = sorted(rows.iter().map(|row| row.entry), self.shared.table().layout);
+        let order = sorted(rows.iter().map(|row| row.entry), self.table().layout);
         let sorted: Vec<&FreshRow<'_>> =
             order.iter().filter_map(|index| rows.get(*index)).collect();
         let columns = Columns::new(sorted.iter().map(|row| row.entry));

@@ -12,6 +12,8 @@
 //!
 //! And if a nested `commit()` is cancelled, sqlx releases its savepoint and then rolls back to that name. Postgres refuses that,
 //! unless an earlier nested transaction was rolled back: that leaves a savepoint of the same name. The work since then is gone.
+//!
+//! [`nested`](crate::nested()) has none of these faults.
 
 use crate::connection::{Connection, Session};
 use sqlx::postgres::PgTransactionManager;

@@ -8,14 +8,18 @@
 mod caution;
 pub(crate) mod depth;
 mod missing_settings;
+mod pooler;
+mod types;
 
 use self::caution::Caution;
+use self::pooler::Route;
+use self::types::learn_types;
 use crate::connection::missing_settings::{Missing, missing_settings};
 use crate::error::{Stage, StoreError};
-use crate::schema::{Profile, Schema, Table};
+use crate::schema::{Schema, Table};
 use crate::sql::statements::Statements;
 use futures_util::TryStreamExt;
-use lambda_inbox_connect::Connector;
+use lambda_inbox_connect::{Connector, Pooler};
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, Column, Either, PgConnection, Row};
 use std::fmt;
@@ -43,9 +47,8 @@ pub struct Store {
 }
 
 pub(crate) struct Shared {
-    connector: Connector,
-    table: Table,
-    pub(crate) statements: Statements,
+    route: Route,
+    schema: Schema,
     pub(crate) caution: Caution,
     slots: Arc<Semaphore>,
     idle: Mutex<Vec<Session>>,
@@ -56,6 +59,10 @@ pub(crate) struct Shared {
 /// A connection of sqlx, and what we know about its session.
 pub(crate) struct Session {
     pub(crate) pg: PgConnection,
+    /// The pooler for which the connection was opened.
+    pub(crate) pooler: Pooler,
+    /// Our statements, as that pooler needs them.
+    pub(crate) statements: Arc<Statements>,
     /// Whether sqlx believes that the connection is inside transactions: see [`depth`](crate::connection::depth).
     pub(crate) entered: bool,
     /// How many handlers have worked in the session.
@@ -79,19 +86,11 @@ impl Store {
         connections: NonZeroUsize,
     ) -> Self {
         let table = table.into();
-        let connector = connector.into();
-        let connector = match table.profile {
-            // Once a handler has ended the inbox's transaction, nothing that it does can be stored, unless it says
-            // BEGIN READ WRITE or ROLLBACK AND CHAIN.
-            Profile::Direct => connector.read_only(),
-            Profile::Pooled => connector,
-        };
         let slots = Semaphore::new(connections.get().min(Semaphore::MAX_PERMITS));
         Self {
             shared: Arc::new(Shared {
-                connector,
-                statements: Statements::new(&table),
-                table,
+                route: Route::new(connector.into(), &table),
+                schema: table.schema,
                 caution: Caution::default(),
                 slots: Arc::new(slots),
                 idle: Mutex::default(),
@@ -102,12 +101,13 @@ impl Store {
 
     /// The schema of the tables.
     pub fn schema(&self) -> &Schema {
-        &self.shared.table.schema
+        &self.shared.schema
     }
 
-    /// The consumer's table.
-    pub fn table(&self) -> &Table {
-        &self.shared.table
+    /// The consumer's table. Its profile changes if we find a pooler.
+    pub fn table(&self) -> Table {
+        let route = &self.shared.route;
+        route.statements_for(route.pooler()).table.clone()
     }
 
     /// Closes the kept connections, and has the connector forget passwords and tokens. Connections that
@@ -117,7 +117,7 @@ impl Store {
     pub fn forget_connections(&self) {
         let kept = std::mem::take(&mut *self.shared.idle());
         drop(kept);
-        self.shared.connector.forget();
+        self.shared.route.connector.forget();
     }
 
     /// Opens a connection if none is kept, and looks whether the table is complete. So you can find out whether there is a
@@ -126,15 +126,24 @@ impl Store {
     /// # Errors
     /// As [`Slot::fresh_connection`].
     pub async fn connect(&self, until: Instant) -> Result<(), StoreError> {
-        let is_connected = !self.shared.idle().is_empty();
-        if !is_connected {
-            let mut connection = self.slot().await.fresh_connection(until).await?;
-            let look = sqlx::raw_sql(AssertSqlSafe(self.table().check()));
-            let look = timeout_at(until, look.execute(connection.session())).await;
-            look.map_err(|_| StoreError::no_answer(Stage::Begin))?
-                .map_err(|error| StoreError::new(Stage::Begin, error))?;
-            connection.keep();
+        if !self.shared.idle().is_empty() {
+            return Ok(());
         }
+        let before = self.shared.route.pooler();
+        match self.connect_and_check(until).await {
+            Err(_) if self.shared.route.pooler() != before => self.connect_and_check(until).await,
+            checked => checked,
+        }
+    }
+
+    async fn connect_and_check(&self, until: Instant) -> Result<(), StoreError> {
+        let mut connection = self.slot().await.fresh_connection(until).await?;
+        let check = connection.table().check();
+        timeout_at(until, connection.rows(check))
+            .await
+            .map_err(|_| StoreError::no_answer(Stage::Begin))?
+            .map_err(|error| connection.not_begun(error))?;
+        connection.keep();
         Ok(())
     }
 
@@ -143,7 +152,8 @@ impl Store {
     /// # Errors
     /// As [`Slot::fresh_connection`].
     pub async fn extra_connection(&self) -> Result<PgConnection, StoreError> {
-        self.shared.open(Instant::now() + CONNECT_MAX).await
+        let until = Instant::now() + CONNECT_MAX;
+        Ok(self.shared.route.open(until).await?.0)
     }
 
     /// Waits for the right to hold one connection. Hold no other slot while you wait, or two holders can wait for each
@@ -156,6 +166,11 @@ impl Store {
             shared: Arc::clone(&self.shared),
             _permit: permit,
         }
+    }
+
+    /// How many connections nobody holds now.
+    pub fn free_slots(&self) -> usize {
+        self.shared.slots.available_permits()
     }
 
     /// The right to hold one connection, if it is free now.
@@ -172,7 +187,7 @@ impl fmt::Debug for Store {
     // Written by hand: the connector may hold the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Store")
-            .field("table", &self.shared.table)
+            .field("table", &self.table())
             .finish_non_exhaustive()
     }
 }
@@ -197,9 +212,7 @@ impl Slot {
     /// # Errors
     /// As [`Slot::fresh_connection`].
     pub async fn connection(&self, until: Instant) -> Result<Connection, StoreError> {
-        // A statement of its own, so that the lock is released before anything is awaited.
-        let kept = self.shared.idle().pop();
-        match kept {
+        match self.shared.take_kept() {
             Some(session) => Ok(self.wrap(session, true)),
             None => self.fresh_connection(until).await,
         }
@@ -215,21 +228,30 @@ impl Slot {
     pub async fn fresh_connection(&self, until: Instant) -> Result<Connection, StoreError> {
         self.shared.make_room();
         let until = until.min(Instant::now() + CONNECT_MAX);
-        let mut pg = self.shared.open(until).await?;
+        let (mut pg, pooler) = self.shared.route.open(until).await?;
+        let statements = self.shared.route.statements_for(pooler);
         if let Some(version) = pg.server_version_num().filter(|v| *v < SERVER_VERSION_MIN) {
             let text = format!("the server is version {version}, PostgreSQL 14 or later is needed");
             return Err(StoreError::setup(Stage::Connect, text));
         }
-        if self.shared.table.profile == Profile::Pooled && self.shared.missing.get().is_none() {
-            let missing = timeout_at(until, missing_settings(&mut pg, &self.shared.table))
+        if pooler != Pooler::None && self.shared.missing.get().is_none() {
+            let missing = timeout_at(until, missing_settings(&mut pg, &statements.table))
                 .await
                 .map_err(|_| StoreError::no_answer(Stage::Connect))?
                 .map_err(|error| StoreError::new(Stage::Begin, error))?;
             // Two connections may look this up at the same time. Both find the same.
             let _ = self.shared.missing.set(missing);
         }
+        if pooler == Pooler::Plain {
+            timeout_at(until, learn_types(&mut pg))
+                .await
+                .map_err(|_| StoreError::no_answer(Stage::Connect))?
+                .map_err(|error| StoreError::new(Stage::Connect, error))?;
+        }
         let session = Session {
             pg,
+            pooler,
+            statements,
             entered: false,
             handlers: 0,
             runs_statements: false,
@@ -250,15 +272,12 @@ impl Slot {
 }
 
 impl Shared {
-    async fn open(&self, until: Instant) -> Result<PgConnection, StoreError> {
-        timeout_at(until, self.connector.connect(until))
-            .await
-            .map_err(|_| StoreError::no_answer(Stage::Connect))?
-            .map_err(StoreError::no_connection)
-    }
-
-    pub(crate) fn table(&self) -> &Table {
-        &self.table
+    /// A kept connection. Those that were opened before we found a pooler are closed.
+    fn take_kept(&self) -> Option<Session> {
+        let pooler = self.route.pooler();
+        let mut idle = self.idle();
+        idle.retain(|session| session.pooler == pooler);
+        idle.pop()
     }
 
     /// Whether the role lacks a setting that it needs behind a pooler.
@@ -293,6 +312,11 @@ impl Connection {
     /// Whether the connection was kept from an earlier use and has not answered since. It may have died meanwhile.
     pub fn is_reused(&self) -> bool {
         self.reused
+    }
+
+    /// The consumer's table, as this connection reaches it.
+    pub fn table(&self) -> &Table {
+        &self.session.statements.table
     }
 
     /// The server has answered, so the connection is alive. Use the normal timeouts from now on.

@@ -47,7 +47,7 @@ impl Connection {
         failed: &[FailedMessage],
         until: Instant,
     ) -> (Option<Self>, Result<(), FailureLogError>) {
-        let insert = insert(&self.shared.table().schema, consumer, failed);
+        let insert = insert(&self.table().schema, consumer, failed);
         let (connection, rows) = self.write_after_batch(insert, until).await;
         (connection, rows.map(drop))
     }
@@ -58,7 +58,7 @@ impl Connection {
         sql: String,
         until: Instant,
     ) -> (Option<Self>, Result<Vec<PgRow>, FailureLogError>) {
-        let sql = match self.shared.table().profile {
+        let sql = match self.table().profile {
             // A later message of the batch may have left a role that cannot write here.
             Profile::Direct => format!("{OWN_ROLE}; {}; {sql}", settings(until)),
             Profile::Pooled => sql,

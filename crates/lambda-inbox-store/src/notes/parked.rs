@@ -138,7 +138,7 @@ impl Connection {
         what: &Parking<'_>,
         until: Instant,
     ) -> (Option<Self>, Result<Vec<ParkedRow>, ParkingError>) {
-        let table = self.shared.table();
+        let table = self.table();
         let mut sql = statement(&table.schema.quoted(), consumer, what);
         // Without statistics the DELETE would read all rows. But a SET would pin the session of RDS Proxy.
         if matches!(what, Parking::Release { .. }) && table.profile == Profile::Direct {

@@ -19,7 +19,7 @@ impl Connection {
         queue: &str,
         until: Instant,
     ) -> Option<String> {
-        let schema = self.shared.table().schema.quoted();
+        let schema = self.table().schema.quoted();
         let arguments = Arguments::default()
             .text(Some(consumer.as_str()))
             .text(Some(function))

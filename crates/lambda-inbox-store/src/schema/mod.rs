@@ -2,6 +2,7 @@
 
 mod name;
 
+use lambda_inbox_connect::DIRECT_MARK;
 pub(crate) use name::{NOT_ORDINARY, dollar_quote, ordinary};
 pub use name::{Schema, SchemaError};
 
@@ -79,6 +80,14 @@ pub struct Table {
 }
 
 impl Table {
+    /// The same table, reached in another way.
+    pub(crate) fn with_profile(&self, profile: Profile) -> Self {
+        Self {
+            profile,
+            ..self.clone()
+        }
+    }
+
     /// The name, ready to stand in a statement.
     pub(crate) fn quoted(&self) -> String {
         self.schema.table(self.layout.table())
@@ -91,10 +100,10 @@ impl Table {
     pub(crate) fn check(&self) -> String {
         let (inbox, name) = (self.quoted(), self.layout.table());
         let direct = match self.profile {
-            Profile::Direct => {
-                ", width_bucket(0::float8, 0, 1, (current_setting('default_transaction_read_only') = 'on')::int)"
-            }
-            Profile::Pooled => "",
+            Profile::Direct => format!(
+                ", width_bucket(0::float8, 0, 1, (current_setting('{DIRECT_MARK}', true) IS NOT DISTINCT FROM 'on')::int)"
+            ),
+            Profile::Pooled => String::new(),
         };
         // Each new session runs this. For a join or an aggregate, it would first have to read much more of the catalog.
         let table = format!("'{inbox}'::regclass::oid");

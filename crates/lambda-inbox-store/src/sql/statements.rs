@@ -7,6 +7,7 @@ use crate::sql::template::{PreparedStatement, Template};
 
 #[derive(Debug)]
 pub(crate) struct Statements {
+    pub(crate) table: Table,
     pub(crate) claim: PreparedStatement,
     pub(crate) claim_many: PreparedStatement,
     pub(crate) claim_new: PreparedStatement,
@@ -17,6 +18,7 @@ pub(crate) struct Statements {
 impl Statements {
     pub(crate) fn new(table: &Table) -> Self {
         Self {
+            table: table.clone(),
             claim: claim(table),
             claim_many: claim_many(table, Insert::OnConflict),
             claim_new: claim_many(table, Insert::Plain),

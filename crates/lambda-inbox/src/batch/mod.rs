@@ -29,6 +29,7 @@ use crate::outcome::{Outcome, Verdict};
 use crate::record::Record;
 use crate::settings::{OutagePolicy, Settings};
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tracing::Span;
 
@@ -44,6 +45,8 @@ pub(crate) struct Batch {
     pub(crate) workers: usize,
     /// What its handlers have put into the outbox.
     pub(crate) published: Arc<Published>,
+    /// Whether other invocations held connections that this one needed.
+    pub(crate) lacked_connections: AtomicBool,
     /// The lanes that no worker has taken.
     lanes: Mutex<VecDeque<VecDeque<usize>>>,
     /// The records in these lanes whose handler may have to run.
@@ -64,10 +67,11 @@ impl Batch {
             workers: turns::at_once(is_sqs, &receives, settings.connections.get()),
             turns: Timekeeper::new(deadline.clone(), is_patient),
             span: span::batch(&settings.consumer, &records),
-            published: Published::new(&settings.table),
+            published: Published::new(settings.table.schema.clone()),
             settings,
             deadline,
             records,
+            lacked_connections: AtomicBool::new(false),
             lanes: Mutex::default(),
             waiting: Mutex::default(),
         }
@@ -214,7 +218,7 @@ impl Batch {
 
     /// Gives a verdict to the records that did not run, because there was no connection or no time. Counts all outcomes.
     pub(crate) fn close(&self, outage: Option<Outage>) {
-        let untouched = outage.map_or_else(Verdict::no_time, Verdict::outage);
+        let untouched = outage.map_or_else(|| Verdict::too_late(self), Verdict::outage);
         let records = self.records.iter().enumerate();
         for (position, record) in records.filter(|(_, it)| it.verdict.get().is_none()) {
             self.decide(

@@ -7,6 +7,7 @@ use crate::outcome::{Mark, Outcome, Verdict};
 use crate::settings::MismatchPolicy;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Entry, StoredFingerprint};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 impl Verdict {
@@ -24,6 +25,17 @@ impl Verdict {
         };
         let (ran, why) = (ran.as_secs_f64(), deadline.why_stopped());
         Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).marked(mark)
+    }
+
+    /// The time was up before the record could start.
+    pub(crate) fn too_late(batch: &Batch) -> Self {
+        match batch.lacked_connections.load(Relaxed) {
+            true => Self::not_started(
+                "other invocations of this environment held its connections, so it is delivered again; raise \
+                 LAMBDA_INBOX_CONNECTIONS, or lower the function's PerExecutionEnvironmentMaxConcurrency",
+            ),
+            false => Self::no_time(),
+        }
     }
 
     pub(crate) fn duplicate() -> Self {

@@ -1,7 +1,7 @@
 //! The user's code, which reads, and returns its writes.
 
-use crate::handler::HandlerError;
 use crate::handler::message::Message;
+use crate::handler::{Cloned, HandlerError, HandlerFn};
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::TransactWriteItem;
 use std::future::Future;
@@ -9,7 +9,7 @@ use std::future::Future;
 /// Says what one message writes.
 ///
 /// Any `async fn(&Message<T>, &Client) -> Result<Vec<TransactWriteItem>, E>` is one, with the same errors as
-/// [a handler on Postgres](crate::Handler). If it needs a table's name or other state, implement this trait for a struct.
+/// [a handler on Postgres](crate::Handler). If it needs a table's name or other state, pass a closure to [`handler_fn`].
 ///
 /// # Cancellation
 /// If its time is up, the future is dropped, nothing is sent, and the message is retried.
@@ -17,7 +17,7 @@ use std::future::Future;
     message = "`{Self}` does not handle messages with a body of type `{T}`",
     label = "not a handler",
     note = "on DynamoDB a handler is an `async fn(&Message<{T}>, &Client) -> Result<Vec<TransactWriteItem>, E>`, passed by name",
-    note = "if it needs other state, write a struct that implements `dynamodb::Handler<{T}>`"
+    note = "if it needs other state, write `dynamodb::handler_fn(async move |message: &Message<{T}>, reads| {{ .. }})`"
 )]
 pub trait Handler<T>: Send + Sync + 'static {
     /// The error of this handler: [`HandlerError`], or any other error type.
@@ -32,37 +32,26 @@ pub trait Handler<T>: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<TransactWriteItem>, Self::Error>> + Send;
 }
 
-/// The signature of a plain `async fn`, whose future borrows its arguments.
-#[doc(hidden)]
-pub trait HandlerFn<'a, T>: Send + Sync + 'static {
-    type Error: Into<HandlerError>;
-    type Future: Future<Output = Result<Vec<TransactWriteItem>, Self::Error>> + Send + 'a;
+type Writes = Result<Vec<TransactWriteItem>, HandlerError>;
 
-    fn call(&self, message: &'a Message<T>, reads: &'a Client) -> Self::Future;
-}
-
-impl<'a, T: 'a, F, R, E> HandlerFn<'a, T> for F
+#[diagnostic::do_not_recommend]
+impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
-    F: Fn(&'a Message<T>, &'a Client) -> R + Send + Sync + 'static,
-    R: Future<Output = Result<Vec<TransactWriteItem>, E>> + Send + 'a,
-    E: Into<HandlerError>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a Client), Writes>,
 {
-    type Error = E;
-    type Future = R;
-
-    fn call(&self, message: &'a Message<T>, reads: &'a Client) -> R {
-        self(message, reads)
-    }
-}
-
-impl<T: Sync, F: for<'a> HandlerFn<'a, T>> Handler<T> for F {
     type Error = HandlerError;
 
-    async fn handle(
-        &self,
-        message: &Message<T>,
-        reads: &Client,
-    ) -> Result<Vec<TransactWriteItem>, HandlerError> {
-        self.call(message, reads).await.map_err(Into::into)
+    async fn handle(&self, message: &Message<T>, reads: &Client) -> Writes {
+        self.start((message, reads)).await
     }
+}
+
+/// Makes a [`Handler`] of `async move |message: &Message<T>, reads| { .. }`, as [`handler_fn`](crate::handler_fn) does on Postgres.
+pub fn handler_fn<T: Sync, F>(closure: F) -> impl Handler<T>
+where
+    F: AsyncFn(&Message<T>, &Client) -> Writes,
+    F: for<'a> HandlerFn<(&'a Message<T>, &'a Client), Writes>,
+    F: Clone + Send + Sync + 'static,
+{
+    Cloned(closure)
 }

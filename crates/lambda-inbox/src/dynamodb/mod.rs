@@ -43,7 +43,7 @@ pub use aws_sdk_dynamodb;
 #[doc(no_inline)]
 pub use aws_sdk_dynamodb::{Client, types::TransactWriteItem};
 pub use builder::DynamoDbInboxBuilder;
-pub use handler::Handler;
+pub use handler::{Handler, handler_fn};
 
 use self::engine::DynamoDbEngine;
 use self::table::Table;

@@ -1,6 +1,7 @@
 //! The user's code for a whole batch.
 
-use super::HandlerError;
+use super::error::HandlerError;
+use super::function::{Cloned, HandlerFn};
 use super::message::Message;
 use crate::error::BoxError;
 use sqlx::PgConnection;
@@ -9,7 +10,7 @@ use std::future::Future;
 /// Handles all messages of a batch that were claimed, on the connection that holds their claims. For standard queues,
 /// whose batches may have up to 10,000 messages.
 ///
-/// Implemented by plain `async fn`s with this signature, and by your own structs:
+/// Implemented by plain `async fn`s with this signature. For a closure with state, see [`bulk_handler_fn`].
 ///
 /// ```
 /// use lambda_inbox::{BulkError, HandlerError, Message, sqlx::{self, PgConnection}};
@@ -60,7 +61,8 @@ use std::future::Future;
     label = "not a bulk handler",
     note = "a bulk handler is an `async fn(&[Message<{T}>], &mut PgConnection) -> Result<(), E>`, passed by name; \
             `E` is `BulkError` or any error type that is `Send + Sync + 'static`",
-    note = "if it needs a client or other state, write a struct that implements `BulkHandler<{T}>`"
+    note = "in place of `&PgPool` or `&mut Transaction`, take `tx: &mut PgConnection`, which is in the messages' transaction",
+    note = "if it needs a client or other state, write `bulk_handler_fn(async move |messages: &[Message<{T}>], tx| {{ .. }})`"
 )]
 pub trait BulkHandler<T>: Send + Sync + 'static {
     /// The error of this handler: [`BulkError`], or any other error type.
@@ -74,34 +76,10 @@ pub trait BulkHandler<T>: Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 }
 
-/// The signature of a plain `async fn`; see [`HandlerFn`](crate::handler::HandlerFn) for the lifetime.
-#[doc(hidden)]
-pub trait BulkHandlerFn<'a, T>: Send + Sync + 'static {
-    type Error: Into<BulkError>;
-    type Future: Future<Output = Result<(), Self::Error>> + Send + 'a;
-
-    fn call(&self, messages: &'a [Message<T>], connection: &'a mut PgConnection) -> Self::Future;
-}
-
-impl<'a, T, F, R, E> BulkHandlerFn<'a, T> for F
+#[diagnostic::do_not_recommend]
+impl<T: Sync, F: Send + Sync + 'static> BulkHandler<T> for F
 where
-    T: 'a,
-    F: Fn(&'a [Message<T>], &'a mut PgConnection) -> R + Send + Sync + 'static,
-    R: Future<Output = Result<(), E>> + Send + 'a,
-    E: Into<BulkError>,
-{
-    type Error = E;
-    type Future = R;
-
-    fn call(&self, messages: &'a [Message<T>], connection: &'a mut PgConnection) -> R {
-        self(messages, connection)
-    }
-}
-
-impl<T, F> BulkHandler<T> for F
-where
-    T: Sync,
-    F: for<'a> BulkHandlerFn<'a, T>,
+    for<'a> &'a F: HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>>,
 {
     type Error = BulkError;
 
@@ -110,8 +88,19 @@ where
         messages: &[Message<T>],
         connection: &mut PgConnection,
     ) -> Result<(), BulkError> {
-        self.call(messages, connection).await.map_err(Into::into)
+        self.start((messages, connection)).await
     }
+}
+
+/// Makes a [`BulkHandler`] of `async move |messages: &[Message<T>], tx| { .. }`, as [`handler_fn`](crate::handler_fn) does
+/// for one message.
+pub fn bulk_handler_fn<T: Sync, F>(closure: F) -> impl BulkHandler<T>
+where
+    F: AsyncFn(&[Message<T>], &mut PgConnection) -> Result<(), BulkError>,
+    F: for<'a> HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>>,
+    F: Clone + Send + Sync + 'static,
+{
+    Cloned(closure)
 }
 
 /// Why a batch was not handled. Any error converts into [`BulkError::Whole`].

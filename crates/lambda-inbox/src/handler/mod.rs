@@ -3,14 +3,17 @@
 pub(crate) mod body;
 mod bulk;
 mod error;
+mod function;
 pub(crate) mod message;
 
-pub use bulk::{BulkError, BulkHandler};
+pub use bulk::{BulkError, BulkHandler, bulk_handler_fn};
 #[cfg(feature = "sqs")]
 pub use error::RetryAfter;
 pub use error::{HandlerError, Permanent};
+pub use function::HandlerFn;
 
 pub(crate) use error::Advice;
+pub(crate) use function::Cloned;
 
 use self::message::Message;
 use sqlx::PgConnection;
@@ -21,49 +24,47 @@ use std::future::Future;
 /// Any `async fn(&Message<T>, &mut PgConnection) -> Result<(), E>` is one. `E` may be [`HandlerError`],
 /// `anyhow::Error`, [`sqlx::Error`] or an error type of your own.
 ///
-/// If the handler needs something besides its message, such as an HTTP client, put that into a struct:
+/// If the handler needs an HTTP client or settings, pass a closure to [`handler_fn`]. You can also implement this trait, for
+/// example to wrap any other handler:
 ///
 /// ```
-/// use lambda_inbox::{Handler, Message, sqlx::{self, PgConnection}};
+/// use lambda_inbox::{Handler, Message, sqlx::PgConnection};
 ///
-/// struct Fulfil { warehouse: i64 }
+/// struct Timed<H>(H);
 ///
-/// impl Handler<String> for Fulfil {
-///     type Error = sqlx::Error;
+/// impl<T: Sync, H: Handler<T>> Handler<T> for Timed<H> {
+///     type Error = H::Error;
 ///
-///     async fn handle(&self, order: &Message<String>, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-///         sqlx::query("INSERT INTO picking (warehouse, item) VALUES ($1, $2)")
-///             .bind(self.warehouse)
-///             .bind(&order.body)
-///             .execute(connection)
-///             .await?;
-///         Ok(())
+///     async fn handle(&self, message: &Message<T>, connection: &mut PgConnection) -> Result<(), H::Error> {
+///         let began = std::time::Instant::now();
+///         let result = self.0.handle(message, connection).await;
+///         println!("{} took {:?}", message.message_id(), began.elapsed());
+///         result
 ///     }
 /// }
 /// ```
 ///
-/// A closure that captures something cannot be a handler. The compiler says "async closure does not implement `Fn`
-/// because it captures state from its environment", or "lifetime may not live long enough". Write such a struct instead.
-///
 /// What a handler does on `connection` is committed together with the message's key, after it has returned `Ok`. It
 /// cannot end that transaction: its own COMMIT fails, and after its own ROLLBACK nothing can be stored. An SQL error
 /// that it ignores and a nested transaction that it leaves open are detected too. Each is logged as a bug, and the
-/// message fails. A nested `connection.begin()` is a savepoint and is allowed.
+/// message fails. Run a statement that may fail in [`nested`](crate::nested()).
 /// Pass `&mut *connection` to a statement, so that you can use the connection again.
 ///
-/// Behind RDS Proxy or PgBouncer ([`Connector::pooled`](crate::Connector::pooled)) run queries with
-/// `.persistent(false)`, and send no SET, because other clients share the session.
+/// Behind RDS Proxy or PgBouncer ([`Connector::pooled`](crate::Connector::pooled)) send no SET,
+/// because other clients share the session.
 ///
 /// Effects elsewhere (HTTP, other connections) happen at least once: give remote services the message's
 /// [`idempotency_key`](Message::idempotency_key).
 ///
 /// # Traps
-/// - End a savepoint with `commit()` or `rollback()`. If you drop it and run another statement, its work is rolled back
-///   silently.
+/// - **Do not let a `timeout` or `select!` cancel a transaction of `connection.begin()`.** If it cancels the `commit()`, sqlx 0.9.1
+///   can also undo all writes since an earlier nested transaction that was rolled back. The inbox cannot see that, and the message
+///   commits without those writes. [`nested`](crate::nested()) may be cancelled.
+/// - End a transaction of `connection.begin()` with `commit()` or `rollback()`. If you drop it and run another statement, its work
+///   is rolled back silently.
 /// - End a COPY with `finish()` or `abort()`, and a `PgAdvisoryLockGuard` with `release_now()`. A dropped one counts as a
 ///   nested transaction left open.
-/// - A timeout in Rust does not stop a statement, and the next one waits for it: use `SET LOCAL statement_timeout = '2s'`. If a
-///   timeout cancels `begin()`, the message runs again from the start.
+/// - A timeout in Rust does not stop a statement, and the next one waits for it: use `SET LOCAL statement_timeout = '2s'`.
 /// - A statement fails if it waits too long for a lock. Set `lock_timeout` for the role, or with `SET LOCAL`. Keep it below
 ///   the function's timeout, or the log cannot tell that it was a lock.
 /// - Postgres refuses `SET CONSTRAINTS ALL IMMEDIATE`, because it runs the inbox's trigger too early. Name your constraints.
@@ -80,7 +81,8 @@ use std::future::Future;
     label = "not a handler",
     note = "a handler is an `async fn(&Message<{T}>, &mut PgConnection) -> Result<(), E>`, passed by name; \
             `E` is `HandlerError` or any error type that is `Send + Sync + 'static`",
-    note = "if it needs a client or other state, write a struct that implements `Handler<{T}>`"
+    note = "in place of `&PgPool` or `&mut Transaction`, take `tx: &mut PgConnection`, which is in the message's transaction",
+    note = "if it needs a client or other state, write `handler_fn(async move |message: &Message<{T}>, tx| {{ .. }})`"
 )]
 pub trait Handler<T>: Send + Sync + 'static {
     /// The error of this handler: [`HandlerError`], or any other error type.
@@ -94,35 +96,10 @@ pub trait Handler<T>: Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 }
 
-/// The signature of a plain `async fn`. The lifetime is on the trait because the future borrows both arguments, which a
-/// bound on `Fn` alone cannot express.
-#[doc(hidden)]
-pub trait HandlerFn<'a, T>: Send + Sync + 'static {
-    type Error: Into<HandlerError>;
-    type Future: Future<Output = Result<(), Self::Error>> + Send + 'a;
-
-    fn call(&self, message: &'a Message<T>, connection: &'a mut PgConnection) -> Self::Future;
-}
-
-impl<'a, T, F, R, E> HandlerFn<'a, T> for F
+#[diagnostic::do_not_recommend]
+impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
-    T: 'a,
-    F: Fn(&'a Message<T>, &'a mut PgConnection) -> R + Send + Sync + 'static,
-    R: Future<Output = Result<(), E>> + Send + 'a,
-    E: Into<HandlerError>,
-{
-    type Error = E;
-    type Future = R;
-
-    fn call(&self, message: &'a Message<T>, connection: &'a mut PgConnection) -> R {
-        self(message, connection)
-    }
-}
-
-impl<T, F> Handler<T> for F
-where
-    T: Sync,
-    F: for<'a> HandlerFn<'a, T>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>>,
 {
     type Error = HandlerError;
 
@@ -131,6 +108,38 @@ where
         message: &Message<T>,
         connection: &mut PgConnection,
     ) -> Result<(), HandlerError> {
-        self.call(message, connection).await.map_err(Into::into)
+        self.start((message, connection)).await
     }
+}
+
+/// Makes a [`Handler`] of an async closure, which may capture an HTTP client, settings or other state.
+///
+/// ```no_run
+/// use lambda_inbox::{Inbox, Message, handler_fn, sqlx};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), lambda_runtime::Error> {
+///     let warehouse = std::env::var("WAREHOUSE")?;
+///     let pick = handler_fn(async move |item: &Message<String>, tx| {
+///         sqlx::query("INSERT INTO picking (warehouse, item) VALUES ($1, $2)")
+///             .bind(&warehouse)
+///             .bind(&item.body)
+///             .execute(tx)
+///             .await?;
+///         Ok(())
+///     });
+///     lambda_inbox::run(Inbox::from_env("picking")?.text_handler(pick)).await
+/// }
+/// ```
+///
+/// Write `async move |..| { .. }`, and not `|..| async move { .. }`, whose future cannot borrow the arguments.
+///
+/// The closure is cloned for each message. Put state into an `Arc` if it is large, is not `Clone`, or must be shared.
+pub fn handler_fn<T: Sync, F>(closure: F) -> impl Handler<T>
+where
+    F: AsyncFn(&Message<T>, &mut PgConnection) -> Result<(), HandlerError>,
+    F: for<'a> HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>>,
+    F: Clone + Send + Sync + 'static,
+{
+    Cloned(closure)
 }

@@ -1,9 +1,11 @@
 //! The settings, checked before anything runs.
 
+mod budget;
 mod error;
 
 pub use error::BuildError;
 
+use self::budget::Budget;
 use crate::deadline::{Clock, Timing};
 use crate::envelope::{Envelope, PayloadResolver, Resolver};
 use crate::inbox::Inbox;
@@ -34,7 +36,8 @@ pub struct InboxBuilder {
     /// `None` only inside of the builders for DynamoDB and Redis.
     pub(super) connector: Option<Connector>,
     pub(super) table: Table,
-    pub(super) connections: usize,
+    /// `None` if the user has chosen no number.
+    pub(super) connections: Option<usize>,
     pub(super) key: KeyStrategy,
     pub(super) may_differ: Vec<String>,
     pub(super) envelopes: Vec<Envelope>,
@@ -76,10 +79,6 @@ impl InboxBuilder {
         /// records of FIFO queues, Kafka and Amazon MQ, and records without a send time. Drain the queue and its dead letters before you
         /// change the layout, or a message that has committed may run again.
         layout(layout: Layout) => table.layout;
-        /// How many connections an execution environment holds, and so how many messages run at once. With more than one,
-        /// a message that hangs does not block the others. Environments times connections must fit the server's
-        /// `max_connections`.
-        connections(connections: usize) => connections;
         /// What happens to the test message that S3 sends when notifications are set up.
         s3_test_events(s3_test_events: S3TestEvents) => s3_test_events;
         /// Whether Kafka records without a key keep the order of their partition, as they do by default. If not, they have no
@@ -137,6 +136,16 @@ impl InboxBuilder {
         /// feature `sns`.
         #[cfg(feature = "sqs")]
         send_outbox(send_outbox: bool) => sends_outbox;
+    }
+
+    /// How many connections an execution environment holds, and so how many messages run at once. With more than one,
+    /// a message that hangs does not block the others. Environments times connections must fit the server's
+    /// `max_connections`.
+    ///
+    /// The default is 2. On Lambda Managed Instances it is 2 for each concurrent invocation, up to 32 in all.
+    pub fn connections(mut self, connections: usize) -> Self {
+        self.connections = Some(connections);
+        self
     }
 
     /// How a message's key is found; by the SQS MessageId by default. Drain the queue and its dead letters before you change it, or a
@@ -217,17 +226,19 @@ impl InboxBuilder {
         reason = "users get no builder without a connector"
     )]
     pub fn build(mut self) -> Result<Inbox, BuildError> {
-        let connections = NonZeroUsize::new(self.connections).ok_or(BuildError::NoConnections)?;
+        let connections =
+            Budget::in_this_process(self.connections).ok_or(BuildError::NoConnections)?;
         let connector = self.connector.take().expect("a connector");
-        let settings = self.settings(connections)?;
-        let database = Database::new(connector, Arc::clone(&settings));
+        let settings = self.settings(connections.each)?;
+        let database = Database::new(connector, Arc::clone(&settings), connections.total);
         Ok(Inbox { settings, database })
     }
 
     /// The settings without what needs Postgres. Functions may share an environment, so its variables are no error.
     #[cfg(any(feature = "dynamodb", feature = "redis"))]
     pub(crate) fn without_postgres(mut self) -> Result<Arc<Settings>, BuildError> {
-        let concurrency = NonZeroUsize::new(self.connections).ok_or(BuildError::NoConcurrency)?;
+        let concurrency = self.connections.and_then(NonZeroUsize::new);
+        let concurrency = concurrency.ok_or(BuildError::NoConcurrency)?;
         (self.table, self.failure_log, self.one_flush) = Default::default();
         self.settings(concurrency)
     }

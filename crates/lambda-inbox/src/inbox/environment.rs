@@ -73,7 +73,7 @@ pub(crate) fn builder(
                 false => Profile::Direct,
             },
         },
-        connections: env.get(CONNECTIONS, number)?,
+        connections: env.given(CONNECTIONS, number)?,
         timing: Timing {
             claim_wait: env.get(CLAIM_WAIT_MS, milliseconds)?,
             settle_margin: env.get(SETTLE_MARGIN_MS, milliseconds)?,

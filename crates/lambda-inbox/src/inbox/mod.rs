@@ -33,15 +33,14 @@ impl Inbox {
     /// `consumer` is a stable name for the handler, and part of every key. If you rename it, every message counts as
     /// new.
     ///
-    /// Behind RDS Proxy or PgBouncer in transaction mode the connector must be [pooled](Connector::pooled), as in
-    /// `Connector::from(options).pooled()`. Handlers must then use `sqlx::query(..).persistent(false)`. See
-    /// "Connecting" in the guide for the role's timeouts.
+    /// Behind RDS Proxy or PgBouncer in transaction mode, pass a [pooled](Connector::pooled) connector, as in
+    /// `Connector::from(options).pooled()`. See "Connecting" in the guide for the role's timeouts.
     pub fn builder(consumer: impl Into<String>, connector: impl Into<Connector>) -> InboxBuilder {
         InboxBuilder::new(consumer.into(), connector.into())
     }
 
-    /// Takes a handler of JSON bodies: the name of an `async fn`, or a struct if the handler needs a client or other state.
-    /// A closure that captures something does not work: see [`Handler`].
+    /// Takes a handler of JSON bodies: the name of an `async fn`, or [`handler_fn`](crate::handler_fn) with a closure if the
+    /// handler needs a client or other state.
     ///
     /// A byte order mark is ignored. A body that does not fit `T` is poison. The log names the field, except within a tagged enum.
     ///

@@ -47,7 +47,7 @@ pub use relay::{RelayError, Relayed, relay, relay_to};
 
 #[cfg(feature = "sqs")]
 pub(crate) use relay::send_all;
-pub(crate) use scope::{Published, Scope};
+pub(crate) use scope::{Published, Scope, with_trace};
 
 use crate::address::Address;
 use crate::error::BoxError;

@@ -3,8 +3,9 @@
 use super::dated::Cause;
 use crate::settings::OutboxIds;
 use crate::source::raw::Raw;
+use lambda_inbox_connect::Pooler;
 use lambda_inbox_connect::table::{SCHEMA, TRACE_ID};
-use lambda_inbox_store::{Entry, Key, Profile, Schema, Table};
+use lambda_inbox_store::{Claim, Entry, Key, Schema};
 use sqlx::PgConnection;
 use std::collections::HashMap;
 use std::future::Future;
@@ -14,19 +15,28 @@ use uuid::Uuid;
 
 task_local! {
     static SCOPE: Scope;
+    static INVOCATION_TRACE: Option<String>;
+}
+
+/// Runs an invocation with the trace of its context. If invocations run at once, no variable of the process can hold that.
+pub(crate) fn with_trace<F: Future>(
+    trace: Option<String>,
+    invocation: F,
+) -> impl Future<Output = F::Output> {
+    INVOCATION_TRACE.scope(trace, invocation)
 }
 
 /// What the handlers of one invocation have published. What was rolled back is in it too, but not in the table.
 #[derive(Debug)]
 pub(crate) struct Published {
-    table: Table,
+    schema: Schema,
     ids: Mutex<Vec<String>>,
 }
 
 impl Published {
-    pub(crate) fn new(table: &Table) -> Arc<Self> {
+    pub(crate) fn new(schema: Schema) -> Arc<Self> {
         Arc::new(Self {
-            table: table.clone(),
+            schema,
             ids: Mutex::default(),
         })
     }
@@ -51,6 +61,8 @@ pub(crate) struct Scope {
 struct Run {
     /// The address of the connection with its transaction. What it publishes on others is not taken back if it fails.
     connection: usize,
+    /// Whether that connection has no pooler.
+    is_direct: bool,
     /// What the handler works on, if it is a single message.
     message: Option<(Arc<Entry>, Arc<Raw>)>,
     rule: OutboxIds,
@@ -92,16 +104,17 @@ pub(super) enum NextId {
 }
 
 impl Scope {
-    /// The scope of a handler that is about to run on this connection.
+    /// The scope of a handler that is about to run in this claim's transaction.
     pub(crate) fn new(
         published: &Arc<Published>,
-        connection: &PgConnection,
+        claim: &mut Claim,
         message: Option<(Arc<Entry>, Arc<Raw>)>,
         rule: OutboxIds,
         takes_many: bool,
     ) -> Self {
         let run = Run {
-            connection: address(connection),
+            connection: address(claim.connection()),
+            is_direct: claim.pooler() == Pooler::None,
             message,
             rule,
             takes_many,
@@ -124,12 +137,7 @@ impl Scope {
         SCOPE.try_with(Clone::clone).unwrap_or_else(|_| {
             let schema = SCHEMA.in_env();
             let schema = schema.and_then(|name| Schema::new(name).ok());
-            let table = Table {
-                schema: schema.unwrap_or_default(),
-                profile: Profile::Pooled,
-                ..Table::default()
-            };
-            let published = Published::new(&table);
+            let published = Published::new(schema.unwrap_or_default());
             Self {
                 published,
                 run: None,
@@ -163,12 +171,12 @@ impl Scope {
     }
 
     pub(super) fn schema(&self) -> &Schema {
-        &self.published.table.schema
+        &self.published.schema
     }
 
     /// Whether the session may keep prepared statements.
     pub(super) fn is_prepared(&self) -> bool {
-        self.published.table.profile == Profile::Direct
+        self.run.as_ref().is_some_and(|run| run.is_direct)
     }
 
     /// The trace of the message that is handled, or else of the invocation. It keeps Lambda's count of invocations,
@@ -176,6 +184,7 @@ impl Scope {
     pub(super) fn trace(&self) -> Option<String> {
         let message = self.run.as_ref().and_then(|run| run.message.as_ref());
         let header = message.and_then(|(_, raw)| raw.trace_header.clone());
+        let header = header.or_else(|| INVOCATION_TRACE.try_with(Clone::clone).ok()?);
         let header = header.or_else(|| TRACE_ID.in_env());
         header.filter(|header| !header.is_empty())
     }

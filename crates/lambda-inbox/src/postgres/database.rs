@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use lambda_inbox_connect::Connector;
 use lambda_inbox_store::Store;
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
@@ -21,9 +22,13 @@ pub(crate) struct Database {
 
 impl Database {
     /// Does not connect.
-    pub(crate) fn new(connector: Connector, settings: Arc<Settings>) -> Arc<Self> {
+    pub(crate) fn new(
+        connector: Connector,
+        settings: Arc<Settings>,
+        connections: NonZeroUsize,
+    ) -> Arc<Self> {
         let database = Arc::new(Self {
-            store: Store::new(connector, settings.table.clone(), settings.connections),
+            store: Store::new(connector, settings.table.clone(), connections),
             settings,
             shards_seen: Mutex::default(),
             name_checked: Mutex::default(),

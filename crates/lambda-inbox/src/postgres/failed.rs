@@ -9,7 +9,7 @@ use crate::batch::supervise::Fault;
 use crate::batch::timekeeper::Turn;
 use crate::handler::{BulkError, HandlerError};
 use crate::outcome::Verdict;
-use lambda_inbox_connect::chain;
+use lambda_inbox_connect::{Pooler, chain};
 use lambda_inbox_store::{BoundaryViolation, Claim};
 use std::collections::HashMap;
 use std::time::Duration;
@@ -30,16 +30,20 @@ pub(super) async fn roll_back(
     let batch = worker.batch;
     let is_used = claim.has_a_used_session();
     let until = batch.deadline.settle_until();
+    // Behind a plain pooler the connection has no prepared statements that could be wrong. sqlx has met a new type, and a new
+    // connection would forget that: see `connection/types.rs` in the store.
+    let has_statements = claim.pooler() != Pooler::Plain;
+    let is_of_the_session = |error: &HandlerError| has_statements && error.is_of_the_session();
     match fault {
         Fault::Failed(BulkError::Whole(error)) => {
             let connection = claim.roll_back(until).await;
-            worker.put_back(connection.filter(|_| !error.is_of_the_session()));
+            worker.put_back(connection.filter(|_| !is_of_the_session(&error)));
             whole(batch, &error, is_used)
         }
         Fault::Failed(BulkError::Messages(failed)) => {
             // If the session may be the cause, we close it. Otherwise each later delivery would fail in it too.
             let is_suspect = failed.iter().any(|(_, error)| {
-                error.is_of_the_session() || is_used && error.is_after_an_ignored_error()
+                is_of_the_session(error) || is_used && error.is_after_an_ignored_error()
             });
             worker.put_back(claim.roll_back(until).await.filter(|_| !is_suspect));
             named(batch, set, &failed.into_iter().collect())

@@ -40,7 +40,8 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
         while let Some(mut set) = search.take() {
             // A set's time says little about the next set, and a set that was stopped must be halved. So patience refuses none.
             if !batch.deadline.may_start() {
-                let verdict = set.last_verdict.take().unwrap_or_else(Verdict::no_time);
+                let verdict = set.last_verdict.take();
+                let verdict = verdict.unwrap_or_else(|| Verdict::too_late(batch));
                 set.give_up(batch, &verdict);
                 continue;
             }

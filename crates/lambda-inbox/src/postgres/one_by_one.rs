@@ -57,7 +57,7 @@ async fn run_worker(
         } else if worker.is_behind_a_failure(record) {
             batch.decide(position, Verdict::behind_a_failure());
         } else if !batch.turns.may_start() {
-            batch.decide(position, Verdict::no_time());
+            batch.decide(position, Verdict::too_late(batch));
         } else if record.verdict.get().is_none() && crashes::begin(&mut worker, position).await {
             ran = span::around(record, run_message(handler, &mut worker, position)).await;
             if ran.is_ok() {

@@ -45,13 +45,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             .next()
             .filter(|_| set.positions.len() == 1);
         let alone = alone.map(|it| (Arc::clone(it.entry()), Arc::clone(&it.raw)));
-        let outbox = Scope::new(
-            &batch.published,
-            claim.connection(),
-            alone,
-            rule,
-            self.takes_many,
-        );
+        let outbox = Scope::new(&batch.published, &mut claim, alone, rule, self.takes_many);
         // In an async block, so that a panic before the first await is caught too.
         let work = async {
             if !messages.is_empty() {

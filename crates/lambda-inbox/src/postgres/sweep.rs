@@ -53,7 +53,7 @@ async fn run(store: &Store) -> Result<(), String> {
     };
     let relayed = send_all(
         &mut connection,
-        store.table(),
+        &store.table(),
         search,
         Instant::now() + RUN_MAX,
     )

@@ -15,6 +15,7 @@ use lambda_inbox_store::{
 };
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tracing::Span;
@@ -57,6 +58,9 @@ impl<'a> Worker<'a> {
         let wanted = wanted.min(batch.workers);
         if wanted == 0 || !batch.deadline.may_start() {
             return Vec::new();
+        }
+        if store.free_slots() < wanted {
+            batch.lacked_connections.store(true, Relaxed);
         }
         let Ok(first) = timeout_at(batch.deadline.before_handler(), store.slot()).await else {
             return Vec::new();

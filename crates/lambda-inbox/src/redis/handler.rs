@@ -1,9 +1,9 @@
 //! The user's code, without a connection.
 
 use crate::batch::Batch;
-use crate::handler::HandlerError;
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
+use crate::handler::{Cloned, HandlerError, HandlerFn};
 use crate::outcome::Verdict;
 use crate::record::Record;
 use futures_util::FutureExt;
@@ -14,22 +14,7 @@ use tokio::time::Instant;
 /// Handles one message while its key is claimed in Redis.
 ///
 /// Any `async fn(&Message<T>) -> Result<(), E>` is one, with the same errors as [a handler on Postgres](crate::Handler).
-/// If it needs an HTTP client or other state, write a struct:
-///
-/// ```
-/// use lambda_inbox::{HandlerError, Message, redis::Handler};
-///
-/// struct Welcome { sender: String }
-///
-/// impl Handler<String> for Welcome {
-///     type Error = HandlerError;
-///
-///     async fn handle(&self, address: &Message<String>) -> Result<(), HandlerError> {
-///         println!("{} writes, as request {}", self.sender, address.idempotency_key());
-///         Ok(())
-///     }
-/// }
-/// ```
+/// If it needs an HTTP client or other state, pass a closure to [`handler_fn`].
 ///
 /// # Cancellation
 /// If its time is up, the future is dropped, and the message runs again. Nothing that it has done is taken back. A task
@@ -38,7 +23,7 @@ use tokio::time::Instant;
     message = "`{Self}` does not handle messages with a body of type `{T}`",
     label = "not a handler",
     note = "on Redis a handler is an `async fn(&Message<{T}>) -> Result<(), E>`, passed by name, and takes no connection",
-    note = "if it needs a client or other state, write a struct that implements `redis::Handler<{T}>`"
+    note = "if it needs a client or other state, write `redis::handler_fn(async move |message: &Message<{T}>| {{ .. }})`"
 )]
 pub trait Handler<T>: Send + Sync + 'static {
     /// The error of this handler: [`HandlerError`], or any other error type.
@@ -48,35 +33,36 @@ pub trait Handler<T>: Send + Sync + 'static {
     fn handle(&self, message: &Message<T>) -> impl Future<Output = Result<(), Self::Error>> + Send;
 }
 
-/// The signature of a plain `async fn`, whose future borrows the message.
-#[doc(hidden)]
-pub trait HandlerFn<'a, T>: Send + Sync + 'static {
-    type Error: Into<HandlerError>;
-    type Future: Future<Output = Result<(), Self::Error>> + Send + 'a;
-
-    fn call(&self, message: &'a Message<T>) -> Self::Future;
-}
-
-impl<'a, T: 'a, F, R, E> HandlerFn<'a, T> for F
+#[diagnostic::do_not_recommend]
+impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
-    F: Fn(&'a Message<T>) -> R + Send + Sync + 'static,
-    R: Future<Output = Result<(), E>> + Send + 'a,
-    E: Into<HandlerError>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>,), Result<(), HandlerError>>,
 {
-    type Error = E;
-    type Future = R;
-
-    fn call(&self, message: &'a Message<T>) -> R {
-        self(message)
-    }
-}
-
-impl<T: Sync, F: for<'a> HandlerFn<'a, T>> Handler<T> for F {
     type Error = HandlerError;
 
     async fn handle(&self, message: &Message<T>) -> Result<(), HandlerError> {
-        self.call(message).await.map_err(Into::into)
+        self.start((message,)).await
     }
+}
+
+/// Makes a [`Handler`] of an async closure, as [`handler_fn`](crate::handler_fn) does on Postgres.
+///
+/// ```
+/// use lambda_inbox::{Message, redis::handler_fn};
+///
+/// let sender = String::from("shop@example.com");
+/// let welcome = handler_fn(async move |address: &Message<String>| {
+///     println!("{sender} writes, as request {}", address.idempotency_key());
+///     Ok(())
+/// });
+/// ```
+pub fn handler_fn<T: Sync, F>(closure: F) -> impl Handler<T>
+where
+    F: AsyncFn(&Message<T>) -> Result<(), HandlerError>,
+    F: for<'a> HandlerFn<(&'a Message<T>,), Result<(), HandlerError>>,
+    F: Clone + Send + Sync + 'static,
+{
+    Cloned(closure)
 }
 
 /// A handler of any type of body.

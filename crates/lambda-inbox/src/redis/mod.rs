@@ -29,7 +29,7 @@ mod server;
 mod step;
 
 pub use builder::RedisInboxBuilder;
-pub use handler::Handler;
+pub use handler::{Handler, handler_fn};
 #[doc(hidden)]
 pub use inspect::inspect;
 

@@ -50,7 +50,7 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
     let work = async {
         let connection = slot.connection(send_until).await;
         let mut connection = connection.map_err(|error| chain(&error))?;
-        let table = &settings.table;
+        let table = &connection.table().clone();
         let search = Search {
             only: Some(ids),
             #[cfg(feature = "poll")]

@@ -19,7 +19,9 @@ pub(super) async fn ask(
     until: Instant,
 ) -> Result<Vec<ParkedRow>, Outage> {
     let slot = timeout_at(until, database.store.slot()).await;
-    let slot = slot.map_err(|_| Outage("no connection was free in time".to_owned()))?;
+    let slot = slot.map_err(|_| {
+        Outage("no connection was free in time; raise LAMBDA_INBOX_CONNECTIONS".to_owned())
+    })?;
     let mut connection = slot.connection(until).await;
     loop {
         let open = connection.map_err(|error| Outage(chain(&error)))?;

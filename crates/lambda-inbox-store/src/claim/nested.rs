@@ -1,0 +1,88 @@
+//! A nested transaction that may be cancelled at any point.
+//!
+//! If a future is dropped, only sqlx can still queue a statement: a roll-back to the savepoint that it names after its depth.
+//! An earlier nested transaction may have left a savepoint of that name, and a roll-back to that one would undo other writes:
+//! see [`depth`](crate::connection::depth). So we first make a spare savepoint of that name, at the point where our work
+//! begins. Whichever of the two the roll-back finds, it undoes our work and nothing else.
+
+use crate::sql::execute;
+use futures_util::FutureExt;
+use sqlx::postgres::PgTransactionManager;
+use sqlx::{Connection, PgConnection};
+use sqlx_core::transaction::{TransactionManager, begin_ansi_transaction_sql};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use tokio::task::unconstrained;
+
+/// Runs `work` in a nested transaction. If it returns `Err`, its writes are undone, and the handler can go on.
+///
+/// ```
+/// # use lambda_inbox_store::nested;
+/// # use sqlx::PgConnection;
+/// async fn add_points(tx: &mut PgConnection, customer: i64) {
+///     let insert = sqlx::query("INSERT INTO point VALUES ($1)").bind(customer);
+///     if nested(tx, async |tx| insert.execute(tx).await).await.is_err() {
+///         println!("the sale is processed without points");
+///     }
+/// }
+/// ```
+///
+/// `connection` must be in a transaction, as a handler's is. This takes four round trips besides those of `work`.
+///
+/// # Errors
+/// The error of `work`, or that of the database. If `work` ignores an SQL error and returns `Ok`, that is an error too.
+///
+/// # Cancellation
+/// If a `timeout` or `select!` drops the future, the writes of `work` are undone, or all kept if `work` had already returned `Ok`.
+/// No other write is affected. A statement that is running is not stopped: the next one waits for it, and gets its error if it fails.
+pub async fn nested<T, E>(
+    connection: &mut PgConnection,
+    work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, E>,
+) -> Result<T, E>
+where
+    E: From<sqlx::Error>,
+{
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    let name = format!("lambda_inbox_nested_{}", NEXT.fetch_add(1, Relaxed));
+    let spare = begin_ansi_transaction_sql(PgTransactionManager::get_transaction_depth(connection));
+    execute(connection, &format!("SAVEPOINT {name}; {}", spare.as_str())).await?;
+    let mut open = Open {
+        connection,
+        has_begun: false,
+    };
+    // Not `connection.begin()`, which rolls back twice if it is cancelled. This rolls back once.
+    PgTransactionManager::begin(open.connection, None).await?;
+    open.has_begun = true;
+    let result = match work(open.connection).await {
+        Ok(value) => open.commit().await.map(|()| value).map_err(E::from),
+        Err(error) => Err(error),
+    };
+    drop(open);
+    // The errors of statements that `work` did not wait for are undone with them.
+    while let Err(sqlx::Error::Database(_)) = connection.flush().await {}
+    let released = execute(connection, &format!("RELEASE {name}")).await;
+    result.and_then(|value| Ok(released.map(|()| value)?))
+}
+
+/// Rolls back if it is dropped between its begin and the end of its commit.
+struct Open<'a> {
+    connection: &'a mut PgConnection,
+    has_begun: bool,
+}
+
+impl Open<'_> {
+    async fn commit(&mut self) -> sqlx::Result<()> {
+        PgTransactionManager::commit(self.connection).await?;
+        self.has_begun = false;
+        Ok(())
+    }
+}
+
+impl Drop for Open<'_> {
+    fn drop(&mut self) {
+        if self.has_begun {
+            PgTransactionManager::start_rollback(self.connection);
+        }
+        // Sends the roll-back now. If a handler returns with one that is only queued, it has forgotten a commit, and fails.
+        let _ = unconstrained(self.connection.flush()).now_or_never();
+    }
+}
