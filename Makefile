@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-rust test-postgres test-valkey hostile services test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
 
 demo: ## A thousand payments through crashes and duplicates, each booked once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
@@ -29,6 +29,9 @@ test-postgres: ## The tests of Rust on PostgreSQL VERSION=14 to 18, whatever is 
 
 test-valkey: ## The tests of the inbox on Redis, on Valkey (needs cargo-nextest, and valkey-server or micromamba)
 	@server=$$(scripts/dev/valkey) && REDIS_SERVER=$$server scripts/with-postgres scripts/test --rust --profile valkey $(ARGS)
+
+test-pgbouncer: ## The tests of poolers, on a PgBouncer that can track prepared statements (needs cargo-nextest, and PgBouncer 1.21 or root on Debian)
+	@scripts/dev/with-tracking-pgbouncer scripts/with-postgres scripts/test --rust --profile pgbouncer $(ARGS)
 
 hostile: ## Random handlers that try to break the promise (ARGS="--minutes 30"; ARGS=--help tells more)
 	@scripts/with-postgres --redis scripts/dev/hostile $(ARGS)

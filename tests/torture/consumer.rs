@@ -96,10 +96,11 @@ async fn insert(messages: &[Message<Payment>], conn: &mut PgConnection) -> sqlx:
     }
     let column =
         |of: fn(&Payment) -> i64| messages.iter().map(|it| of(&it.body)).collect::<Vec<_>>();
+    // The name is in the text, so that the ledger shows if a pooler runs another service's statement.
+    let service = var("SERVICE").unwrap_or_default();
     // Sorted by account, so that batches do not deadlock.
-    let sql = format!("{INSERT} SELECT $1, $2, * FROM unnest($3, $4, $5, $6) ORDER BY 4");
+    let sql = format!("{INSERT} SELECT '{service}', $1, * FROM unnest($2, $3, $4, $5) ORDER BY 4");
     sqlx::query(sqlx::AssertSqlSafe(sql))
-        .bind(var("SERVICE").ok())
         .bind(var("WRITER").ok())
         .bind(column(|it| it.number))
         .bind(column(|it| it.account))

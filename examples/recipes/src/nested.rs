@@ -1,7 +1,7 @@
 //! A part of the work that may fail without failing the message.
 
-use lambda_inbox::Message;
-use lambda_inbox::sqlx::{self, Connection, PgConnection, Postgres, Transaction};
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::{Message, nested};
 use serde::Deserialize;
 
 /// Something was sold to a customer, perhaps one who collects points.
@@ -15,26 +15,16 @@ pub struct Sale {
 ///
 /// # Errors
 /// If the sale itself cannot be booked.
-pub async fn book(sale: &Message<Sale>, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
+pub async fn book(sale: &Message<Sale>, tx: &mut PgConnection) -> Result<(), sqlx::Error> {
+    let Sale { item, customer } = sale.body;
     sqlx::query("INSERT INTO sale (item) VALUES ($1)")
-        .bind(sale.body.item)
-        .execute(&mut *connection)
+        .bind(item)
+        .execute(&mut *tx)
         .await?;
-    let mut points = connection.begin().await?; // a savepoint within the message's transaction
-    match add_point(&mut points, sale.body.customer).await {
-        Ok(()) => points.commit().await,
-        Err(_) => points.rollback().await, // the sale stays
+    let insert = sqlx::query("INSERT INTO point (customer) VALUES ($1)").bind(customer);
+    let points = nested(tx, async |tx| insert.execute(tx).await).await;
+    if points.is_err() {
+        println!("the sale is booked without points");
     }
-}
-
-/// Code that you already have may want a `Transaction`.
-async fn add_point(
-    transaction: &mut Transaction<'_, Postgres>,
-    customer: i64,
-) -> Result<(), sqlx::Error> {
-    sqlx::query("INSERT INTO point (customer) VALUES ($1)")
-        .bind(customer)
-        .execute(&mut **transaction)
-        .await?;
     Ok(())
 }

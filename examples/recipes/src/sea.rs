@@ -60,9 +60,7 @@ impl ConnectionTrait for SeaConnection<'_> {
 fn query(statement: &Statement) -> Query<'_, Postgres, SqlxValues> {
     let values = statement.values.clone();
     let values = SqlxValues(values.unwrap_or(sea_orm::Values(Vec::new())));
-    let query = sqlx::query_with(AssertSqlSafe(statement.sql.as_str()), values);
-    // Other clients share the session behind RDS Proxy and PgBouncer. Elsewhere leave this out: it is faster.
-    query.persistent(false)
+    sqlx::query_with(AssertSqlSafe(statement.sql.as_str()), values)
 }
 
 fn failed(error: sqlx::Error) -> DbErr {

@@ -5,6 +5,7 @@ use crate::lock::lock;
 use crate::name::name;
 use crate::world::World;
 use crate::world::language::Language;
+use crate::world::pooler::Pooling;
 use anyhow::Result;
 use clap::ValueEnum;
 use lambda_inbox_testkit::source::Source;
@@ -17,6 +18,7 @@ pub(crate) struct Case {
     pub(crate) messages: u32,
     pub(crate) faults: Vec<Fault>,
     pub(crate) plant: Option<Plant>,
+    pub(crate) pooler: Option<Pooling>,
     /// Empty for SQS.
     pub(crate) sources: Vec<Source>,
 }
@@ -31,6 +33,9 @@ impl fmt::Display for Case {
         )?;
         if self.language != Language::Rust {
             write!(f, " --language {}", name(self.language))?;
+        }
+        if let Some(pooler) = self.pooler {
+            write!(f, " --pooler {}", name(pooler))?;
         }
         if !self.sources.is_empty() {
             let names: Vec<_> = self.sources.iter().map(|it| it.name()).collect();

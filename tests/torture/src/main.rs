@@ -35,6 +35,7 @@ use time::waves::Wave;
 use tokio::signal::unix::{SignalKind, signal};
 use traffic::{Size, Traffic};
 use world::language::Language;
+use world::pooler::Pooling;
 use world::program;
 
 /// Runs the real binaries under faults, and checks that no message is lost, doubled or out of order.
@@ -72,6 +73,9 @@ struct Options {
         hide_possible_values = true
     )]
     without: Vec<Fault>,
+    /// In `storm`, puts PgBouncer in front of the consumers. The older release is then left out
+    #[arg(long)]
+    pooler: Option<Pooling>,
     /// Puts a defect in, so that the run must fail
     #[arg(long)]
     plant: Option<Plant>,
@@ -163,6 +167,14 @@ async fn main() -> Result<()> {
             name(options.form)
         );
         options.form = Form::Sources;
+    }
+    if options.pooler.is_some() {
+        ensure!(
+            options.form == Form::Storm,
+            "only `storm` on SQS has --pooler"
+        );
+        // It would run other clients' statements.
+        options.without.push(Fault::OlderRelease);
     }
     let has_all = matches!(options.form, Form::Redis | Form::Dynamodb | Form::Failover);
     ensure!(
@@ -374,6 +386,7 @@ async fn run_storm(options: &Options, seed: u64, sources: &[Source]) -> Result<b
         messages,
         faults,
         plant: options.plant,
+        pooler: options.pooler,
         sources: sources.to_vec(),
     };
     println!("Storm: {case}");

@@ -7,6 +7,7 @@ use crate::lanes;
 use crate::name::name;
 use crate::verdict;
 use crate::world::language::Language;
+use crate::world::pooler::Pooler;
 use crate::world::producer::Producer;
 use crate::world::service::SERVICES;
 use crate::world::{PATIENCE, Tasks, World, lambda, operator, poller, program};
@@ -27,6 +28,10 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
         case.language,
     )
     .await?;
+    if let Some(pooling) = case.pooler {
+        let pooler = Pooler::start(&world, pooling).await?;
+        world.pooler.get_or_init(|| pooler);
+    }
     world.faults.switch(true);
     let ran = tokio::try_join!(
         deploy(&world, &mut tasks),

@@ -3,7 +3,7 @@
 use super::finding::{Finding, Severity, Spot};
 use super::other_servers;
 use super::report::Report;
-use super::rules::{show, support_ends};
+use super::rules::{UNDECLARED_POOLER, show, support_ends};
 use crate::call::has_retention;
 use lambda_inbox_functions::examine::{
     DatabaseFacts, Facts, KeyAge, Lacking, OpenTransaction, TableFacts, Way,
@@ -89,14 +89,13 @@ fn tls(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
 
 fn pooler(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
     way.has_undeclared_pooler.then(|| Finding {
-        severity: Severity::Error,
+        severity: Severity::Warning,
         code: "pooler-not-declared",
         subject: database.database.clone(),
         spot: Spot::default(),
         seen: "There is a pooler, such as RDS Proxy or PgBouncer, in front of the database, and LAMBDA_INBOX_DB_POOLED is off."
             .to_owned(),
-        why: "The inbox then relies on settings of its session, which a pooler gives to others. Consumers refuse to start."
-            .to_owned(),
+        why: UNDECLARED_POOLER.to_owned(),
         fix: "LAMBDA_INBOX_DB_POOLED=on".to_owned(),
     })
 }

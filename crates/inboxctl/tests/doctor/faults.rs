@@ -174,7 +174,7 @@ const OF_SAM: &[(&[&str], &[Edit])] = &[
         )],
     ),
     (
-        &["error pooler-not-declared"],
+        &["warning pooler-not-declared"],
         &[(
             VARIABLES,
             "{ LAMBDA_INBOX_DB_HOST: orders.proxy-abc.eu-central-1.rds.amazonaws.com }",

@@ -7,13 +7,14 @@ use std::path::Path;
 use super::account::Account;
 use super::{binaries, pgbouncer};
 
-/// Whether a test must be left out, because this machine lacks what it `needs`: `pgbouncer`, `redis-server`, `ps`, a program of the server's
+/// Whether a test must be left out, because this machine lacks what it `needs`: `pgbouncer`, `pgbouncer 1.21`, `redis-server`, `ps`, a program of the server's
 /// such as `pg_basebackup`, or `TLS` in the server.
 ///
 /// If so, adds the test's name to the file that `TESTS_LEFT_OUT` names. Without that variable the name goes to stderr.
 pub fn is_left_out(needs: &str) -> bool {
     let is_there = match needs {
         "pgbouncer" => pgbouncer::find().is_some(),
+        "pgbouncer 1.21" => pgbouncer::can_track(),
         "redis-server" => crate::redis::is_installed(),
         "ps" => std::process::Command::new("ps").output().is_ok(),
         _ => Account::find().is_ok_and(|account| {

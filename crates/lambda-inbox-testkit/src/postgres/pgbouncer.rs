@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
@@ -58,7 +58,7 @@ impl PgBouncer {
     /// # Errors
     /// [`PostgresError::NoPgBouncer`], [`PostgresError::NoAccount`] and [`PostgresError::Supervisor`].
     pub async fn start(database: &TestDatabase, sessions: u32) -> Result<Self, PostgresError> {
-        Self::start_ignoring(database, sessions, "").await
+        Self::start_with(&database.options(), sessions, &[]).await
     }
 
     /// Like [`PgBouncer::start`], but ignores the start-up parameter that sqlx sends and PgBouncer refuses by
@@ -70,20 +70,29 @@ impl PgBouncer {
         database: &TestDatabase,
         sessions: u32,
     ) -> Result<Self, PostgresError> {
-        Self::start_ignoring(database, sessions, "extra_float_digits, options").await
+        let ignored = ("ignore_startup_parameters", "extra_float_digits, options");
+        Self::start_with(&database.options(), sessions, &[ignored]).await
     }
 
-    async fn start_ignoring(
-        database: &TestDatabase,
+    /// Like [`PgBouncer::start`], in front of the database of `options`, and with more settings of `pgbouncer.ini`. It
+    /// tracks prepared statements only if you set `max_prepared_statements`, which needs PgBouncer 1.21.
+    ///
+    /// # Errors
+    /// As [`PgBouncer::start`].
+    pub async fn start_with(
+        options: &PgConnectOptions,
         sessions: u32,
-        ignored: &str,
+        more: &[(&str, &str)],
     ) -> Result<Self, PostgresError> {
         let program = find().ok_or(PostgresError::NoPgBouncer)?;
         let account = Account::find()?;
-        let options = database.options();
         let port = free_port().map_err(PostgresError::Supervisor)?;
-        let settings = settings(&options, port, sessions)
-            + &format!("ignore_startup_parameters = {ignored}\n");
+        let mut settings = settings(options, port, sessions);
+        // Tracking is on by default from version 1.24.
+        let untracked = can_track().then_some(&("max_prepared_statements", "0"));
+        for (name, value) in untracked.into_iter().chain(more) {
+            settings += &format!("{name} = {value}\n");
+        }
         let child = account
             .command("/bin/sh")
             .args(["-c", SCRIPT, "pgbouncer.sh"])
@@ -94,7 +103,7 @@ impl PgBouncer {
         let mut pooler = Self {
             port,
             user: options.get_username().to_owned(),
-            database: database.name().to_owned(),
+            database: options.get_database().unwrap_or("postgres").to_owned(),
             child,
         };
         if let Some(stdin) = &mut pooler.child.stdin {
@@ -147,6 +156,16 @@ pub(super) fn find() -> Option<PathBuf> {
         .chain(USUAL_PLACES.into_iter().map(PathBuf::from))
         .map(|folder| folder.join("pgbouncer"))
         .find(|program| program.is_file())
+}
+
+/// Whether the installed PgBouncer can track prepared statements. Its version reads like "PgBouncer 1.21.0".
+pub(super) fn can_track() -> bool {
+    let minor = || {
+        let output = Command::new(find()?).arg("--version").output().ok()?;
+        let text = String::from_utf8(output.stdout).ok()?;
+        text.split('.').nth(1)?.parse::<u32>().ok()
+    };
+    minor().is_some_and(|minor| minor >= 21)
 }
 
 /// Lets in everyone who reaches the port: it is on loopback, and the database is a test's.

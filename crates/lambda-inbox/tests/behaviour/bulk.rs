@@ -385,3 +385,25 @@ async fn a_named_message_that_failed_because_of_its_session_gets_a_new_one() {
         assert_eq!(deliver(record).await, Ok(vec![]), "{record:?}");
     }
 }
+
+#[tokio::test]
+async fn a_closure_with_state_handles_many_messages() {
+    let world = World::new().await;
+    let prefix = String::from("shop/");
+    let handler = lambda_inbox::bulk_handler_fn(async move |messages: &[Message<u32>], tx| {
+        let ids: Vec<_> = messages.iter().map(Message::message_id).collect();
+        sqlx::query("INSERT INTO effect (message_id) SELECT $1 || unnest($2::text[])")
+            .bind(&prefix)
+            .bind(ids)
+            .execute(tx)
+            .await?;
+        Ok(())
+    });
+    let service = world.inbox().build().unwrap().bulk_handler(handler);
+    for _ in 0..2 {
+        let batch = crate::support::many(["1", "2", "3"]);
+        assert_eq!(world.deliver(&service, MINUTE, batch).await, Ok(vec![]));
+    }
+    let sql = "SELECT count(*) FROM effect WHERE message_id LIKE 'shop/_'";
+    assert_eq!(world.count(sql).await, 3);
+}

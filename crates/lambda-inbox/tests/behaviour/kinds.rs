@@ -20,7 +20,7 @@ pub(crate) const KINDS: [(&str, Serve); 3] = [
     }),
 ];
 
-// Not persistent, for the pooled profile.
+// Not persistent, so that each query takes two round trips, with or without a pooler.
 pub(crate) async fn one_effect(
     message: &Message<Value>,
     conn: &mut PgConnection,

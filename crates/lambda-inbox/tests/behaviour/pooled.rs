@@ -2,7 +2,7 @@
 
 use crate::kinds::KINDS;
 use crate::observation::Lines;
-use crate::support::{MINUTE, World, invoke, many, meeting, one, store_effect, swallow};
+use crate::support::{MINUTE, World, invoke, many, meeting, one, swallow};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{Connector, Handler, HandlerError, InboxBuilder, Message, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
@@ -158,36 +158,6 @@ async fn the_claims_wait_is_the_roles_own_and_what_it_lacks_is_named_once() {
     ] {
         assert!(log.contains(missing), "{missing}: {log}");
     }
-}
-
-#[tokio::test]
-async fn without_the_profile_the_error_points_to_it() {
-    if is_left_out("pgbouncer") {
-        return;
-    }
-    let world = World::new().await;
-    let pooler = PgBouncer::start(&world.database, 1).await.unwrap();
-    let refused = world.inbox_on(pooler.options()).build().unwrap();
-    let service = refused.text_handler(store_effect);
-    let error = world.deliver(&service, MINUTE, one("m-1")).await;
-    let error = error.unwrap_err();
-    assert!(error.contains("LAMBDA_INBOX_DB_POOLED"), "{error}");
-
-    // It drops what we send at start-up. Another client may have prepared statements of our names in its sessions.
-    let pooler = PgBouncer::start_unnoticed(&world.database, 2)
-        .await
-        .unwrap();
-    let direct = || world.inbox_on(pooler.options()).build().unwrap();
-    let service = direct().text_handler(nothing);
-    let error = world.deliver(&service, MINUTE, one("m-2")).await;
-    let error = error.unwrap_err();
-    assert!(error.contains("LAMBDA_INBOX_DB_POOLED"), "{error}");
-
-    let sql = "INSERT INTO effect (message_id) SELECT message_id FROM fresh";
-    let service = direct().statement(sql).unwrap();
-    let answer = world.deliver(&service, MINUTE, batch([3])).await;
-    let error = answer.unwrap_err();
-    assert!(error.contains("LAMBDA_INBOX_DB_POOLED"), "{error}");
 }
 
 /// Its transaction stays open in the pooler's session, for as long as the server lets it.

@@ -12,6 +12,7 @@ use lambda_inbox::{BoxError, Message};
 use std::collections::HashSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -135,6 +136,13 @@ impl Run<'_> {
     }
 
     async fn nested(&self, steps: &[Step], end: End, conn: &mut PgConnection) -> Done {
+        let ours = async |conn: &mut PgConnection| self.steps(steps, conn).await;
+        if end == End::Ours {
+            return lambda_inbox::nested(conn, ours).await;
+        }
+        if let End::CancelOurs { waits } = end {
+            return cancel_after(waits, lambda_inbox::nested(conn, ours)).await;
+        }
         let work = async {
             let mut nested = conn.begin().await?;
             self.steps(steps, &mut nested).await?;
@@ -142,6 +150,7 @@ impl Run<'_> {
                 End::Commit => self.commit(nested).await?,
                 End::CancelCommit => self.commit(nested).now_or_never().unwrap_or(Ok(()))?,
                 End::Rollback => nested.rollback().await?,
+                End::Ours | End::CancelOurs { .. } => unreachable!("they have returned"),
                 End::Drop => drop(nested),
                 End::Forget => std::mem::forget(nested),
                 End::Cancel { .. } => {
@@ -152,12 +161,11 @@ impl Run<'_> {
             }
             Ok(())
         };
-        match end {
-            End::Cancel { milliseconds } => timeout(Duration::from_millis(milliseconds), work)
-                .await
-                .unwrap_or(Ok(())),
-            End::Commit | End::Rollback | End::Drop | End::Forget | End::CancelCommit => work.await,
-        }
+        let End::Cancel { milliseconds } = end else {
+            return work.await;
+        };
+        let done = timeout(Duration::from_millis(milliseconds), work).await;
+        done.unwrap_or(Ok(()))
     }
 
     async fn commit(&self, nested: PgTransaction<'_>) -> sqlx::Result<()> {
@@ -166,6 +174,19 @@ impl Run<'_> {
         self.is_committing.store(false, Ordering::Relaxed);
         done
     }
+}
+
+/// Drops `work` if it has to wait more often than `waits`.
+async fn cancel_after(mut waits: u8, work: impl Future<Output = Done>) -> Done {
+    let mut work = std::pin::pin!(work);
+    std::future::poll_fn(|context| match work.as_mut().poll(context) {
+        Poll::Pending if waits == 0 => Poll::Ready(Ok(())),
+        polled => {
+            waits = waits.saturating_sub(1);
+            polled
+        }
+    })
+    .await
 }
 
 impl Errors {

@@ -27,6 +27,12 @@ pub(crate) enum End {
     },
     /// The future of its commit is dropped while it waits for the server. A timeout rarely hits that moment.
     CancelCommit,
+    /// It runs in `lambda_inbox::nested`, and not in sqlx's `begin()`.
+    Ours,
+    /// The same, and its future is dropped after it has waited so often.
+    CancelOurs {
+        waits: u8,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -110,7 +116,9 @@ impl Step {
             Self::Sql(_, errors) | Self::ReadAllColumns(errors) | Self::Conflict(errors) => {
                 *errors == Errors::Swallowed
             }
-            Self::Nested { end, swallowed, .. } => *swallowed || matches!(end, End::Cancel { .. }),
+            Self::Nested { end, swallowed, .. } => {
+                *swallowed || matches!(end, End::Cancel { .. } | End::CancelOurs { .. })
+            }
             Self::Effect
             | Self::Publish { .. }
             | Self::Guard { .. }
@@ -141,7 +149,7 @@ impl Step {
     pub(crate) fn committed(&mut self) -> Option<&mut Vec<Self>> {
         if let Self::Nested {
             steps,
-            end: End::Commit,
+            end: End::Commit | End::Ours,
             swallowed: false,
         } = self
         {
@@ -176,7 +184,12 @@ impl Step {
                 (End::Rollback, [Self::Sql(act, Errors::Swallowed)]) if act.name == "error" => {
                     Expected::Once
                 }
-                (End::Commit | End::Rollback, _) if !swallowed => worst(steps),
+                (End::CancelOurs { .. }, steps)
+                    if steps.iter().all(|it| matches!(it, Self::Publish { .. })) =>
+                {
+                    Expected::Once
+                }
+                (End::Commit | End::Rollback | End::Ours, _) if !swallowed => worst(steps),
                 _ => worst(steps).max(Expected::OnceOrDead),
             },
         }

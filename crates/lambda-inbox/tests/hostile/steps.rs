@@ -87,6 +87,7 @@ fn ends(menu: &Menu) -> BoxedStrategy<End> {
     let mut ends = vec![
         (3, Just(End::Commit).boxed()),
         (3, Just(End::Rollback).boxed()),
+        (2, Just(End::Ours).boxed()),
     ];
     let cancel = (0..8_u64).prop_map(|milliseconds| End::Cancel { milliseconds });
     let cancel = prop_oneof![3 => cancel, 1 => Just(End::CancelCommit)];
@@ -96,5 +97,7 @@ fn ends(menu: &Menu) -> BoxedStrategy<End> {
             .then(|| (1, Just(End::Forget).boxed())),
     );
     ends.extend(menu.has("cancelled").then(|| (1, cancel.boxed())));
+    let cancel_ours = (0..10_u8).prop_map(|waits| End::CancelOurs { waits });
+    ends.extend(menu.has("cancelled").then(|| (3, cancel_ours.boxed())));
     Union::new_weighted(ends).boxed()
 }

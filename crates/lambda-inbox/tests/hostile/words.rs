@@ -99,7 +99,8 @@ impl Display for Step {
                 end,
                 swallowed,
             } => {
-                write!(f, "begin() {{ ")?;
+                let is_ours = matches!(end, End::Ours | End::CancelOurs { .. });
+                write!(f, "{}() {{ ", if is_ours { "nested" } else { "begin" })?;
                 steps(f, inner)?;
                 write!(f, " }} {end}")?;
                 write!(
@@ -121,6 +122,8 @@ impl Display for End {
         match self {
             Self::Commit => write!(f, "commit().await"),
             Self::Rollback => write!(f, "rollback().await"),
+            Self::Ours => write!(f, "awaited"),
+            Self::CancelOurs { waits } => write!(f, "cancelled after {waits} waits"),
             Self::Drop => write!(f, "dropped"),
             Self::Forget => write!(f, "forgotten"),
             Self::Cancel { milliseconds } => write!(f, "cancelled after {milliseconds} ms"),

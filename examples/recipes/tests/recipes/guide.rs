@@ -7,8 +7,8 @@ use lambda_inbox::redis::RedisInbox;
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::tables::{Schema, migrate};
 use lambda_inbox::{
-    BoxError, Handler, HandlerError, Inbox, InboxBuilder, InboxEvent, InboxService, Message,
-    Outcome,
+    BoxError, HandlerError, Inbox, InboxBuilder, InboxEvent, InboxService, Message, Outcome,
+    handler_fn,
 };
 use lambda_inbox_testkit::consumer::{Consumer, InProcess};
 use lambda_inbox_testkit::event::{Record, event};
@@ -100,25 +100,17 @@ async fn a_payment_is_charged_once_and_fails_without_its_account() -> Result<(),
     Ok(())
 }
 
-struct Pick {
-    warehouse: i64,
-}
-
-impl Handler<String> for Pick {
-    type Error = sqlx::Error;
-
-    async fn handle(&self, item: &Message<String>, tx: &mut PgConnection) -> sqlx::Result<()> {
+fn picks(inbox: Inbox) -> InboxService {
+    let warehouse: i64 = 3;
+    let pick = handler_fn(async move |item: &Message<String>, tx| {
         sqlx::query("INSERT INTO picking (warehouse, item) VALUES ($1, $2)")
-            .bind(self.warehouse)
+            .bind(warehouse)
             .bind(&item.body)
             .execute(tx)
             .await?;
         Ok(())
-    }
-}
-
-fn picks(inbox: Inbox) -> InboxService {
-    inbox.text_handler(Pick { warehouse: 3 })
+    });
+    inbox.text_handler(pick)
 }
 
 #[tokio::test]

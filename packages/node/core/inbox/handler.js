@@ -42,7 +42,8 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
       const note = (name) => void (asked = isStronger(levelOf(name), asked) ? String(levelOf(name)) : asked);
       const tx = client.watchNested?.(given, { note, queries }) ?? given;
       const trace = !isBulk && /** @type {any} */ (message.record.attributes)?.AWSTraceHeader;
-      const published = publications.open(run, tx, trace || undefined);
+      // On Managed Instances only the context has the trace of the invocation.
+      const published = publications.open(run, tx, trace || invocation.context?.xRayTraceId || undefined);
       queries.onLate = () => {
         const place = caller();
         run.committed.then((hasCommitted) => hasCommitted && run.warn(LATE, place));

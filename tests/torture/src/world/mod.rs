@@ -4,6 +4,7 @@ pub(crate) mod lambda;
 pub(crate) mod language;
 pub(crate) mod operator;
 pub(crate) mod poller;
+pub(crate) mod pooler;
 pub(crate) mod producer;
 pub(crate) mod program;
 pub(crate) mod queues;
@@ -26,7 +27,7 @@ use sqlx::postgres::PgPool;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -47,6 +48,8 @@ pub(crate) struct World {
     /// Our own connections, which do not pass the proxy.
     pub(crate) database: PgPool,
     pub(crate) proxy: Proxy,
+    /// Set before the first consumer starts, if they have one.
+    pub(crate) pooler: OnceLock<pooler::Pooler>,
     pub(crate) cluster: Cluster,
     pub(crate) server_shim: Shim,
     pub(crate) program_shim: Shim,

@@ -69,6 +69,7 @@ pub(crate) fn of_consumer(world: &World, service: Service, writer: &str) -> Vari
     if !world.faults.has(Fault::OlderRelease) {
         all.push(("LAMBDA_INBOX_ONE_FLUSH", "on".into()));
     }
+    all.extend(world.pooler.get().into_iter().flat_map(|it| it.variables()));
     all.extend(service.next().map(|next| ("NEXT_QUEUE", arn(next.name))));
     all.extend((world.plant == Some(Plant::Leak)).then(|| ("LEAK", "on".into())));
     all

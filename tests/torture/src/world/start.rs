@@ -48,6 +48,7 @@ impl World {
             cluster,
             server_shim,
             program_shim: Shim::new(folder.path())?,
+            pooler: Default::default(),
             pids: Mutex::default(),
             endpoint: format!("http://{}", listener.local_addr()?),
             folder,

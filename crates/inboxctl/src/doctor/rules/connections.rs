@@ -60,7 +60,10 @@ fn needed(mapping: &Mapping) -> Option<(u64, u64)> {
 }
 
 fn too_many(mapping: &Mapping, (at_once, each): (u64, u64), others: u64, limit: u64) -> Finding {
-    let is_pooled = mapping.function.environment.get("LAMBDA_INBOX_DB_POOLED") == Setting::Is("on");
+    let is_pooled = matches!(
+        mapping.function.environment.get("LAMBDA_INBOX_DB_POOLED"),
+        Setting::Is("on" | "tracking")
+    );
     let others = if others > 0 {
         format!(" Other consumers open {others}.")
     } else {

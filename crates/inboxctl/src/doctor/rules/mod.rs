@@ -15,7 +15,7 @@ mod streams;
 mod way;
 
 pub(crate) use connections::connections;
-pub(crate) use way::{support_ends, to_sqs};
+pub(crate) use way::{UNDECLARED_POOLER, support_ends, to_sqs};
 
 pub(crate) use lambda_inbox_functions::duration::show;
 

@@ -12,24 +12,27 @@ const PAUSE_MAX: &str = "LAMBDA_INBOX_RETRY_PAUSE_MAX_S";
 const SEND: &str = "LAMBDA_INBOX_SEND_OUTBOX";
 const TLS: &str = "LAMBDA_INBOX_DB_TLS";
 
+/// Why a pooler should be declared.
+pub(crate) const UNDECLARED_POOLER: &str = "Each process of a Rust consumer must then find the pooler first, which costs a \
+                                            connection. Release 0.1.3 and earlier refuse to start.";
+
 /// Only the names that RDS gives its proxies tell us. `examine` looks at the connection itself.
 pub(super) fn pooler(mapping: &Mapping) -> Option<Finding> {
     let function = Some(&mapping.function).filter(|it| !it.is_on_another_engine())?;
     let host = *function.environment.get("LAMBDA_INBOX_DB_HOST").value()?;
     let is_declared = match function.environment.get(POOLED) {
-        Setting::Is(value) => value == "on",
+        Setting::Is(value) => value != "off",
         Setting::Unset => false,
         Setting::Unknown => return None,
     };
     let is_proxy = host.contains(".proxy-") && host.contains(".rds.amazonaws.com");
     (is_proxy && !is_declared).then(|| Finding {
-        severity: Severity::Error,
+        severity: Severity::Warning,
         code: "pooler-not-declared",
         subject: function.name.clone(),
         spot: function.written.at("Environment"),
         seen: format!("{host} is an RDS Proxy, and {POOLED} is not on."),
-        why: "The inbox then relies on settings of its session, which a proxy gives to others. The consumer refuses to start."
-            .to_owned(),
+        why: UNDECLARED_POOLER.to_owned(),
         fix: function.set_variable(POOLED, "on"),
     })
 }

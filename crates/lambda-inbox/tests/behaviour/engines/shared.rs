@@ -1,7 +1,7 @@
 //! Keys, envelopes, mismatches, groups, time and the response are the same on each engine.
 
 use super::stage::{Stage, Store, message, start_dynamodb};
-use crate::support::{World, invoke};
+use crate::support::{MINUTE, World, invoke};
 use lambda_inbox::MismatchPolicy;
 use lambda_inbox::Outcome::*;
 use lambda_inbox::envelope::Envelope;
@@ -40,6 +40,7 @@ macro_rules! on_each_engine {
 }
 
 on_each_engine!(
+    a_closure_with_state_is_a_handler,
     only_a_success_is_remembered_and_only_the_rest_is_reported,
     a_group_stops_behind_a_failure,
     copies_run_once_and_another_body_is_a_mismatch,
@@ -142,4 +143,14 @@ async fn messages_run_at_once_if_they_may(mut stage: Stage) {
         .await
         .unwrap();
     assert_eq!(stage.outcomes(), [Processed, Processed]);
+}
+
+async fn a_closure_with_state_is_a_handler(stage: Stage) {
+    let function = stage.function_of_a_closure();
+    for runs in [&["good", "bad"][..], &["bad"]] {
+        let batch = event([message("good", "x"), message("bad", "fail")]);
+        let answer = invoke(&function, MINUTE, batch).await;
+        assert_eq!(answer, Ok(vec!["bad".to_owned()]));
+        assert_eq!(stage.runs(), runs);
+    }
 }

@@ -5,6 +5,7 @@ use lambda_inbox::dynamodb::aws_sdk_dynamodb::config::{Builder, Credentials};
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::types::{AttributeValue, Update};
 use lambda_inbox::dynamodb::{self, Client, DynamoDbInbox, TransactWriteItem};
 use lambda_inbox::envelope::Envelope;
+use lambda_inbox::handler_fn;
 use lambda_inbox::key::KeyStrategy;
 use lambda_inbox::redis::{self, RedisInbox};
 use lambda_inbox::sqlx::PgConnection;
@@ -87,6 +88,29 @@ impl Stage {
             }
             Store::DynamoDb(client) => {
                 serve!(DynamoDbInbox::builder(name, client.clone(), "keys").concurrency(at_once))
+            }
+        }
+    }
+
+    /// The same actor, captured by a closure.
+    pub(super) fn function_of_a_closure(&self) -> InboxService {
+        let (name, actor) = (self.consumer, self.actor.clone());
+        match &self.store {
+            Store::Postgres(world) => {
+                let handler = handler_fn(async move |message, _| actor.act(message).await);
+                world.inbox().build().unwrap().text_handler(handler)
+            }
+            Store::Redis(server) => {
+                let handler = redis::handler_fn(async move |message| actor.act(message).await);
+                let inbox = RedisInbox::builder(name, server.url()).concurrency(1);
+                inbox.build().unwrap().text_handler(handler)
+            }
+            Store::DynamoDb(client) => {
+                let handler = dynamodb::handler_fn(async move |message, reads| {
+                    dynamodb::Handler::handle(&actor, message, reads).await
+                });
+                let inbox = DynamoDbInbox::builder(name, client.clone(), "keys").concurrency(1);
+                inbox.build().unwrap().text_handler(handler)
             }
         }
     }

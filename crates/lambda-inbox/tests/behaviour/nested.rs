@@ -1,0 +1,155 @@
+//! `nested` may be cancelled at any point, and touches no other write.
+
+use crate::support::{MINUTE, World, one};
+use lambda_inbox::sqlx::{self, Connection, PgConnection};
+use lambda_inbox::{HandlerError, Message, handler_fn, nested};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+async fn write(name: &str, tx: &mut PgConnection) -> sqlx::Result<()> {
+    let insert = sqlx::query("INSERT INTO effect (message_id) VALUES ($1)").bind(name);
+    insert.execute(tx).await.map(drop)
+}
+
+async fn fail(tx: &mut PgConnection) -> sqlx::Result<()> {
+    sqlx::raw_sql("SELECT 1 / 0").execute(tx).await.map(drop)
+}
+
+/// Removes the rows, and returns them as words.
+async fn take_rows(world: &World) -> String {
+    let sql = "WITH gone AS (DELETE FROM effect RETURNING message_id) \
+               SELECT coalesce(string_agg(message_id, ' ' ORDER BY message_id), '') FROM gone";
+    let rows = sqlx::query_scalar(sql);
+    rows.fetch_one(&mut world.admin().await).await.unwrap()
+}
+
+/// Drops `work` when it has to wait for the `last` time. `None` if that has cancelled it.
+async fn cancel_at<T>(last: u32, work: impl Future<Output = T>) -> Option<T> {
+    let (mut work, mut waits) = (pin!(work), 0);
+    poll_fn(|context| match work.as_mut().poll(context) {
+        Poll::Ready(done) => Poll::Ready(Some(done)),
+        Poll::Pending if waits == last => Poll::Ready(None),
+        Poll::Pending => {
+            waits += 1;
+            Poll::Pending
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn it_keeps_what_succeeds_and_undoes_what_fails_at_any_depth() {
+    async fn handle(_: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        let value = nested(tx, async |tx| {
+            write("kept", tx).await?;
+            let inner = nested(tx, async |tx| {
+                write("failed", tx).await?;
+                fail(tx).await
+            });
+            assert!(inner.await.is_err());
+            Ok::<_, sqlx::Error>(7)
+        });
+        assert_eq!(value.await?, 7);
+        let refused = nested(tx, async |tx| -> Result<(), HandlerError> {
+            nested(tx, async |tx| write("inside", tx).await).await?;
+            Err(HandlerError::permanent("no"))
+        });
+        assert!(refused.await.unwrap_err().is_permanent());
+        let ignored = nested(tx, async |tx| {
+            write("half", tx).await?;
+            fail(tx).await.or(Ok::<_, sqlx::Error>(()))
+        });
+        assert!(ignored.await.is_err());
+        Ok(write("last", tx).await?)
+    }
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().text_handler(handle);
+    assert_eq!(world.deliver(&service, MINUTE, one("m")).await, Ok(vec![]));
+    assert_eq!(take_rows(&world).await, "kept last");
+}
+
+/// A roll-back to an old savepoint would revive the transaction, without the write before the error.
+#[tokio::test]
+async fn it_does_not_hide_an_error_that_the_handler_has_ignored_before() {
+    async fn handle(_: &Message<String>, tx: &mut PgConnection) -> sqlx::Result<()> {
+        tx.begin().await?.rollback().await?;
+        write("before", tx).await?;
+        let _ = fail(tx).await;
+        let _ = nested(tx, async |tx| write("inside", tx).await).await;
+        Ok(())
+    }
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().text_handler(handle);
+    let answer = world.deliver(&service, MINUTE, one("m")).await;
+    assert_eq!((answer, world.keys().await), (Ok(vec!["m".into()]), 0));
+}
+
+#[tokio::test]
+async fn cancelled_at_any_point_it_is_undone_or_whole_and_the_message_commits() {
+    let world = World::new().await;
+    let proxy = world.proxy().await;
+    // No answer comes before we wait for it.
+    proxy.set_delay(Duration::from_millis(2));
+    let runs = Arc::new(Mutex::new(Vec::new()));
+    let noted = Arc::clone(&runs);
+    let handler = handler_fn(async move |message: &Message<(u32, bool, bool)>, tx| {
+        let (last, succeeds, goes_on) = message.body;
+        // This leaves a savepoint with the name that sqlx uses next.
+        tx.begin().await?.rollback().await?;
+        write("before", tx).await?;
+        let work = nested(tx, async |tx| {
+            write("one", tx).await?;
+            nested(tx, async |tx| write("two", tx).await).await?;
+            succeeds.then_some(()).ok_or(sqlx::Error::RowNotFound)
+        });
+        let has_ended = cancel_at(last, work).await.is_some();
+        noted.lock().unwrap().push(has_ended);
+        if goes_on {
+            write("then", tx).await?;
+        }
+        Ok(())
+    });
+    let service = world.inbox_behind(&proxy).build().unwrap().handler(handler);
+    for (succeeds, goes_on) in [(true, true), (true, false), (false, true), (false, false)] {
+        let then = if goes_on { " then" } else { "" };
+        let (undone, whole) = (format!("before{then}"), format!("before one{then} two"));
+        let mut cancelled = 0;
+        for last in 0.. {
+            let case = format!("[{last}, {succeeds}, {goes_on}]");
+            let answer = world.deliver(&service, MINUTE, one(&case)).await;
+            let runs = std::mem::take(&mut *runs.lock().unwrap());
+            let rows = take_rows(&world).await;
+            assert_eq!((answer, runs.len()), (Ok(vec![]), 1), "{case}");
+            if runs[0] {
+                assert_eq!(rows, if succeeds { whole } else { undone }, "{case}");
+                break;
+            }
+            assert!(
+                rows == undone || succeeds && rows == whole,
+                "{case}: {rows}"
+            );
+            cancelled += 1;
+        }
+        assert!(cancelled >= 10, "{cancelled}");
+    }
+}
+
+#[tokio::test]
+async fn it_takes_four_round_trips_and_leaves_no_savepoint() {
+    let world = World::new().await;
+    let proxy = world.proxy().await;
+    let options = proxy.options(&world.database.options());
+    let mut connection = PgConnection::connect_with(&options).await.unwrap();
+    let mut tx = connection.begin().await.unwrap();
+    for result in [Ok(()), Err(sqlx::Error::RowNotFound)] {
+        proxy.reset_round_trips();
+        let _ = nested(&mut tx, async |_| result).await;
+        assert_eq!(proxy.round_trips(), 4);
+    }
+    let left = sqlx::raw_sql("RELEASE _sqlx_savepoint_1").execute(&mut *tx);
+    let error = left.await.unwrap_err().into_database_error().unwrap();
+    assert_eq!(error.code().as_deref(), Some("3B001"));
+}
