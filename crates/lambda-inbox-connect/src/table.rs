@@ -91,7 +91,7 @@ table! {
         MISMATCH_POLICY = "LAMBDA_INBOX_MISMATCH_POLICY", Word("report or skip"), default: "report";
         /// Writes failures to the table `inbox_failure`, with error texts that may quote private data.
         FAILURE_LOG = "LAMBDA_INBOX_FAILURE_LOG", SWITCH, default: "off";
-        /// Waits for the disk once a batch. Read [One flush](handlers.md#one-flush) first.
+        /// Waits for the disk once a batch. Read [One flush](rust.md#one-flush) first.
         ONE_FLUSH = "LAMBDA_INBOX_ONE_FLUSH", SWITCH, default: "off";
         /// How long a record of [another source](other-sources.md) may fail before it is parked.
         PARK_AFTER_S = "LAMBDA_INBOX_PARK_AFTER_S", NUMBER, default: "300";

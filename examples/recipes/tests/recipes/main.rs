@@ -8,20 +8,27 @@ mod snippets;
 
 use lambda_inbox::sqlx;
 use lambda_inbox::tables::{Schema, migrate};
-use lambda_inbox::{Inbox, InboxEvent, InboxService};
+use lambda_inbox::{Connector, Inbox, InboxEvent, InboxService};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
 use lambda_inbox_testkit::event::{Record, event};
-use lambda_inbox_testkit::postgres::TestDatabase;
+use lambda_inbox_testkit::postgres::{PgBouncer, TestDatabase, is_left_out};
 use std::time::Duration;
+use wiremock::matchers::header_exists;
+use wiremock::{Mock, MockServer, ResponseTemplate};
 
-/// Delivers two messages, twice, and returns how many rows the tables have.
-async fn deliver(service: impl FnOnce(Inbox) -> InboxService, bodies: [&str; 2]) -> (i64, i64) {
+async fn create_database() -> TestDatabase {
     let database = TestDatabase::create().await.unwrap();
     let mut connection = database.connect().await.unwrap();
     migrate(&mut connection, &Schema::default()).await.unwrap();
     let tables = include_str!("../../snippets/recipes.sql");
     let tables = sqlx::raw_sql(tables).execute(&mut connection).await;
     tables.unwrap();
+    database
+}
+
+/// Delivers two messages, twice, and returns how many rows the tables have.
+async fn deliver(service: impl FnOnce(Inbox) -> InboxService, bodies: [&str; 2]) -> (i64, i64) {
+    let database = create_database().await;
     let inbox = Inbox::builder("sales", database.options()).build().unwrap();
     let mut consumer = InProcess::<_, InboxEvent>::new(service(inbox));
     let event = event(bodies.map(Record::new));
@@ -31,6 +38,11 @@ async fn deliver(service: impl FnOnce(Inbox) -> InboxService, bodies: [&str; 2])
             .await;
         assert_eq!(answer, Invocation::success());
     }
+    rows(&database).await
+}
+
+async fn rows(database: &TestDatabase) -> (i64, i64) {
+    let mut connection = database.connect().await.unwrap();
     let rows = "SELECT (SELECT count(*) FROM sale), (SELECT count(*) FROM point)";
     sqlx::query_as(rows)
         .fetch_one(&mut connection)
@@ -65,4 +77,39 @@ async fn a_function_for_records_becomes_a_handler() {
 async fn sea_orm_writes_in_the_messages_transaction() {
     let rows = deliver(|inbox| inbox.handler(recipes::sea::book), ["1", "2"]);
     assert_eq!(rows.await, (2, 0));
+}
+
+#[tokio::test]
+async fn a_closure_calls_a_service_with_what_it_has_captured() {
+    let carrier = MockServer::start().await;
+    let accepts =
+        Mock::given(header_exists("Idempotency-Key")).respond_with(ResponseTemplate::new(200));
+    accepts.expect(2).mount(&carrier).await;
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let ship = recipes::closure::ship(http, carrier.uri());
+    let rows = deliver(
+        |inbox| inbox.handler(ship),
+        [r#"{"item":1}"#, r#"{"item":2}"#],
+    );
+    assert_eq!(rows.await, (2, 0));
+}
+
+/// sqlx's macros have no `persistent(false)`.
+#[tokio::test]
+async fn sqlxs_macros_work_behind_a_pooler() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let database = create_database().await;
+    let pooler = PgBouncer::start(&database, 1).await.unwrap();
+    // Both get the same session.
+    for item in [1, 2] {
+        let inbox = Inbox::builder("sales", Connector::from(pooler.options()).pooled());
+        let service = inbox.build().unwrap().handler(recipes::macros::book);
+        let sale = Record::new(format!(r#"{{"item":{item},"customer":7}}"#));
+        let mut consumer = InProcess::<_, InboxEvent>::new(service);
+        let answer = consumer.invoke(event([sale]), Duration::from_secs(60));
+        assert_eq!(answer.await, Invocation::success());
+    }
+    assert_eq!(rows(&database).await, (0, 2));
 }

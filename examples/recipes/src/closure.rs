@@ -1,0 +1,25 @@
+//! A handler that captures an HTTP client and a setting.
+
+use lambda_inbox::{Handler, Message, handler_fn, sqlx};
+
+/// What a customer has bought.
+#[derive(Debug, serde::Deserialize)]
+pub struct Order {
+    item: i64,
+}
+
+/// Stores each order, and tells the service at the URL `carrier`.
+pub fn ship(http: reqwest::Client, carrier: String) -> impl Handler<Order> {
+    handler_fn(async move |order: &Message<Order>, tx| {
+        sqlx::query("INSERT INTO sale (item) VALUES ($1)")
+            .bind(order.body.item)
+            .execute(&mut *tx)
+            .await?;
+        http.post(&carrier)
+            .header("Idempotency-Key", order.idempotency_key())
+            .send()
+            .await?
+            .error_for_status()?;
+        Ok(())
+    })
+}
