@@ -7,7 +7,6 @@ use aws_sdk_lambda::config::timeout::TimeoutConfig;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use aws_sdk_lambda::primitives::Blob;
 use clap::Args;
-use lambda_inbox::sqlx::postgres::PgConnectOptions;
 use lambda_inbox_connect::aws;
 use lambda_inbox_connect::table;
 use lambda_inbox_functions::{self as functions, examine, inspect, overview, parked};
@@ -108,15 +107,11 @@ pub(crate) fn has_database() -> bool {
 
 /// The database of DATABASE_URL, for a question.
 pub(crate) fn database() -> String {
-    // sqlx would log parts of a malformed URL, which may be the password.
     let url = table::DATABASE_URL.in_env();
-    let url = url.filter(|_| lambda_inbox_connect::Connector::from_env().is_ok());
-    let options = url.and_then(|url| url.parse::<PgConnectOptions>().ok());
+    let url = url.and_then(|url| lambda_inbox_connect::read_url(&url).ok());
     // A password that was not escaped can end up in the name.
-    let is_plain =
-        |options: &PgConnectOptions| !options.get_database().is_some_and(|it| it.contains('@'));
-    options
-        .filter(is_plain)
+    url.map(|url| url.options)
+        .filter(|options| !options.get_database().is_some_and(|it| it.contains('@')))
         .map_or("the database".to_owned(), |options| {
             let name = options.get_database().unwrap_or(options.get_username());
             format!("{name} on {}", options.get_host())

@@ -101,8 +101,8 @@ pub enum DatabaseEnvError {
     TokenInTheOpen,
     /// Options are set, but the pooler refuses them.
     #[error(
-        "{DB_POOLED} is on, but DATABASE_URL or PGOPTIONS has options, which RDS Proxy and PgBouncer refuse; \
-         set them with ALTER ROLE .. SET instead"
+        "{DB_POOLED} is on or the URL has pgbouncer=true, but DATABASE_URL or PGOPTIONS has options, which RDS Proxy \
+         and PgBouncer refuse; set them with ALTER ROLE .. SET instead"
     )]
     PooledOptions,
     /// The file of certificates cannot be read.
@@ -121,6 +121,12 @@ pub enum DatabaseEnvError {
     CaEmpty {
         /// The file's path.
         path: String,
+    },
+    /// The scheme, the host and port, or the `sslmode` of `DATABASE_URL` is wrong.
+    #[error("DATABASE_URL {problem}")]
+    UrlPart {
+        /// Which part is wrong, and the fix.
+        problem: &'static str,
     },
 }
 

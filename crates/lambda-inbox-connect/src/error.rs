@@ -50,7 +50,7 @@ pub enum ConnectError {
         source: sqlx::Error,
     },
     /// The certificate cannot be used for another reason.
-    #[error("the certificate of {host} is not accepted")]
+    #[error("the certificate of {host} {}", why_refused(source))]
     Certificate {
         /// The server.
         host: String,
@@ -200,6 +200,17 @@ impl ConnectError {
         }
         sqlstate(self.source()?.downcast_ref()?)
     }
+}
+
+/// rustls reads only certificates of X.509 version 3, even with `sslmode=require`. Citus makes one of version 1.
+fn why_refused(error: &sqlx::Error) -> &'static str {
+    // rustls has no variant for the version. It passes on the error of webpki, whose type it does not export.
+    let text = error.to_string();
+    if text.contains("UnsupportedCertVersion") || text.contains("BadEncoding") {
+        return "cannot be read, not even with sslmode=require; give the server one of X.509 version 3 (Citus makes one of \
+                version 1), or set LAMBDA_INBOX_DB_TLS or sslmode to disable, if the way to it can be trusted";
+    }
+    "is not accepted"
 }
 
 /// The SQLSTATE of an sqlx error, if the server answered.

@@ -42,6 +42,7 @@ mod settings;
 pub mod table;
 pub mod text;
 mod tls;
+mod url;
 
 pub use arn::Arn;
 pub use chain::{chain, sources};
@@ -49,3 +50,4 @@ pub use connector::{Connector, DIRECT_MARK, Pooler, is_behind_pooler};
 pub use env_error::DatabaseEnvError;
 pub use error::{ConnectError, sqlstate};
 pub use misspelt::check_environment;
+pub use url::{DatabaseUrl, read_url};

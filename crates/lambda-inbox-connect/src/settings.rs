@@ -9,9 +9,8 @@ use crate::place::Place;
 use crate::setting::{self, Setting, number, one_of};
 use crate::table::*;
 use crate::tls::Tls;
-use sqlx::ConnectOptions;
-use sqlx::postgres::{PgConnectOptions, PgSslMode};
-use sqlx_core::Url;
+use crate::url::read_url;
+use sqlx::postgres::PgSslMode;
 
 type Variables<'a> = setting::Variables<'a, DatabaseEnvError>;
 
@@ -25,10 +24,6 @@ const PARTS: [Setting; 7] = [
     DB_AUTH,
     DB_REGION,
 ];
-
-/// The parameters of a URL that decide about TLS, as sqlx spells them.
-const SSL_MODE: [&str; 2] = ["sslmode", "ssl-mode"];
-const SSL_ROOT_CERT: [&str; 3] = ["sslrootcert", "ssl-root-cert", "ssl-ca"];
 
 const MODES: &[(&str, PgSslMode)] = &[
     ("verify-full", PgSslMode::VerifyFull),
@@ -81,51 +76,27 @@ impl Connector {
 }
 
 fn from_url(text: &str, env: &Variables) -> Result<Connector, DatabaseEnvError> {
-    // We drop the parsers' errors. They do not quote the URL, but they mislead if the password has a "#" or "/" in it.
-    let url = Url::parse(text).map_err(|_| DatabaseEnvError::DatabaseUrl)?;
-    // Only these names: without a scheme, the URL may begin with a part of the password.
-    let others = ["mysql", "mariadb", "sqlite", "sqlserver", "mongodb"];
-    if let Some(scheme) = others.into_iter().find(|other| *other == url.scheme()) {
-        return Err(DatabaseEnvError::OtherDatabase { scheme });
-    }
-    if !matches!(url.scheme(), "postgres" | "postgresql") {
-        return Err(DatabaseEnvError::DatabaseUrl);
-    }
-    // If the password has one of these characters in it, the text may still be a URL, but of another host:
-    // "app:12/hunter2@host" is the host "app". And the driver would log unknown parameters with their values.
-    let is_cut = url.fragment().is_some() || url.path().contains('@');
-    if is_cut || url.query().is_some_and(|query| query.contains('@')) {
-        return Err(DatabaseEnvError::DatabaseUrl);
-    }
-    let mut parameters = url.query_pairs().map(|(name, _)| name);
-    if let Some(name) = parameters.find(|name| !is_parameter(name)) {
-        return Err(DatabaseEnvError::UrlParameter {
-            name: name.into_owned(),
-        });
-    }
-    let mut options =
-        PgConnectOptions::from_url(&url).map_err(|_| DatabaseEnvError::DatabaseUrl)?;
-    if let Some(address) = in_brackets(options.get_host()) {
-        options = options.host(&address);
-    }
-    let parameter = |names: &[&str]| {
-        let mut pairs = url.query_pairs();
-        let pair = pairs.find(|(name, _)| names.contains(&name.as_ref()))?;
-        Some(pair.1.into_owned())
+    let url = read_url(text)?;
+    let mode = match (url.mode_by, env.given(DB_TLS, one_of(MODES))?) {
+        (Some(parameter), Some(_)) => return Err(twice(DB_TLS, parameter)),
+        (Some(_), None) => Some(url.options.get_ssl_mode()),
+        (None, mode) => mode,
     };
-    let in_url = parameter(&SSL_MODE).map(|_| options.get_ssl_mode());
-    let mode = match (in_url, env.given(DB_TLS, one_of(MODES))?) {
-        (Some(_), Some(_)) => return Err(twice(DB_TLS, "sslmode")),
-        (in_url, mode) => in_url.or(mode),
-    };
-    let ca = match (parameter(&SSL_ROOT_CERT), env.text(DB_CA)) {
+    let ca = match (url.root_cert, env.text(DB_CA)) {
         (Some(_), Some(_)) => return Err(twice(DB_CA, "sslrootcert")),
         (in_url, ca) => Ca::load(in_url.or(ca))?,
     };
-    Ok(Connector::new(
-        Login::Fixed(Box::new(options)),
-        Tls::new(mode, ca),
-    ))
+    if url.has_other_schema {
+        tracing::warn!(
+            "the URL's parameter schema sets neither the search_path nor the inbox's schema, which {SCHEMA} names"
+        );
+    }
+    let connector = Connector::new(Login::Fixed(Box::new(url.options)), Tls::new(mode, ca));
+    match url.is_pooled {
+        false => Ok(connector),
+        true if connector.has_options() => Err(DatabaseEnvError::PooledOptions),
+        true => Ok(connector.pooled()),
+    }
 }
 
 fn from_parts(env: &Variables) -> Result<Connector, DatabaseEnvError> {
@@ -189,21 +160,6 @@ fn iam(_: Place, _: Option<String>, _: Tls) -> Result<Connector, DatabaseEnvErro
         variable: DB_AUTH.name,
         feature: DB_AUTH.feature,
     })
-}
-
-/// Whether sqlx knows this parameter of a URL.
-fn is_parameter(name: &str) -> bool {
-    const OTHERS: &str = "sslcert ssl-cert sslkey ssl-key statement-cache-capacity host hostaddr port dbname user \
-                          password application_name";
-    let mut known = OTHERS.split(' ').chain(SSL_MODE).chain(SSL_ROOT_CERT);
-    let is_option = name == "options" || (name.starts_with("options[") && name.ends_with(']'));
-    is_option || known.any(|known| known == name)
-}
-
-/// The address in a host like `[::1]`. Only URLs write the brackets.
-fn in_brackets(host: &str) -> Option<String> {
-    let address = host.strip_prefix('[')?.strip_suffix(']')?;
-    Some(address.to_owned())
 }
 
 fn conflict(one: Setting, other: Setting) -> DatabaseEnvError {

@@ -1,4 +1,5 @@
 use super::*;
+use sqlx::postgres::PgConnectOptions;
 use std::collections::HashMap;
 use std::error::Error;
 
@@ -110,6 +111,20 @@ fn what_cannot_work_is_refused_with_the_fix_and_shows_no_password() {
             ],
             "ALTER ROLE",
         ),
+        (
+            &[(
+                DATABASE_URL,
+                "postgres://db/shop?pgbouncer=true&options=-c%20geqo%3Doff",
+            )],
+            "ALTER ROLE",
+        ),
+        (
+            &[
+                (DATABASE_URL, "postgres://db/shop?channel_binding=require"),
+                (DB_TLS, "disable"),
+            ],
+            "DATABASE_URL has channel_binding",
+        ),
     ];
     for (variables, text) in cases {
         let refusal = refusal(variables);
@@ -183,12 +198,6 @@ fn a_token_needs_host_user_database_region_and_encryption() {
 fn no_debug_output_has_the_password() {
     let source = settings(&[URL]).unwrap();
     assert!(!format!("{source:?}").contains("hunter2"));
-}
-
-#[test]
-fn the_url_may_name_an_ipv6_address() {
-    assert_eq!(in_brackets("[::1]").as_deref(), Some("::1"));
-    assert_eq!(in_brackets("db.example"), None);
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub enum NoConnection {
     /// The connection goes through a pooler.
     #[error(
         "the connection goes through a pooler, but migrations and the prune need the server itself: name the \
-         instance's or cluster's own endpoint, and leave {DB_POOLED} off"
+         instance's or cluster's own endpoint, without pgbouncer=true, and leave {DB_POOLED} off"
     )]
     Pooled,
     /// The server could not be reached, or did not let us in.

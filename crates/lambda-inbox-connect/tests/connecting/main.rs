@@ -5,6 +5,7 @@
 
 #[cfg(feature = "secrets-manager")]
 mod emulator;
+mod pasted;
 #[cfg(any(feature = "iam", feature = "secrets-manager"))]
 mod process;
 mod refusals;
