@@ -5,7 +5,6 @@
 const { loginOf } = require('../core/connection/secret');
 const { databaseSettings } = require('../core/connection/variables');
 const { openConnection } = require('../core/connection/open');
-const { isUnknownAuthority } = require('../core/ground/errors');
 const { Late, endsWithin, within } = require('../core/ground/deadline');
 
 /** @typedef {import('../core/connection/open.js').Connection['run']} Run */
@@ -31,7 +30,7 @@ function workUntil(context) {
  * @type {<T>(until: number, work: (run: Run) => Promise<T>) => Promise<T>}
  */
 async function connected(until, work) {
-  const opening = loginOf(databaseSettings()).then((login) => openConnection(login, whyNoConnection));
+  const opening = loginOf(databaseSettings()).then(openConnection);
   try {
     const { run } = await within(until - Date.now(), opening);
     return await within(until - Date.now(), work(run));
@@ -40,18 +39,6 @@ async function connected(until, work) {
   } finally {
     await endsWithin(CLOSE_MS, opening.then(({ close }) => close()).catch(() => {}));
   }
-}
-
-/** @type {(error: any) => string} */
-function whyNoConnection(error) {
-  const reason = error.message || error.code;
-  const text = `no connection to the database: ${reason}`;
-  if (isUnknownAuthority(error)) return `${text}; name a file with the server's authority in LAMBDA_INBOX_DB_CA`;
-  if (/\b(SSL|TLS)\b/.test(reason)) {
-    return `${text}; turn TLS on at the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, if the way to it can be trusted`;
-  }
-  if (error.severity) return text;
-  return `${text}; check the host's name and port, and that the function's subnets and security group reach the database`;
 }
 
 module.exports = { connected, workUntil };

@@ -5,6 +5,7 @@
 const { crypto } = require('../core/ground/builtin');
 const { migrate } = require('../migrate');
 const { withConnection } = require('../core/connection/open');
+const { unquoted } = require('../core/connection/url');
 const { schemaName } = require('../migrate/script');
 
 const PREFIX = 'lambda_inbox_test_';
@@ -16,7 +17,8 @@ const PREFIX = 'lambda_inbox_test_';
 async function createDatabase(server = process.env.DATABASE_URL) {
   if (!server) throw new Error('tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(npx lambda-inbox sandbox)`');
   const name = `${PREFIX}${crypto.randomBytes(8).toString('hex')}`;
-  const url = server.trim().replace(/^(\w+:\/\/[^/?]*)[^?]*/, `$1/${name}`);
+  // The scheme and the parameters stay, because the user's own client may read them.
+  const url = unquoted(server).replace(/^([\w+]+:\/\/[^/?]*)[^?]*/, `$1/${name}`);
   const outbox = `"${schemaName()}".outbox`;
   await withConnection(server, (run) => run(`CREATE DATABASE ${name}`));
   const restoreVariables = setVariables({ DATABASE_URL: url, LAMBDA_INBOX_SEND_OUTBOX: 'off' });

@@ -19,15 +19,20 @@ REMOTE = "127.1"
 SSL_REQUEST = struct.pack("!ii", 8, 80877103)
 ASK_FOR_PASSWORD = b"R" + struct.pack("!ii", 8, 3)
 REFUSAL = b"SFATAL\0C28000\0MPAM authentication failed\0\0"
+NEEDS_TLS = b"SFATAL\0C28000\0Mno pg_hba.conf entry for this host, no encryption\0\0"
 
 
 class TlsFront:
-    def __init__(self):
+    def __init__(self, as_citus=False):
         self.folder = tempfile.TemporaryDirectory()
         self.authority = str(Path(self.folder.name, "authority.pem"))
         self._issue("authority")
         names = f"subjectAltName=IP:127.0.0.1,DNS:{REMOTE}"
         self._issue("server", "-CA", "authority.pem", "-CAkey", "authority.key", "-addext", names, "-addext", "basicConstraints=CA:FALSE")
+        if as_citus:
+            # Citus signs its certificate itself, and makes it valid for no time at all.
+            self._openssl("req", "-new", "-key", "server.key", "-subj", "/CN=citus-auto-ssl", "-out", "server.csr")
+            self._openssl("x509", "-req", "-in", "server.csr", "-signkey", "server.key", "-days", "0", "-out", "server.pem")
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.context.load_cert_chain(Path(self.folder.name, "server.pem"), Path(self.folder.name, "server.key"))
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -39,8 +44,10 @@ class TlsFront:
     def _issue(self, name, *more):
         key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
         extension = [] if more else ["-addext", "keyUsage=keyCertSign"]
-        command = ["openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *extension, *more]
-        subprocess.run(command, cwd=self.folder.name, capture_output=True, check=True)
+        self._openssl("req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *extension, *more)
+
+    def _openssl(self, *arguments):
+        subprocess.run(["openssl", *arguments], cwd=self.folder.name, capture_output=True, check=True)
 
     def _accept(self):
         with suppress(OSError):
@@ -49,7 +56,8 @@ class TlsFront:
 
     def _serve(self, plain):
         with suppress(OSError), plain:
-            if plain.recv(8) != SSL_REQUEST:
+            if plain.recv(65536) != SSL_REQUEST:
+                plain.sendall(b"E" + struct.pack("!i", 4 + len(NEEDS_TLS)) + NEEDS_TLS)
                 return
             plain.sendall(b"S")
             with self.context.wrap_socket(plain, server_side=True) as client:

@@ -190,9 +190,9 @@ print(prune_handler(consumers=["payments"], retention="28d", source_retention="1
     def test_rds_is_verified_with_its_own_authorities_and_its_proxy_with_the_public_ones(self):
         # This only builds the URLs, and connects to nothing.
         program = """
-from lambda_inbox._core.connection.variables import _with_tls
+from lambda_inbox._core.connection.variables import with_tls
 for name in "shop.cluster-c0", "shop.proxy-c0":
-    print(_with_tls(f"postgres://app@{name}.eu-central-1.rds.amazonaws.com/shop").partition("?")[2])"""
+    print(with_tls(f"postgres://app@{name}.eu-central-1.rds.amazonaws.com/shop").partition("?")[2])"""
         of_rds, of_proxy = (Path(*parse_qs(line)["sslrootcert"]).read_bytes() for line in self.run_python(program).stdout.splitlines())
         original = (ROOT / "crates/lambda-inbox-connect/certs/rds-ca-bundle.pem").read_bytes()
         self.assertTrue(of_rds == original, "run `make generate`")

@@ -146,7 +146,7 @@ class Migrate(unittest.TestCase):
             self.says(migrate(way, database.url, LAMBDA_INBOX_SCHEMA='a"; --'), "is not usable", 3)
             for url in "", "secret", "postgres://me:a@secret@127.0.0.1/shop", "postgres://me:secret/a@127.0.0.1/shop":
                 ran = migrate(way, url)
-                self.says(ran, "set DATABASE_URL", 3)
+                self.says(ran, "like postgres://", 3)
                 self.assertNotIn("secret", ran.stderr)
         for way in "node", "python":
             self.says(migrate(way, database.url), "--print | psql", 3)

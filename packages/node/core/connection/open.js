@@ -2,9 +2,13 @@
 
 // Opens a connection of our own, with the driver that the user has.
 
-const { requireFromHere } = require('../ground/builtin');
+const { builtin, requireFromHere } = require('../ground/builtin');
+const { isUnknownAuthority } = require('../ground/errors');
+const { readUrl } = require('./url');
+const { fromUrl } = require('./variables');
 
 /** @import { Login } from './secret.js' */
+/** @import { Url } from './url.js' */
 
 /**
  * @typedef {object} Connection
@@ -56,33 +60,65 @@ async function withConnection(url, work) {
 
 /** @type {(given: string | undefined) => Promise<Connection>} */
 async function connect(given) {
-  const url = String(given ?? process.env.DATABASE_URL ?? '').trim();
-  // With a bare @, / or # in the password, drivers take a part of it for the host, and quote it in their errors.
-  if (!/^postgres(ql)?:\/\/([^@/?#]*@)?[^@]*$/.test(url)) {
-    throw new Error(
-      `${given === undefined ? 'set DATABASE_URL to' : 'pass'} a URL like postgres://owner:password@localhost/shop; ` +
-        'in a password, write %40 for @, %2F for /, %3F for ? and %23 for #',
-    );
-  }
-  return openConnection({ connectionString: url }, (error) => {
-    return `no connection to the database${given === undefined ? ' of DATABASE_URL' : ''}: ${error.message || error.code}`;
-  });
+  const text = String(given ?? process.env.DATABASE_URL ?? '');
+  if (given === undefined && !text.trim()) throw new Error('set DATABASE_URL to a URL like postgres://owner:password@localhost/shop');
+  const read = readUrl(text, given === undefined ? 'DATABASE_URL' : 'the URL');
+  // The driver's own reading of TLS comes first, because a URL that connects that way must keep its meaning.
+  return openConnection({ connectionString: read.url }, () => withOurTls(read));
 }
 
 /**
- * `explain` words the error if the driver cannot connect.
- * @type {(login: Login, explain: (error: any) => string) => Promise<Connection>}
+ * The login that `databaseConfig` makes of the URL, except that it never checks less than libpq would.
+ * @type {(read: Url) => Login | undefined}
  */
-async function openConnection(login, explain) {
+function withOurTls(read) {
+  const { parameters } = read;
+  // pg ignores both, so the certificate is the server's only proof.
+  if (parameters.get('channel_binding') === 'require' || parameters.get('sslaccept') === 'strict') parameters.set('sslmode', 'verify-full');
+  const { connectionString, host, tlsFor } = fromUrl(read);
+  const [mode, file] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
+  // Without a mode, PGSSLMODE or the parameter ssl may have asked for TLS, so we do not go on without it.
+  if (!file) return mode || tlsFor(host) ? { connectionString, ssl: tlsFor(host) } : undefined;
+  // Only the file's authorities count. Two modes check no name.
+  const anyName = (mode === 'require' || mode === 'verify-ca') && { checkServerIdentity() {} };
+  return { connectionString, ssl: { host, ca: builtin('node:fs').readFileSync(file), ...anyName } };
+}
+
+/**
+ * If `login` fails because of TLS, tries the login that `another` returns.
+ * @type {(login: Login, another?: () => Login | undefined) => Promise<Connection>}
+ */
+async function openConnection(login, another) {
   for (const [name, { load, open }] of Object.entries(DRIVERS)) {
     const driver = installedHere(name) ?? (await load());
     if (!driver) continue;
-    return open(driver.default ?? driver, login).catch((error) => Promise.reject(new Error(explain(error))));
+    // A driver's error may hold the URL, so it is not kept as the cause.
+    const refuse = (/** @type {unknown} */ error) => Promise.reject(new Error(whyNoConnection(error)));
+    return open(driver.default ?? driver, login).catch((error) => {
+      const next = /certificate|ssl|encryption/i.test(error.message) && another?.();
+      return next ? open(driver.default ?? driver, next).catch(refuse) : refuse(error);
+    });
   }
   throw new Error(
     'no driver was found: run `npm install pg`, or `npx lambda-inbox migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`; ' +
       'in a bundle in the ES format, keep pg external',
   );
+}
+
+/** @type {(error: any) => string} */
+function whyNoConnection(error) {
+  const reason = error.message || error.code;
+  const text = `no connection to the database: ${reason}`;
+  if (isUnknownAuthority(error)) return `${text}; name a file with the server's authority in LAMBDA_INBOX_DB_CA`;
+  if (error.code === 'CERT_HAS_EXPIRED') return `${text}; give the server a new one, or set sslmode to require, which accepts any`;
+  if (/unrecognized configuration parameter/.test(reason)) {
+    return `${text}; take it out of the URL (if it is channel_binding, write sslmode=verify-full instead)`;
+  }
+  if (/\b(SSL|TLS)\b/.test(reason)) {
+    return `${text}; turn TLS on at the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, if the way to it can be trusted`;
+  }
+  if (error.severity) return text;
+  return `${text}; check the host's name and port, and that the function's subnets and security group reach the database`;
 }
 
 /**

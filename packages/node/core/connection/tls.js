@@ -25,7 +25,9 @@ const contexts = new Map();
 function tlsOf(asked, caFile) {
   const mode = asked?.toLowerCase();
   if (mode && !MODES.includes(mode)) {
-    throw new Error(`LAMBDA_INBOX_DB_TLS (or sslmode) is ${JSON.stringify(asked)}, expected verify-full, verify-ca, require, prefer or disable`);
+    // After a wrong separator, the value includes the next parameter, which may be the password.
+    const shown = JSON.stringify(asked?.replace(/=.*/s, '=...'));
+    throw new Error(`LAMBDA_INBOX_DB_TLS (or sslmode) is ${shown}, expected verify-full, verify-ca, require, prefer or disable`);
   }
   const own = caFile && readAuthorities(caFile);
   let hasWarned = false;

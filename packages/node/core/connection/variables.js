@@ -4,8 +4,10 @@
 
 const { variable, whole } = require('../settings');
 const { tlsOf } = require('./tls');
+const { readUrl, without } = require('./url');
 
 /** @import { TlsFor } from './tls.js' */
+/** @import { Url } from './url.js' */
 
 /**
  * @typedef {object} DatabaseSettings
@@ -32,7 +34,7 @@ const TLS_OF_THE_DRIVER = ['ssl', 'sslcert', 'sslkey', 'uselibpqcompat'];
 function databaseSettings() {
   const [url, part] = [process.env.DATABASE_URL?.trim(), PARTS.find(variable)];
   if (url && part) throw new Error(`DATABASE_URL and LAMBDA_INBOX_${part} are both set; unset one of them`);
-  if (url) return fromUrl(url);
+  if (url) return fromUrl(readUrl(url));
   if (part) return fromParts();
   throw new Error(
     'DATABASE_URL is not set; it looks like postgres://user:password@host:5432/database; instead LAMBDA_INBOX_DB_HOST and ' +
@@ -40,16 +42,8 @@ function databaseSettings() {
   );
 }
 
-/** @type {(text: string) => DatabaseSettings} */
-function fromUrl(text) {
-  // With a bare @, / or # in the password, drivers take a part of it for the host, and quote it in their errors.
-  const [, start, host, query] = /^(postgres(?:ql)?:\/\/(?:[^@/?#]*@)?(\[[^\]@]*\]|[^@/?#:]*)(?::\d+)?(?:\/[^@?#]*)?)(\?[^@#]*)?$/.exec(text) ?? [];
-  if (!start) {
-    throw new Error(
-      'DATABASE_URL is not a URL like postgres://user:password@host:5432/database; write # / ? @ and % of the password as %23 %2F %3F %40 and %25',
-    );
-  }
-  const parameters = new URLSearchParams(query);
+/** @type {(read: Url) => DatabaseSettings} */
+function fromUrl({ url, host, parameters }) {
   const ofTheDriver = TLS_OF_THE_DRIVER.find((name) => parameters.has(name));
   const [mode, ca] = [['sslmode', 'DB_TLS'], ['sslrootcert', 'DB_CA']].map(([parameter, name]) => {
     const inUrl = parameters.get(parameter);
@@ -57,11 +51,11 @@ function fromUrl(text) {
     if (rival && variable(name)) throw new Error(`LAMBDA_INBOX_${name} is set, and DATABASE_URL has ${rival}; unset one of them`);
     return inUrl || variable(name);
   });
-  const kept = (query ?? '').slice(1).split('&').filter((pair) => pair && (ofTheDriver || !/^(sslmode|sslrootcert)=/.test(pair)));
   return {
-    connectionString: kept.length ? `${start}?${kept.join('&')}` : start,
-    host: parameters.get('host') || host.replace(/^\[|\]$/g, '').replace(/%2F/gi, '/') || process.env.PGHOST,
-    tlsFor: tlsOf(mode, ca),
+    connectionString: ofTheDriver ? url : without(url, ['sslmode', 'sslrootcert']),
+    host: parameters.get('host') || host || process.env.PGHOST,
+    // no-verify is pg's word for require.
+    tlsFor: tlsOf(parameters.get('sslmode') === 'no-verify' ? 'require' : mode, ca),
   };
 }
 
@@ -93,4 +87,4 @@ function regionOfSecret(arn) {
   return region;
 }
 
-module.exports = { VARIABLES, databaseSettings };
+module.exports = { VARIABLES, databaseSettings, fromUrl };

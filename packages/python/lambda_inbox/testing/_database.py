@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._core.connection.open import connect
+from .._core.connection.url import unquoted
 from .._core.ground.migration_script import schema_name
 from ..migrate import migrate
 
@@ -31,7 +32,8 @@ def create_database(server: str | None = None) -> Iterator[Database]:
     if not server:
         raise RuntimeError("tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(python -m lambda_inbox sandbox)`")
     name = f"{PREFIX}{secrets.token_hex(8)}"
-    url = re.sub(r"^([\w+]+://[^/?]*)[^?]*", rf"\1/{name}", server.strip())
+    # The scheme and the parameters stay, because the user's own client may read them.
+    url = re.sub(r"^([\w+]+://[^/?]*)[^?]*", rf"\1/{name}", unquoted(server))
     with connect(server) as run:
         run(f"CREATE DATABASE {name}")
     try:

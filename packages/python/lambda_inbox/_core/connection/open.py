@@ -12,7 +12,8 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from .variables import CONNECT_SECONDS, plain_url
+from .url import read_url, without
+from .variables import CONNECT_SECONDS, why_not_connected, with_tls
 
 # Runs SQL. If it is one statement that begins with SELECT, WITH, TABLE or VALUES, returns the rows.
 Run = Callable[[str], list[dict[str, Any]]]
@@ -23,13 +24,19 @@ def connect(given: str | None) -> Iterator[Run]:
     """Without a URL it takes DATABASE_URL."""
     url = _checked(given)
     with ExitStack() as cleanups:
-        open_url = opener(cleanups)
-        try:
-            run = open_url(url)
-        except Exception as error:  # noqa: BLE001 - each driver has its own errors
-            reason = first_line(error).replace(url, "...")
-            raise RuntimeError(f"no connection to the database{' of DATABASE_URL' if given is None else ''}: {reason}") from None
-        yield run
+        yield _open(opener(cleanups), url)
+
+
+def _open(open_url: Callable[[str], Run], url: str, is_first: bool = True) -> Run:
+    """The driver's own reading of TLS comes first, because a URL that connects that way must keep its meaning."""
+    try:
+        return open_url(url)
+    except Exception as error:  # noqa: BLE001 - each driver has its own errors
+        reason = why_not_connected(error, url)
+    # If the driver has no authorities, it gets those that a function has. If it has some and refuses the server, that stands.
+    if is_first and ("root certificate file" in reason or "sslrootcert=system" in url):
+        return _open(open_url, with_tls(url), is_first=False)
+    raise RuntimeError(reason)
 
 
 def opener(cleanups: ExitStack) -> Callable[[str], Run]:
@@ -48,12 +55,11 @@ def first_line(error: Exception) -> str:
 
 
 def _checked(given: str | None) -> str:
-    if not (url := plain_url(os.environ.get("DATABASE_URL") if given is None else given)):
-        raise RuntimeError(
-            f"{'set DATABASE_URL to' if given is None else 'pass a text with'} a URL like postgres://owner:password@localhost/shop; "
-            "in a password, write %40 for @, %2F for /, %3F for ?, %23 for # and %25 for %"
-        )
-    return url
+    if given is not None:
+        return read_url(given if isinstance(given, str) else "", "the URL")
+    if not os.environ.get("DATABASE_URL", "").strip():
+        raise RuntimeError("set DATABASE_URL to a URL like postgres://owner:password@localhost/shop")
+    return read_url(os.environ["DATABASE_URL"])
 
 
 def _is_question(sql: str) -> bool:
@@ -87,6 +93,8 @@ def _with_loop(driver: Any, url: str, cleanups: ExitStack) -> Run:
     def wait(steps: Any) -> Any:
         return asyncio.run_coroutine_threadsafe(steps, loop).result()
 
+    # asyncpg would send libpq's parameter to the server, which refuses it.
+    url = without(url, ["connect_timeout"])
     # Behind a pooler, a prepared statement would stay in somebody else's session.
     connection = wait(driver.connect(url, timeout=CONNECT_SECONDS, statement_cache_size=0))
     cleanups.callback(lambda: wait(connection.close(timeout=CONNECT_SECONDS)))

@@ -12,6 +12,7 @@ from ..ground.aws import client_of, text_of
 from ..settings import _variable, _whole
 from .secret import read_secret
 from .tls import tls_parameters
+from .url import read_url
 
 T = TypeVar("T")
 
@@ -23,7 +24,10 @@ VARIABLES = (*PARTS, "DB_TLS", "DB_CA", "DB_POOLED")
 
 # libpq gives no SQLSTATE for a connection that failed, so only its text tells the fix. The first match counts.
 FIXES = {
-    "certificate verify failed|root certificate file": "name a file with the server's authority in LAMBDA_INBOX_DB_CA",
+    "certificate verify failed|root certificate file": "name a file with the server's authority in LAMBDA_INBOX_DB_CA; if the "
+    "certificate has expired, as Citus's own has, give the server a new one, or set sslmode to require, which accepts any",
+    "invalid URI query parameter|unrecognized configuration parameter": "take it out of the URL (if it is channel_binding, write "
+    "sslmode=verify-full instead)",
     "does not match host name": "connect by the name that is in the server's certificate, not by an alias or an address",
     "does not support SSL|rejected SSL upgrade": "turn TLS on at the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, "
     "if the way to it can be trusted",
@@ -49,26 +53,13 @@ def why_not_connected(error: Exception, url: str) -> str:
     return f"no connection to the database: {reason}{fix}"
 
 
-def plain_url(text: object) -> str | None:
-    """The URL as drivers take it, or None if they cannot read it. They would quote it in their errors, with a part of the password."""
-    # SQLAlchemy's URLs name a driver.
-    url = re.sub(r"^postgresql\+\w+:", "postgresql:", text.strip()) if isinstance(text, str) else ""
-    is_readable = re.fullmatch(r"postgres(ql)?://([^@/?#\s]*@)?[^@]*", url) and not re.search(r"%(?![0-9a-fA-F]{2})", url)
-    return url if is_readable else None
-
-
 def database_url() -> str:
     """It blocks while it reads a secret."""
     part = next(filter(_variable, PARTS), None)
     if os.environ.get("DATABASE_URL", "").strip():
         if part:
             raise RuntimeError(f"DATABASE_URL and LAMBDA_INBOX_{part} are both set; unset one of them")
-        if url := plain_url(os.environ["DATABASE_URL"]):
-            return _with_tls(url)
-        raise RuntimeError(
-            "DATABASE_URL is not a URL like postgres://user:password@host:5432/database; write # / ? @ and % of the password as %23 %2F "
-            "%3F %40 and %25"
-        )
+        return with_tls(read_url(os.environ["DATABASE_URL"]))
     if not part:
         raise RuntimeError(
             "DATABASE_URL is not set; it looks like postgres://user:password@host:5432/database; instead LAMBDA_INBOX_DB_HOST and "
@@ -100,7 +91,7 @@ def _url_by_secret(arn: str) -> str:
             f'LAMBDA_INBOX_DB_USER is "{user}", but the secret {arn} is for "{secret["username"]}"; unset the variable, or name the '
             "other secret"
         )
-    return _with_tls(_joined(user, secret.get("password", ""), host, _port(secret.get("port")), name))
+    return with_tls(_joined(user, secret.get("password", ""), host, _port(secret.get("port")), name))
 
 
 def _url_by_token() -> str:
@@ -118,7 +109,7 @@ def _url_by_token() -> str:
         token = client.generate_db_auth_token(DBHostname=host, Port=port, DBUsername=user)
     except Exception as error:  # noqa: BLE001 - botocore has many errors
         raise RuntimeError(f"the IAM token could not be signed; check the function's role: {text_of(error)}") from None
-    return _with_tls(_joined(user, token, host, port, name), has_token=True)
+    return with_tls(_joined(user, token, host, port, name), has_token=True)
 
 
 def _port(of_secret: str | None) -> int:
@@ -130,7 +121,7 @@ def _joined(user: str, password: str, host: str, port: int, name: str) -> str:
     return f"postgresql://{quote(user, '')}:{quote(password, '')}@{host}:{port}/{quote(name, '')}"
 
 
-def _with_tls(url: str, has_token: bool = False) -> str:
+def with_tls(url: str, has_token: bool = False) -> str:
     address, _, query = url.partition("?")
     parameters = {unquote(name): unquote(value) for name, _, value in (pair.partition("=") for pair in query.split("&") if pair)}
     # A URL may have several hosts. Its parameters win over them, and libpq's variables are the default.
