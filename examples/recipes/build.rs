@@ -7,7 +7,7 @@ use std::{env, fs};
 /// The file to write, the source file, and words that only this block of it has.
 #[rustfmt::skip]
 const SNIPPETS: [(&str, &str, &str); 4] = [
-    ("first.rs", "crates/lambda-inbox/src/lib.rs", "fn charge("),
+    ("first.rs", "crates/lambda-inbox/src/lib.md", "fn charge("),
     ("outbox.rs", "crates/lambda-inbox/src/outbox/mod.rs", "UPDATE orders"),
     ("bulk.rs", "crates/lambda-inbox/src/handler/bulk.rs", "UPDATE stock"),
     ("statement.rs", "crates/lambda-inbox/src/inbox/mod.rs", "FROM fresh"),

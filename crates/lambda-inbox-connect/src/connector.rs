@@ -3,12 +3,14 @@
 use crate::error::{ConnectError, sqlstate};
 use crate::login::Login;
 use crate::place::Attempt;
+use crate::table::SCHEMA;
 use crate::tls::Tls;
 use rustls::CertificateError;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use sqlx::{ConnectOptions, Connection as _, PgConnection};
 use std::fmt;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -38,6 +40,8 @@ pub struct Connector {
     tls: Tls,
     pooler: Pooler,
     read_only: bool,
+    /// We warn at the first connection, because logging may not be set up yet while the settings are read.
+    pub(crate) must_warn_of_schema: AtomicBool,
 }
 
 impl Connector {
@@ -47,6 +51,7 @@ impl Connector {
             tls,
             pooler: Pooler::None,
             read_only: false,
+            must_warn_of_schema: AtomicBool::new(false),
         }
     }
 
@@ -145,6 +150,11 @@ impl Connector {
         pooler: Pooler,
         until: Instant,
     ) -> Result<PgConnection, ConnectError> {
+        if self.must_warn_of_schema.swap(false, Ordering::Relaxed) {
+            tracing::warn!(
+                "the URL's parameter schema sets neither the search_path nor the inbox's schema, which {SCHEMA} names"
+            );
+        }
         let until = until.min(Instant::now() + CONNECT_MAX);
         let mut attempt = self.login.attempt(until).await?;
         let mut is_first = true;

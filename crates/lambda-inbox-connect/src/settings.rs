@@ -86,12 +86,8 @@ fn from_url(text: &str, env: &Variables) -> Result<Connector, DatabaseEnvError> 
         (Some(_), Some(_)) => return Err(twice(DB_CA, "sslrootcert")),
         (in_url, ca) => Ca::load(in_url.or(ca))?,
     };
-    if url.has_other_schema {
-        tracing::warn!(
-            "the URL's parameter schema sets neither the search_path nor the inbox's schema, which {SCHEMA} names"
-        );
-    }
-    let connector = Connector::new(Login::Fixed(Box::new(url.options)), Tls::new(mode, ca));
+    let mut connector = Connector::new(Login::Fixed(Box::new(url.options)), Tls::new(mode, ca));
+    connector.must_warn_of_schema = url.has_other_schema.into();
     match url.is_pooled {
         false => Ok(connector),
         true if connector.has_options() => Err(DatabaseEnvError::PooledOptions),

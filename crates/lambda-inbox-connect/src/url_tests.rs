@@ -4,7 +4,7 @@ use super::*;
 use crate::Connector;
 use serde_json::{Map, Value, json};
 use sqlx_core::percent_encoding::percent_decode_str;
-use std::io::{Read, Seek};
+use std::sync::atomic::Ordering;
 
 #[test]
 fn a_url_is_read_as_in_the_other_languages() {
@@ -37,14 +37,8 @@ fn a_url_is_read_as_in_the_other_languages() {
 }
 
 fn found_in(text: &str) -> Result<Value, DatabaseEnvError> {
-    let mut file = tempfile::tempfile().unwrap();
-    let subscriber = tracing_subscriber::fmt().with_writer(file.try_clone().unwrap());
-    let connector = tracing::subscriber::with_default(subscriber.finish(), || {
-        Connector::from_variables(|name| (name == "DATABASE_URL").then(|| text.to_owned()))
-    })?;
-    let mut log = String::new();
-    file.rewind().unwrap();
-    file.read_to_string(&mut log).unwrap();
+    let connector =
+        Connector::from_variables(|name| (name == "DATABASE_URL").then(|| text.to_owned()))?;
     let options = read_url(text)?.options;
     // sqlx shows the password only in a URL, and cannot write one with an IPv6 address.
     let url = options.clone().host("db").to_url_lossy();
@@ -56,7 +50,7 @@ fn found_in(text: &str) -> Result<Value, DatabaseEnvError> {
         "database": options.get_database(),
         "sslmode": connector.weak_tls().unwrap_or("verify-full"),
         "application_name": options.get_application_name(),
-        "warns": log.contains("LAMBDA_INBOX_SCHEMA"),
+        "warns": connector.must_warn_of_schema.load(Ordering::Relaxed),
         "pooled": connector.is_pooled(),
     }))
 }

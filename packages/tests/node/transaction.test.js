@@ -8,7 +8,7 @@ const { EventEmitter, once } = require('node:events');
 const { connect, createServer } = require('node:net');
 const { test } = require('node:test');
 const { createInbox, exactlyOnce } = require('lambda-inbox');
-const { deliver, lambdaContext } = require('lambda-inbox/testing');
+const { deliver, lambdaContext, sqsEvent } = require('lambda-inbox/testing');
 const { Client, Pool } = require('pg');
 const { book, outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders } = require('./opened');
@@ -311,4 +311,13 @@ test('a connection that goes silent in a query of ours is replaced', async (t) =
   t.after(() => Promise.all([pool.end(), relay.close()]));
   const handler = inboxOn(pool).handler(({ body }, tx) => book(body, tx));
   assert.deepEqual(await handler(orders('a'), lambdaContext({ timeoutMs: 4000 })), { batchItemFailures: [] });
+});
+
+test('a published message has the trace of its own invocation, if these run at once', async () => {
+  const inbox = createInbox('traced', shop.pool);
+  const queue = 'arn:aws:sqs:eu-central-1:111122223333:traced';
+  const handler = inbox.handler(async ({ body }, tx) => void (await inbox.publish(tx, queue, body.id)));
+  await Promise.all(['a', 'b'].map((id) => handler(sqsEvent({ id }), { xRayTraceId: `Root=${id}` })));
+  const rows = await shop.database.query(`DELETE FROM lambda_inbox.outbox WHERE destination = '${queue}' RETURNING body, trace`);
+  assert.deepEqual(rows.map(({ body, trace }) => `${body} ${trace}`).sort(), ['a Root=a', 'b Root=b']);
 });

@@ -79,3 +79,26 @@ async fn a_certificate_of_version_1_is_refused_with_two_fixes_that_work() {
 async fn show(connection: &mut PgConnection, sql: &'static str) -> String {
     sqlx::query_scalar(sql).fetch_one(connection).await.unwrap()
 }
+
+/// A function sets its log up after it has read its settings.
+#[tokio::test]
+async fn another_schema_is_named_once_in_a_log_that_begins_later() {
+    let database = lambda_inbox_testkit::postgres::TestDatabase::create()
+        .await
+        .unwrap();
+    let pasted = format!(
+        "{}?schema=tenant",
+        database.url().split('?').next().unwrap()
+    );
+    let read = |name| (name == URL).then(|| pasted.clone());
+    let connector = lambda_inbox_connect::Connector::from_variables(read).unwrap();
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
+    let _here = tracing::subscriber::set_default(subscriber.finish());
+    for _ in 0..2 {
+        let until = tokio::time::Instant::now() + std::time::Duration::from_secs(5);
+        connector.connect(until).await.unwrap();
+    }
+    let log = std::fs::read_to_string(log.path()).unwrap();
+    assert_eq!(log.matches("LAMBDA_INBOX_SCHEMA").count(), 1, "{log}");
+}

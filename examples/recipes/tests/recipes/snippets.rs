@@ -23,7 +23,7 @@ macro_rules! snippet {
     };
 }
 
-snippet!(env!("OUT_DIR"), first, |inbox| inbox.handler(charge));
+snippet!(env!("OUT_DIR"), first, |inbox| inbox.handler(charge(0)));
 snippet!(env!("OUT_DIR"), outbox, |inbox| inbox.handler(ship));
 snippet!("../../snippets", ship, |inbox| inbox.handler(ship));
 snippet!("../../snippets", card, |inbox, notes: PgPool| {
