@@ -55,6 +55,7 @@ mod tests {
             messages: 100_000,
             faults,
             plant: None,
+            pooler: None,
             sources: Vec::new(),
         };
         let needed = [Fault::Freeze, Fault::Prune];
