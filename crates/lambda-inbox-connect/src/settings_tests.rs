@@ -80,7 +80,7 @@ fn what_cannot_work_is_refused_with_the_fix_and_shows_no_password() {
             "\"/no/such/file\" (LAMBDA_INBOX_DB_CA or sslrootcert)",
         ),
         (&[URL, (DB_CA, "/dev/null")], "there is no certificate"),
-        (&[URL, (DB_POOLED, "yes")], "on or off"),
+        (&[URL, (DB_POOLED, "yes")], "on, off or tracking"),
         (
             &[
                 (

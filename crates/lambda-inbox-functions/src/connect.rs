@@ -17,7 +17,11 @@ pub(crate) async fn connect(until: Instant) -> Result<PgConnection, NoConnection
     if connector.is_pooled() {
         return Err(NoConnection::Pooled);
     }
-    let mut connection = connector.connect(until).await?;
+    let mut connection = match connector.connect(until).await {
+        // Its own text is for consumers, and asks for the setting that we refuse.
+        Err(ConnectError::StartUpRefused { .. }) => return Err(NoConnection::Pooled),
+        connection => connection?,
+    };
     let is_pooled = timeout_at(until, is_behind_pooler(&mut connection))
         .await
         .map_err(|late| ConnectError::Driver(sqlx::Error::Io(late.into())))?
@@ -48,7 +52,7 @@ pub enum NoConnection {
     Settings(#[from] DatabaseEnvError),
     /// The connection goes through a pooler.
     #[error(
-        "the connection goes through a pooler, but migrations and the prune need the server itself: name the \
+        "the connection goes through a pooler, or a setting says so, but this command needs the server itself: name the \
          instance's or cluster's own endpoint, without pgbouncer=true, and leave {DB_POOLED} off"
     )]
     Pooled,

@@ -103,6 +103,12 @@ impl StoreError {
         Self::of(stage, ErrorKind::Setup, sqlx::Error::Protocol(text))
     }
 
+    pub(crate) fn dropped_options() -> Self {
+        let text = "a pooler in front of the server drops the options in DATABASE_URL or PGOPTIONS; set them with ALTER ROLE .. \
+                    SET instead, and set LAMBDA_INBOX_DB_POOLED=on";
+        Self::of(Stage::Connect, ErrorKind::Setup, io::Error::other(text))
+    }
+
     pub(crate) fn citus_table(name: String) -> Self {
         Self::of(Stage::Begin, ErrorKind::Setup, CitusTable(name))
     }

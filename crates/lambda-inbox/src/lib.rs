@@ -41,6 +41,7 @@ pub use error::{BoxError, EventError, InboxError, Outage};
 #[cfg(feature = "sqs")]
 pub use handler::RetryAfter;
 pub use handler::message::Message;
+pub use handler::nested::nested;
 pub use handler::{BulkError, BulkHandler, Handler, HandlerError, HandlerFn, Permanent};
 pub use handler::{bulk_handler_fn, handler_fn};
 pub use host::run;
@@ -48,7 +49,7 @@ pub use host::run;
 pub use inbox::reading::Reading;
 pub use inbox::{BuildError, EnvError, Inbox, InboxBuilder};
 pub use lambda_inbox_connect::Connector;
-pub use lambda_inbox_store::{Consumer, StatementError, nested};
+pub use lambda_inbox_store::{Consumer, StatementError};
 pub use outcome::{Outcome, Report};
 pub use process::log::install_log;
 pub use service::InboxService;

@@ -22,9 +22,9 @@ pub async fn book(sale: &Message<Sale>, tx: &mut PgConnection) -> Result<(), sql
         .execute(&mut *tx)
         .await?;
     let insert = sqlx::query("INSERT INTO point (customer) VALUES ($1)").bind(customer);
-    let points = nested(tx, async |tx| insert.execute(tx).await).await;
-    if points.is_err() {
-        println!("the sale is booked without points");
+    match nested(tx, async |tx| insert.execute(tx).await).await {
+        // The sale is booked without points.
+        Err(sqlx::Error::Database(error)) if error.is_check_violation() => Ok(()),
+        other => other.map(drop),
     }
-    Ok(())
 }

@@ -123,6 +123,7 @@ class Programs(unittest.TestCase):
             self.fails(command("pg", "migrate", DATABASE_URL=text), "LAMBDA_INBOX_DB_CA")
             self.succeeds(command("pg", "migrate", DATABASE_URL=text, LAMBDA_INBOX_DB_CA=authority))
         self.fails(command("pg", "migrate", DATABASE_URL=self.database.url, PGSSLMODE="verify-full"), "no connection")
+        self.fails(command("pg", "migrate", DATABASE_URL=f"{self.database.url}?sslmode=prefer"), "no connection")
 
     def test_the_certificate_of_citus_is_refused_with_a_fix_that_works(self):
         url, _ = self.behind(as_citus=True)

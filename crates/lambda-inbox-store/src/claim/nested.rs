@@ -13,27 +13,10 @@ use sqlx_core::transaction::{TransactionManager, begin_ansi_transaction_sql};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::task::unconstrained;
 
-/// Runs `work` in a nested transaction. If it returns `Err`, its writes are undone, and the handler can go on.
-///
-/// ```
-/// # use lambda_inbox_store::nested;
-/// # use sqlx::PgConnection;
-/// async fn add_points(tx: &mut PgConnection, customer: i64) {
-///     let insert = sqlx::query("INSERT INTO point VALUES ($1)").bind(customer);
-///     if nested(tx, async |tx| insert.execute(tx).await).await.is_err() {
-///         println!("the sale is processed without points");
-///     }
-/// }
-/// ```
-///
-/// `connection` must be in a transaction, as a handler's is. This takes four round trips besides those of `work`.
+/// Runs `work` in a nested transaction, which is undone if that returns `Err` or is cancelled. Four round trips.
 ///
 /// # Errors
-/// The error of `work`, or that of the database. If `work` ignores an SQL error and returns `Ok`, that is an error too.
-///
-/// # Cancellation
-/// If a `timeout` or `select!` drops the future, the writes of `work` are undone, or all kept if `work` had already returned `Ok`.
-/// No other write is affected. A statement that is running is not stopped: the next one waits for it, and gets its error if it fails.
+/// The error of `work`, or that of the database.
 pub async fn nested<T, E>(
     connection: &mut PgConnection,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, E>,
@@ -43,7 +26,14 @@ where
 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let name = format!("lambda_inbox_nested_{}", NEXT.fetch_add(1, Relaxed));
-    let spare = begin_ansi_transaction_sql(PgTransactionManager::get_transaction_depth(connection));
+    let depth = PgTransactionManager::get_transaction_depth(connection);
+    if depth == 0 {
+        // sqlx would send BEGIN and COMMIT.
+        let text = "nested needs a handler's connection, or a transaction of sqlx's begin()";
+        return Err(sqlx::Error::InvalidArgument(text.into()).into());
+    }
+    let spare = begin_ansi_transaction_sql(depth);
+    skip_old_answers(connection).await;
     execute(connection, &format!("SAVEPOINT {name}; {}", spare.as_str())).await?;
     let mut open = Open {
         connection,
@@ -57,10 +47,14 @@ where
         Err(error) => Err(error),
     };
     drop(open);
-    // The errors of statements that `work` did not wait for are undone with them.
-    while let Err(sqlx::Error::Database(_)) = connection.flush().await {}
+    skip_old_answers(connection).await;
     let released = execute(connection, &format!("RELEASE {name}")).await;
     result.and_then(|value| Ok(released.map(|()| value)?))
+}
+
+/// Waits for statements that were cancelled. Their errors are not ours. If one has aborted the transaction, our next statement fails.
+async fn skip_old_answers(connection: &mut PgConnection) {
+    while let Err(sqlx::Error::Database(_)) = connection.flush().await {}
 }
 
 /// Rolls back if it is dropped between its begin and the end of its commit.

@@ -66,14 +66,8 @@ impl Route {
         let connect = |pooler| self.connector.connect_through(pooler, until);
         let mut pg = match connect(pooler).await {
             // PgBouncer gives the same SQLSTATE for a wrong password. Only the second attempt shows the cause.
-            Err(refusal @ ConnectError::StartUpRefused { .. }) => {
-                let pg = connect(Pooler::Plain).await.map_err(|error| {
-                    let is_again = error.sqlstate() == refusal.sqlstate();
-                    match is_again && self.connector.has_options() {
-                        true => refusal,
-                        false => error,
-                    }
-                })?;
+            Err(ConnectError::StartUpRefused { .. }) if self.may_use_a_pooler() => {
+                let pg = connect(Pooler::Plain).await?;
                 self.found_plain("it refuses options at start-up");
                 return Ok((pg, Pooler::Plain));
             }
@@ -87,12 +81,17 @@ impl Route {
         Ok((pg, pooler))
     }
 
+    /// A pooler may drop the user's own options. Without their `search_path`, handlers would write to other tables.
+    fn may_use_a_pooler(&self) -> bool {
+        !self.connector.has_options()
+    }
+
     fn found_plain(&self, sign: &str) {
         if !self.has_found_plain.swap(true, Relaxed) {
             tracing::warn!(
-                sign,
-                "there is a pooler in front of the database, so the inbox acts as with {DB_POOLED}=on; set that, or use \
-                 Connector::pooled()"
+                "there is a pooler in front of the database, and {sign}; the inbox acts as with {DB_POOLED}=on, so set that, or \
+                 use Connector::pooled(); a handler now waits for a lock only as long as the role's lock_timeout or 250 ms, and \
+                 its SET reaches other messages: see Connecting in the guide"
             );
         }
     }
@@ -121,6 +120,9 @@ impl Connection {
     pub(crate) fn not_begun(&self, error: sqlx::Error) -> StoreError {
         let route = &self.shared.route;
         match sqlstate(&error).as_deref() {
+            Some(POOLER_FOUND) if !route.may_use_a_pooler() => {
+                return StoreError::dropped_options();
+            }
             Some(POOLER_FOUND) => route.found_plain("it drops options at start-up"),
             Some(STATEMENT_EXISTS) if self.session.handlers == 0 => {
                 route.found_plain("a new connection has got another client's session");

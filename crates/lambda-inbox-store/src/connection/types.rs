@@ -8,14 +8,18 @@ use sqlx::postgres::types::Oid;
 use sqlx::postgres::{PgRow, PgTypeInfo};
 use sqlx::{Executor, PgConnection, Row, SqlSafeStr};
 
-/// Each type that sqlx can read, with its array type. Queries seldom return a table's whole row, so those types come last.
+/// The types that sqlx can read, with their array types.
 ///
-/// The limit keeps connecting fast. It also keeps sqlx's own query below 16 KB, above which RDS Proxy pins the session.
+/// sqlx remembers each type's name, so we take only those that have the same name for every handler: they are in the search
+/// path, and no other schema has that name. Tables' row types would take long, and few queries return them.
+///
+/// The limit keeps sqlx's own query below 16 KB, above which RDS Proxy pins the session.
 const TYPES: &str = "SELECT unnest(ARRAY[oid, typarray]) FROM (\
     SELECT t.oid, t.typarray FROM pg_catalog.pg_type AS t LEFT JOIN pg_catalog.pg_class AS c ON c.oid = t.typrelid \
     WHERE t.typarray <> 0 AND t.typtype <> 'm' AND strpos('ABCDEGINRSTUV', t.typcategory::text) > 0 \
-      AND (c.oid IS NULL OR c.oid >= 16384 AND NOT c.relispartition) \
-    ORDER BY coalesce(c.relkind, 'c') <> 'c', t.typtype <> 'e', t.oid LIMIT 400) AS chosen";
+      AND CASE WHEN coalesce(c.relkind, 'c') = 'c' THEN pg_type_is_visible(t.oid) \
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_type AS o WHERE o.typname = t.typname AND o.oid <> t.oid) END \
+    ORDER BY t.typtype <> 'e', t.oid LIMIT 400) AS chosen";
 
 /// Three round trips, or four if a type is made of one that is not listed.
 pub(super) async fn learn_types(pg: &mut PgConnection) -> sqlx::Result<()> {

@@ -38,11 +38,12 @@ type Writes = Result<Vec<TransactWriteItem>, HandlerError>;
 impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
     for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a Client), Writes>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a Client), Writes, T>,
 {
     type Error = HandlerError;
 
     async fn handle(&self, message: &Message<T>, reads: &Client) -> Writes {
-        self.start((message, reads)).await
+        HandlerFn::<_, _>::start(self, (message, reads)).await
     }
 }
 

@@ -80,6 +80,7 @@ pub trait BulkHandler<T>: Send + Sync + 'static {
 impl<T: Sync, F: Send + Sync + 'static> BulkHandler<T> for F
 where
     for<'a> &'a F: HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>>,
+    for<'a> &'a F: HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>, T>,
 {
     type Error = BulkError;
 
@@ -88,7 +89,7 @@ where
         messages: &[Message<T>],
         connection: &mut PgConnection,
     ) -> Result<(), BulkError> {
-        self.start((messages, connection)).await
+        HandlerFn::<_, _>::start(self, (messages, connection)).await
     }
 }
 

@@ -7,7 +7,10 @@ use futures_util::future::ErrInto;
 ///
 /// Every such function implements it, so you never do. It exists because a handler's future borrows the arguments, and a bound
 /// on `Fn` cannot say that.
-pub trait HandlerFn<Arguments, Output> {
+///
+/// `Body` has no effect on the call. The handlers' traits ask for this trait with and without it. With it, the compiler lets you
+/// implement them for `Arc<YourType>`. Without it, it lets you implement them for a wrapper that takes any body.
+pub trait HandlerFn<Arguments, Output, Body = ()> {
     /// What the call returns.
     type Future: Future<Output = Output> + Send;
 
@@ -15,7 +18,7 @@ pub trait HandlerFn<Arguments, Output> {
     fn start(self, arguments: Arguments) -> Self::Future;
 }
 
-impl<F, A, R, Done, Own, Error> HandlerFn<(A,), Result<Done, Error>> for F
+impl<F, A, R, Done, Own, Error, Body> HandlerFn<(A,), Result<Done, Error>, Body> for F
 where
     F: FnOnce(A) -> R,
     R: Future<Output = Result<Done, Own>> + Send,
@@ -28,7 +31,7 @@ where
     }
 }
 
-impl<F, A, B, R, Done, Own, Error> HandlerFn<(A, B), Result<Done, Error>> for F
+impl<F, A, B, R, Done, Own, Error, Body> HandlerFn<(A, B), Result<Done, Error>, Body> for F
 where
     F: FnOnce(A, B) -> R,
     R: Future<Output = Result<Done, Own>> + Send,
@@ -45,7 +48,7 @@ where
 /// require the future of an `AsyncFn` to be `Send`. But it is an `FnOnce`, whose future we can name.
 pub(crate) struct Cloned<F>(pub(crate) F);
 
-impl<F, Arguments, Output> HandlerFn<Arguments, Output> for &Cloned<F>
+impl<F, Arguments, Output, Body> HandlerFn<Arguments, Output, Body> for &Cloned<F>
 where
     F: HandlerFn<Arguments, Output> + Clone,
 {

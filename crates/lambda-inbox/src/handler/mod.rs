@@ -5,6 +5,7 @@ mod bulk;
 mod error;
 mod function;
 pub(crate) mod message;
+pub(crate) mod nested;
 
 pub use bulk::{BulkError, BulkHandler, bulk_handler_fn};
 #[cfg(feature = "sqs")]
@@ -100,6 +101,7 @@ pub trait Handler<T>: Send + Sync + 'static {
 impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
     for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>, T>,
 {
     type Error = HandlerError;
 
@@ -108,7 +110,7 @@ where
         message: &Message<T>,
         connection: &mut PgConnection,
     ) -> Result<(), HandlerError> {
-        self.start((message, connection)).await
+        HandlerFn::<_, _>::start(self, (message, connection)).await
     }
 }
 

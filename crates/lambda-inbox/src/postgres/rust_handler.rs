@@ -7,11 +7,13 @@ use super::{failed, verdicts};
 use crate::batch::supervise::supervise;
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
+use crate::handler::nested::again_after_a_new_type;
 use crate::handler::{BulkError, BulkHandler, Handler};
 use crate::outbox::Scope;
 use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use lambda_inbox_connect::Pooler;
 use lambda_inbox_store::{Claim, Claimed, Held, Settled};
 use sqlx::{Connection, PgConnection};
 use std::sync::Arc;
@@ -49,7 +51,11 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         // In an async block, so that a panic before the first await is caught too.
         let work = async {
             if !messages.is_empty() {
-                let work = (self.call)(&self.handler, &messages, claim.connection());
+                let has_no_cache = claim.pooler() == Pooler::Plain;
+                let mut work = (self.call)(&self.handler, &messages, claim.connection());
+                if has_no_cache {
+                    work = again_after_a_new_type(work).boxed();
+                }
                 outbox.run(work).await?;
                 until_idle(claim.connection()).await;
             }

@@ -37,11 +37,12 @@ pub trait Handler<T>: Send + Sync + 'static {
 impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
     for<'a> &'a F: HandlerFn<(&'a Message<T>,), Result<(), HandlerError>>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>,), Result<(), HandlerError>, T>,
 {
     type Error = HandlerError;
 
     async fn handle(&self, message: &Message<T>) -> Result<(), HandlerError> {
-        self.start((message,)).await
+        HandlerFn::<_, _>::start(self, (message,)).await
     }
 }
 

@@ -329,3 +329,46 @@ async fn a_panic_in_decoding_or_in_a_key_function_costs_its_record_alone() {
     );
     assert_eq!(world.effects().await, 2);
 }
+
+/// The compiler refuses either of these impls if the one for functions could overlap with it.
+#[tokio::test]
+async fn a_shared_type_and_a_wrapper_for_any_body_are_handlers() {
+    use lambda_inbox::Handler;
+
+    #[derive(serde::Deserialize)]
+    struct Order(#[expect(dead_code, reason = "only its type counts")] u32);
+    struct App;
+    struct Wrapper<H>(H);
+
+    impl Handler<Order> for std::sync::Arc<App> {
+        type Error = HandlerError;
+
+        async fn handle(
+            &self,
+            order: &Message<Order>,
+            tx: &mut PgConnection,
+        ) -> Result<(), HandlerError> {
+            crate::support::store_id(order, tx).await
+        }
+    }
+
+    impl<T: Sync, H: Handler<T>> Handler<T> for Wrapper<H> {
+        type Error = H::Error;
+
+        async fn handle(
+            &self,
+            message: &Message<T>,
+            tx: &mut PgConnection,
+        ) -> Result<(), H::Error> {
+            self.0.handle(message, tx).await
+        }
+    }
+
+    let world = World::new().await;
+    let handler = Wrapper(std::sync::Arc::new(App));
+    let service = world.inbox().build().unwrap().handler(handler);
+    let answer = world
+        .deliver(&service, MINUTE, crate::support::one("7"))
+        .await;
+    assert_eq!((answer, world.effects().await), (Ok(vec![]), 1));
+}

@@ -153,3 +153,33 @@ async fn it_takes_four_round_trips_and_leaves_no_savepoint() {
     let error = left.await.unwrap_err().into_database_error().unwrap();
     assert_eq!(error.code().as_deref(), Some("3B001"));
 }
+
+#[tokio::test]
+async fn the_error_of_a_cancelled_statement_does_not_reach_the_next_one() {
+    let world = World::new().await;
+    let (mut connection, mut holder) = (world.admin().await, world.admin().await);
+    let lock = sqlx::raw_sql("SELECT pg_advisory_lock(7)");
+    lock.execute(&mut holder).await.unwrap();
+    let mut tx = connection.begin().await.unwrap();
+    let late_error = sqlx::raw_sql("SELECT pg_advisory_xact_lock(7); SELECT 1 / 0");
+    tokio::select! {
+        _ = nested(&mut tx, async |tx| late_error.execute(tx).await) => panic!("it has not waited"),
+        () = world.until_someone_waits_for_a_lock() => {}
+    }
+    drop(holder);
+    let next = nested(&mut tx, async |tx| write("next", tx).await);
+    next.await.unwrap();
+    tx.commit().await.unwrap();
+    assert_eq!(take_rows(&world).await, "next");
+}
+
+#[tokio::test]
+async fn it_does_not_commit_a_transaction_that_sqlx_does_not_know() {
+    let world = World::new().await;
+    let mut connection = world.admin().await;
+    let begin = sqlx::raw_sql("BEGIN; INSERT INTO effect VALUES ('outer')");
+    begin.execute(&mut connection).await.unwrap();
+    let result = nested(&mut connection, async |tx| write("inner", tx).await).await;
+    assert!(result.unwrap_err().to_string().contains("begin()"));
+    assert_eq!(take_rows(&world).await, "");
+}

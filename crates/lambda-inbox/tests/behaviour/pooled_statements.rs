@@ -3,7 +3,10 @@
 use crate::kinds::KINDS;
 use crate::observation::Lines;
 use crate::support::{MINUTE, World, ask, invoke, many, one};
-use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, Row};
+use lambda_inbox::sqlx::postgres::PgTypeInfo;
+use lambda_inbox::sqlx::{
+    self, AssertSqlSafe, Column, Connection, Executor, PgConnection, Row, SqlSafeStr,
+};
 use lambda_inbox::{Connector, InboxBuilder, InboxService, Message, handler_fn, nested};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
@@ -133,16 +136,19 @@ async fn every_kind_of_handler_commits_its_first_batch_behind_an_undeclared_pool
 }
 
 #[tokio::test]
-async fn options_of_the_user_that_a_pooler_refuses_are_named() {
+async fn no_handler_runs_without_the_users_own_options() {
     if is_left_out("pgbouncer") {
         return;
     }
-    let world = World::new().await;
-    let pooler = pgbouncer(&world, &[]).await;
-    let inbox = world.inbox_on(pooler.options().options([("geqo", "off")]));
-    let service = consumer(inbox, "charge", Arc::new(Barrier::new(1)));
-    let error = invoke(&service, MINUTE, one("m-1")).await.unwrap_err();
-    assert!(error.contains("no options in DATABASE_URL"), "{error}");
+    for settings in [&[][..], &[IGNORES]] {
+        let world = World::new().await;
+        let pooler = pgbouncer(&world, settings).await;
+        let inbox = world.inbox_on(pooler.options().options([("search_path", "tenant")]));
+        let service = consumer(inbox, "charge", Arc::new(Barrier::new(1)));
+        let error = invoke(&service, MINUTE, one("m-1")).await.unwrap_err();
+        assert!(error.contains("options in DATABASE_URL"), "{error}");
+        assert_eq!(world.effects().await, 0);
+    }
 }
 
 #[tokio::test]
@@ -195,9 +201,7 @@ fn reader(inbox: InboxBuilder, is_lenient: bool) -> (InboxService, Arc<Mutex<Vec
     let handler = handler_fn(async move |message: &Message<String>, tx| {
         let query = sqlx::query(AssertSqlSafe(message.body.clone()));
         let row = nested(tx, async |tx| query.fetch_one(tx).await).await;
-        let name = row
-            .as_ref()
-            .map(|row| sqlx::Column::type_info(row.column(0)));
+        let name = row.as_ref().map(|row| row.column(0).type_info());
         let name = name.map_or("error".to_owned(), ToString::to_string);
         noted.lock().unwrap().push(name);
         if !is_lenient {
@@ -215,13 +219,13 @@ async fn the_users_types_are_read_at_the_first_try() {
     }
     let world = World::new().await;
     // sqlx cannot read a multirange, and that must not keep it from the other types.
-    let types = "CREATE TABLE slots (free int4multirange); CREATE TYPE mood AS ENUM ('calm'); \
+    let types = "CREATE TYPE slots AS (free int4multirange); CREATE TYPE mood AS ENUM ('calm'); \
                  CREATE TYPE pair AS (mood mood, n int); CREATE TYPE span AS RANGE (subtype = float8)";
     ask(&mut world.admin().await, types).await.unwrap();
     let pooler = pgbouncer(&world, &[]).await;
     let inbox = world.inbox_on(Connector::from(pooler.options()).pooled());
     let (service, seen) = reader(inbox, true);
-    let types = ["mood", "mood[]", "pair", "span", "effect", "tsvector"];
+    let types = ["mood", "mood[]", "pair", "span", "tsvector"];
     let queries = types.map(|name| format!("SELECT NULL::{name}"));
     let batch = many(queries.iter().map(String::as_str));
     assert_eq!(world.deliver(&service, MINUTE, batch).await, Ok(vec![]));
@@ -229,23 +233,50 @@ async fn the_users_types_are_read_at_the_first_try() {
 }
 
 #[tokio::test]
-async fn a_type_that_is_newer_than_the_connection_is_read_in_the_same_invocation() {
+async fn any_other_type_is_read_in_the_same_invocation_even_if_the_handler_ignores_errors() {
     if is_left_out("pgbouncer") {
         return;
     }
+    for is_lenient in [false, true] {
+        let world = World::new().await;
+        let pooler = pgbouncer(&world, &[]).await;
+        let options = pooler.options();
+        let proxy = Proxy::start("127.0.0.1", options.get_port()).await.unwrap();
+        let inbox = world.inbox_on(Connector::from(proxy.options(&options)).pooled());
+        let (service, seen) = reader(inbox, is_lenient);
+        assert_eq!(invoke(&service, MINUTE, one("SELECT 1")).await, Ok(vec![]));
+        let late = "CREATE TYPE late AS ENUM ('a')";
+        ask(&mut world.admin().await, late).await.unwrap();
+        let answer = invoke(&service, MINUTE, one("SELECT 'a'::late")).await;
+        assert_eq!(answer, Ok(vec![]));
+        assert_eq!(*seen.lock().unwrap(), ["INT4", "error", "late"]);
+        assert_eq!(proxy.connections(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_types_name_means_what_the_handlers_search_path_says() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    async fn handle(_: &Message<String>, tx: &mut PgConnection) -> sqlx::Result<()> {
+        let path = sqlx::raw_sql("SET LOCAL search_path = tenant");
+        path.execute(&mut *tx).await?;
+        let sql = "INSERT INTO invoice VALUES ($1)".into_sql_str();
+        tx.prepare_with(sql, &[PgTypeInfo::with_name("status")])
+            .await?;
+        let row = sqlx::query("SELECT NULL::tier").fetch_one(tx).await?;
+        assert_eq!(row.column(0).type_info().to_string(), "tier");
+        Ok(())
+    }
     let world = World::new().await;
+    let types = "CREATE TYPE status AS ENUM ('paid'); CREATE SCHEMA tenant; SET search_path = tenant; \
+                 CREATE TYPE status AS ENUM ('paid'); CREATE TYPE tier AS ENUM ('gold'); CREATE TABLE invoice (status status)";
+    ask(&mut world.admin().await, types).await.unwrap();
     let pooler = pgbouncer(&world, &[]).await;
-    let options = pooler.options();
-    let proxy = Proxy::start("127.0.0.1", options.get_port()).await.unwrap();
-    let inbox = world.inbox_on(Connector::from(proxy.options(&options)).pooled());
-    let (service, seen) = reader(inbox, false);
-    assert_eq!(invoke(&service, MINUTE, one("SELECT 1")).await, Ok(vec![]));
-    let late = "CREATE TYPE late AS ENUM ('a')";
-    ask(&mut world.admin().await, late).await.unwrap();
-    let answer = invoke(&service, MINUTE, one("SELECT 'a'::late")).await;
-    assert_eq!(answer, Ok(vec![]));
-    assert_eq!(*seen.lock().unwrap(), ["INT4", "error", "late"]);
-    assert_eq!(proxy.connections(), 1);
+    let inbox = world.inbox_on(Connector::from(pooler.options()).pooled());
+    let service = inbox.build().unwrap().text_handler(handle);
+    assert_eq!(invoke(&service, MINUTE, one("m-1")).await, Ok(vec![]));
 }
 
 #[tokio::test]

@@ -77,8 +77,8 @@ function withOurTls(read) {
   if (parameters.get('channel_binding') === 'require' || parameters.get('sslaccept') === 'strict') parameters.set('sslmode', 'verify-full');
   const { connectionString, host, tlsFor } = fromUrl(read);
   const [mode, file] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
-  // Without a mode, PGSSLMODE or the parameter ssl may have asked for TLS, so we do not go on without it.
-  if (!file) return mode || tlsFor(host) ? { connectionString, ssl: tlsFor(host) } : undefined;
+  // The driver has tried TLS, so we never go on without it.
+  if (!file) return tlsFor(host) ? { connectionString, ssl: tlsFor(host) } : undefined;
   // Only the file's authorities count. Two modes check no name.
   const anyName = (mode === 'require' || mode === 'verify-ca') && { checkServerIdentity() {} };
   return { connectionString, ssl: { host, ca: builtin('node:fs').readFileSync(file), ...anyName } };

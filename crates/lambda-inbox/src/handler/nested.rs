@@ -1,0 +1,83 @@
+//! A part of a handler's work that may fail or be cancelled.
+
+use super::error::{Advice, HandlerError};
+use crate::error::BoxError;
+use lambda_inbox_connect::{sources, sqlstate};
+use sqlx::PgConnection;
+use std::any::Any;
+use std::cell::Cell;
+use std::error::Error;
+use tokio::task_local;
+
+task_local! {
+    static HAS_MET_NEW_TYPE: Cell<bool>;
+}
+
+/// Runs `work` in a nested transaction. If it returns `Err`, its writes are undone, and the handler can go on.
+///
+/// ```
+/// use lambda_inbox::{nested, sqlx::{self, PgConnection}};
+///
+/// async fn add_points(tx: &mut PgConnection, customer: i64) -> sqlx::Result<()> {
+///     let insert = sqlx::query("INSERT INTO point VALUES ($1)").bind(customer);
+///     match nested(tx, async |tx| insert.execute(tx).await).await {
+///         Err(sqlx::Error::Database(error)) if error.is_foreign_key_violation() => Ok(()),
+///         other => other.map(drop),
+///     }
+/// }
+/// ```
+///
+/// If the closure uses `?`, name its error type: `async |tx| -> sqlx::Result<()> { .. }`.
+///
+/// `connection` is a handler's, or is in a transaction of sqlx's `begin()`. This takes four round trips besides those of `work`.
+///
+/// # Errors
+/// The error of `work`, or that of the database. If `work` ignores an SQL error and returns `Ok`, that is an error too.
+///
+/// # Cancellation
+/// If a `timeout` or `select!` drops the future, the writes of `work` are undone, or all kept if `work` had already returned `Ok`.
+/// No other write is affected. A statement that is running is not stopped, and the next one waits for it. If it then fails, that
+/// next statement gets its error, unless it is in a `nested` too.
+pub async fn nested<T, E>(
+    connection: &mut PgConnection,
+    work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, E>,
+) -> Result<T, E>
+where
+    E: From<sqlx::Error> + 'static,
+{
+    let result = lambda_inbox_store::nested(connection, work).await;
+    if result.as_ref().is_err_and(|error| is_of_a_new_type(error)) {
+        let _ = HAS_MET_NEW_TYPE.try_with(|it| it.set(true));
+    }
+    result
+}
+
+/// Runs a handler behind a plain pooler. There, sqlx fails a good query once if it meets a new type: see `connection/types.rs`
+/// in the store. If the handler has gone on without that query, it must run again.
+pub(crate) async fn again_after_a_new_type<E: From<NewType>>(
+    handler: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    let watched = async {
+        handler.await?;
+        match HAS_MET_NEW_TYPE.with(Cell::get) {
+            true => Err(NewType(Advice::AtOnce).into()),
+            false => Ok(()),
+        }
+    };
+    HAS_MET_NEW_TYPE.scope(Cell::new(false), watched).await
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
+pub(crate) struct NewType(#[source] Advice);
+
+/// We cannot look into an error type of the user's.
+fn is_of_a_new_type(error: &dyn Any) -> bool {
+    let error: &(dyn Error + 'static) = match error {
+        _ if let Some(error) = error.downcast_ref::<sqlx::Error>() => error,
+        _ if let Some(error) = error.downcast_ref::<HandlerError>() => error.error(),
+        _ if let Some(error) = error.downcast_ref::<BoxError>() => &**error,
+        _ => return false,
+    };
+    sources(error).any(|it| it.downcast_ref().and_then(sqlstate).as_deref() == Some("26000"))
+}
