@@ -37,8 +37,8 @@ type Writes = Result<Vec<TransactWriteItem>, HandlerError>;
 #[diagnostic::do_not_recommend]
 impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
-    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a Client), Writes>,
-    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a Client), Writes, T>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a Client), Writes>
+        + HandlerFn<(&'a Message<T>, &'a Client), Writes, T>,
 {
     type Error = HandlerError;
 

@@ -79,8 +79,8 @@ pub trait BulkHandler<T>: Send + Sync + 'static {
 #[diagnostic::do_not_recommend]
 impl<T: Sync, F: Send + Sync + 'static> BulkHandler<T> for F
 where
-    for<'a> &'a F: HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>>,
-    for<'a> &'a F: HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>, T>,
+    for<'a> &'a F: HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>>
+        + HandlerFn<(&'a [Message<T>], &'a mut PgConnection), Result<(), BulkError>, T>,
 {
     type Error = BulkError;
 

@@ -91,6 +91,11 @@ impl HandlerError {
         self.has_sqlstate(&["26000", "42P05"]) || self.answers().any(is_outdated_plan)
     }
 
+    /// Whether a query failed only because sqlx has looked a type up: see [`is_lost_statement`].
+    pub(crate) fn is_of_a_new_type(&self) -> bool {
+        self.source.is::<NewType>() || is_lost_statement(&*self.source)
+    }
+
     /// Whether an earlier error had aborted the transaction, and the handler went on.
     pub(crate) fn is_after_an_ignored_error(&self) -> bool {
         self.has_sqlstate(&["25P02"])
@@ -183,6 +188,20 @@ pub(crate) enum Advice {
     #[cfg(feature = "sqs")]
     #[error("to be tried again in {0:?}")]
     After(Duration),
+}
+
+/// The handler has gone on after [`is_lost_statement`].
+#[derive(Debug, thiserror::Error)]
+#[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
+pub(crate) struct NewType;
+
+/// Whether the server lacked the statement that sqlx had just prepared. Behind a plain pooler that happens once for each new
+/// type: see `connection/types.rs` in the store. A handler's own EXECUTE fails with the same code, but in another function.
+pub(super) fn is_lost_statement(error: &(dyn Error + 'static)) -> bool {
+    let answers = sources(error).filter_map(|it| it.downcast_ref::<Box<dyn DatabaseError>>());
+    answers
+        .filter_map(|it| it.try_downcast_ref::<PgDatabaseError>())
+        .any(|it| it.code() == "26000" && it.routine() == Some("exec_bind_message"))
 }
 
 /// Whether a migration changed a prepared statement's result. SQLSTATE 0A000 also means statements that can never work,

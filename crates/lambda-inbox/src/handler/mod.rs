@@ -69,7 +69,7 @@ use std::future::Future;
 /// - A statement fails if it waits too long for a lock. Set `lock_timeout` for the role, or with `SET LOCAL`. Keep it below
 ///   the function's timeout, or the log cannot tell that it was a lock.
 /// - Postgres refuses `SET CONSTRAINTS ALL IMMEDIATE`, because it runs the inbox's trigger too early. Name your constraints.
-/// - Settings, the role, temporary tables, cursors and advisory locks do not reach the next message.
+/// - Settings, the role, temporary tables, cursors and advisory locks do not reach the next message, except behind a pooler.
 /// - If a handler breaks the transaction and then returns a later statement's error, the log names the bug, but the metric
 ///   `boundary_violations` does not count it.
 ///
@@ -100,8 +100,8 @@ pub trait Handler<T>: Send + Sync + 'static {
 #[diagnostic::do_not_recommend]
 impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
-    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>>,
-    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>, T>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>>
+        + HandlerFn<(&'a Message<T>, &'a mut PgConnection), Result<(), HandlerError>, T>,
 {
     type Error = HandlerError;
 

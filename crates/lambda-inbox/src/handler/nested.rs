@@ -1,8 +1,8 @@
 //! A part of a handler's work that may fail or be cancelled.
 
-use super::error::{Advice, HandlerError};
+use super::bulk::BulkError;
+use super::error::{HandlerError, NewType, is_lost_statement};
 use crate::error::BoxError;
-use lambda_inbox_connect::{sources, sqlstate};
 use sqlx::PgConnection;
 use std::any::Any;
 use std::cell::Cell;
@@ -52,32 +52,29 @@ where
     result
 }
 
-/// Runs a handler behind a plain pooler. There, sqlx fails a good query once if it meets a new type: see `connection/types.rs`
-/// in the store. If the handler has gone on without that query, it must run again.
-pub(crate) async fn again_after_a_new_type<E: From<NewType>>(
-    handler: impl Future<Output = Result<(), E>>,
-) -> Result<(), E> {
+/// Runs a handler behind a plain pooler. If a `nested` has failed for a new type, the handler must run again, whatever it has
+/// made of that error.
+pub(crate) async fn again_after_a_new_type(
+    handler: impl Future<Output = Result<(), BulkError>>,
+) -> Result<(), BulkError> {
     let watched = async {
-        handler.await?;
+        let result = handler.await;
         match HAS_MET_NEW_TYPE.with(Cell::get) {
-            true => Err(NewType(Advice::AtOnce).into()),
-            false => Ok(()),
+            true => Err(NewType.into()),
+            false => result,
         }
     };
     HAS_MET_NEW_TYPE.scope(Cell::new(false), watched).await
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
-pub(crate) struct NewType(#[source] Advice);
-
-/// We cannot look into an error type of the user's.
+/// We cannot look into other error types, because `E` need not be an `Error`.
 fn is_of_a_new_type(error: &dyn Any) -> bool {
     let error: &(dyn Error + 'static) = match error {
         _ if let Some(error) = error.downcast_ref::<sqlx::Error>() => error,
         _ if let Some(error) = error.downcast_ref::<HandlerError>() => error.error(),
+        _ if let Some(BulkError::Whole(error)) = error.downcast_ref() => error.error(),
         _ if let Some(error) = error.downcast_ref::<BoxError>() => &**error,
         _ => return false,
     };
-    sources(error).any(|it| it.downcast_ref().and_then(sqlstate).as_deref() == Some("26000"))
+    is_lost_statement(error)
 }

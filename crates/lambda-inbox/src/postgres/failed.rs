@@ -30,20 +30,23 @@ pub(super) async fn roll_back(
     let batch = worker.batch;
     let is_used = claim.has_a_used_session();
     let until = batch.deadline.settle_until();
-    // Behind a plain pooler the connection has no prepared statements that could be wrong. sqlx has met a new type, and a new
-    // connection would forget that: see `connection/types.rs` in the store.
-    let has_statements = claim.pooler() != Pooler::Plain;
-    let is_of_the_session = |error: &HandlerError| has_statements && error.is_of_the_session();
+    if claim.pooler() == Pooler::Plain
+        && let Some(reason) = new_type(&fault)
+    {
+        // We keep the connection, because it knows the type now.
+        worker.put_back(claim.roll_back(until).await);
+        return Setback::NewType(reason);
+    }
     match fault {
         Fault::Failed(BulkError::Whole(error)) => {
             let connection = claim.roll_back(until).await;
-            worker.put_back(connection.filter(|_| !is_of_the_session(&error)));
+            worker.put_back(connection.filter(|_| !error.is_of_the_session()));
             whole(batch, &error, is_used)
         }
         Fault::Failed(BulkError::Messages(failed)) => {
             // If the session may be the cause, we close it. Otherwise each later delivery would fail in it too.
             let is_suspect = failed.iter().any(|(_, error)| {
-                is_of_the_session(error) || is_used && error.is_after_an_ignored_error()
+                error.is_of_the_session() || is_used && error.is_after_an_ignored_error()
             });
             worker.put_back(claim.roll_back(until).await.filter(|_| !is_suspect));
             named(batch, set, &failed.into_iter().collect())
@@ -62,6 +65,16 @@ pub(super) async fn roll_back(
             worker.put_back(claim.roll_back(soon.min(until)).await);
             Setback::Failed(verdict)
         }
+    }
+}
+
+/// The reason, if a query has failed only because sqlx had to look a type up.
+fn new_type(fault: &Fault) -> Option<String> {
+    let reason = |error: &HandlerError| error.is_of_a_new_type().then(|| chain(error.error()));
+    match fault {
+        Fault::Failed(BulkError::Whole(error)) => reason(error),
+        Fault::Failed(BulkError::Messages(failed)) => failed.iter().find_map(|it| reason(&it.1)),
+        Fault::Panicked(_) | Fault::Stopped => None,
     }
 }
 

@@ -18,6 +18,9 @@ const CONFLICT_RETRIES_MAX: u32 = 3;
 /// The pause before the first of these runs. It doubles each time.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(10);
 
+/// How often messages run again because a query has met a new type behind a pooler. Each run learns at least one type.
+const NEW_TYPES_MAX: u32 = 30;
+
 /// How long the claim of a part waits while we search for the busy keys of a set.
 const PART_WAIT: Duration = Duration::from_millis(5);
 
@@ -51,6 +54,8 @@ pub(crate) enum Setback {
     OthersFailed,
     /// There was a deadlock, a serialisation failure or the like, and everything was rolled back.
     Conflict(String),
+    /// A query failed only because sqlx had to look a type up, and everything was rolled back.
+    NewType(String),
     /// An earlier message may have left something in the session that caused this. If a new session fails too, the
     /// verdict holds.
     Leftover(Verdict),
@@ -69,7 +74,7 @@ pub(crate) async fn run(
     mut set: Set,
 ) -> Result<Vec<Set>, Outage> {
     let batch = worker.batch;
-    let (mut is_fresh, mut conflicts) = (false, 0);
+    let (mut is_fresh, mut conflicts, mut new_types) = (false, 0, 0);
     // The verdict to use if there is no other connection to retry on.
     let mut leftover = None;
     loop {
@@ -85,6 +90,10 @@ pub(crate) async fn run(
             Setback::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
                 sleep(CONFLICT_PAUSE * 2_u32.pow(conflicts)).await;
                 conflicts += 1;
+                false
+            }
+            Setback::NewType(_) if new_types < NEW_TYPES_MAX && has_time => {
+                new_types += 1;
                 false
             }
             Setback::Leftover(verdict) if may_reconnect => {
@@ -110,7 +119,9 @@ pub(crate) async fn run(
                 true
             }
             Setback::Database(error) => return give_up(worker, set, &error),
-            Setback::Conflict(reason) => return Ok(split(batch, set, Verdict::failed(reason))),
+            Setback::Conflict(reason) | Setback::NewType(reason) => {
+                return Ok(split(batch, set, Verdict::failed(reason)));
+            }
             Setback::Failed(verdict) | Setback::Leftover(verdict) => {
                 return Ok(split(batch, set, verdict));
             }

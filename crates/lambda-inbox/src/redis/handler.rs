@@ -36,8 +36,8 @@ pub trait Handler<T>: Send + Sync + 'static {
 #[diagnostic::do_not_recommend]
 impl<T: Sync, F: Send + Sync + 'static> Handler<T> for F
 where
-    for<'a> &'a F: HandlerFn<(&'a Message<T>,), Result<(), HandlerError>>,
-    for<'a> &'a F: HandlerFn<(&'a Message<T>,), Result<(), HandlerError>, T>,
+    for<'a> &'a F: HandlerFn<(&'a Message<T>,), Result<(), HandlerError>>
+        + HandlerFn<(&'a Message<T>,), Result<(), HandlerError>, T>,
 {
     type Error = HandlerError;
 

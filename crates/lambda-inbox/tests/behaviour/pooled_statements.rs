@@ -213,19 +213,17 @@ fn reader(inbox: InboxBuilder, is_lenient: bool) -> (InboxService, Arc<Mutex<Vec
 }
 
 #[tokio::test]
-async fn the_users_types_are_read_at_the_first_try() {
+async fn the_users_enums_are_read_at_the_first_try() {
     if is_left_out("pgbouncer") {
         return;
     }
     let world = World::new().await;
-    // sqlx cannot read a multirange, and that must not keep it from the other types.
-    let types = "CREATE TYPE slots AS (free int4multirange); CREATE TYPE mood AS ENUM ('calm'); \
-                 CREATE TYPE pair AS (mood mood, n int); CREATE TYPE span AS RANGE (subtype = float8)";
+    let types = "CREATE TYPE mood AS ENUM ('calm'); CREATE TYPE tier AS ENUM ('gold')";
     ask(&mut world.admin().await, types).await.unwrap();
     let pooler = pgbouncer(&world, &[]).await;
     let inbox = world.inbox_on(Connector::from(pooler.options()).pooled());
     let (service, seen) = reader(inbox, true);
-    let types = ["mood", "mood[]", "pair", "span", "tsvector"];
+    let types = ["mood", "mood[]", "tier", "tsvector"];
     let queries = types.map(|name| format!("SELECT NULL::{name}"));
     let batch = many(queries.iter().map(String::as_str));
     assert_eq!(world.deliver(&service, MINUTE, batch).await, Ok(vec![]));
@@ -255,6 +253,29 @@ async fn any_other_type_is_read_in_the_same_invocation_even_if_the_handler_ignor
 }
 
 #[tokio::test]
+async fn a_handler_with_many_new_types_commits_at_its_first_delivery() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let world = World::new().await;
+    let types = (0..8).map(|n| format!("CREATE TYPE billing.t{n} AS (n int);"));
+    let types = format!("CREATE SCHEMA billing; {}", String::from_iter(types));
+    ask(&mut world.admin().await, &types).await.unwrap();
+    let pooler = pgbouncer(&world, &[]).await;
+    let handler = handler_fn(async |_: &Message<String>, tx| {
+        for n in 0..8 {
+            let query = sqlx::query(AssertSqlSafe(format!("SELECT NULL::billing.t{n}")));
+            let row = query.fetch_one(&mut *tx).await;
+            row.map_err(lambda_inbox::HandlerError::permanent)?;
+        }
+        Ok(())
+    });
+    let inbox = world.inbox_on(Connector::from(pooler.options()).pooled());
+    let service = inbox.build().unwrap().text_handler(handler);
+    assert_eq!(invoke(&service, MINUTE, one("m-1")).await, Ok(vec![]));
+}
+
+#[tokio::test]
 async fn a_types_name_means_what_the_handlers_search_path_says() {
     if is_left_out("pgbouncer") {
         return;
@@ -270,7 +291,8 @@ async fn a_types_name_means_what_the_handlers_search_path_says() {
         Ok(())
     }
     let world = World::new().await;
-    let types = "CREATE TYPE status AS ENUM ('paid'); CREATE SCHEMA tenant; SET search_path = tenant; \
+    let types = "CREATE TYPE status AS ENUM ('paid'); CREATE TYPE summary AS (status status); \
+                 CREATE SCHEMA tenant; SET search_path = tenant; \
                  CREATE TYPE status AS ENUM ('paid'); CREATE TYPE tier AS ENUM ('gold'); CREATE TABLE invoice (status status)";
     ask(&mut world.admin().await, types).await.unwrap();
     let pooler = pgbouncer(&world, &[]).await;

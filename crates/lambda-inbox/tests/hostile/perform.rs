@@ -180,10 +180,11 @@ impl Run<'_> {
 async fn cancel_after(mut waits: u8, work: impl Future<Output = Done>) -> Done {
     let mut work = std::pin::pin!(work);
     std::future::poll_fn(|context| match work.as_mut().poll(context) {
+        Poll::Ready(done) => Poll::Ready(done),
         Poll::Pending if waits == 0 => Poll::Ready(Ok(())),
-        polled => {
-            waits = waits.saturating_sub(1);
-            polled
+        Poll::Pending => {
+            waits -= 1;
+            Poll::Pending
         }
     })
     .await
