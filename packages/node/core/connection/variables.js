@@ -24,7 +24,7 @@ const { readUrl, without } = require('./url');
 /** These describe a database without DATABASE_URL. */
 const PARTS = ['DB_HOST', 'DB_PORT', 'DB_NAME', 'DB_USER', 'DB_SECRET_ARN', 'DB_AUTH', 'DB_REGION'];
 
-/** The packages set nothing for a whole session, so they work with either value of DB_POOLED. */
+/** The packages set nothing for a whole session, so they work with each value of DB_POOLED. */
 const VARIABLES = [...PARTS, 'DB_TLS', 'DB_CA', 'DB_POOLED'];
 
 /** With one of these parameters in a URL, the driver ignores our options for TLS. */
