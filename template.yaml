@@ -388,6 +388,7 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
+          LAMBDA_INBOX_PROBES: !If [IsSqs, "on", !Ref AWS::NoValue]
           # Add your own variables here.
           # A message that hangs leaves the others a way.
           LAMBDA_INBOX_CONNECTIONS: "2"
@@ -1619,6 +1620,10 @@ Outputs:
   OperateFunctionName:
     Description: Answers inboxctl; with ReachesSqs it also sends the outbox, and dead letters back
     Value: !Ref OperateFunction
+  VerifyCommand:
+    Condition: IsSqs
+    Description: Proves this deployment with a test message
+    Value: !Sub inboxctl verify ${ConsumerFunction} --prune ${PruneFunction} --function ${OperateFunction}
   SchemaVersion:
     Description: Of the tables
     Value: !GetAtt Tables.VersionAfter

@@ -142,6 +142,14 @@ class Case(unittest.TestCase):
         self.assertNotIn("FunctionError", answer, text)
         return json.loads(text or "null")
 
+    def assert_is_verified(self, project: Project, command: str):
+        """Runs the command that the deployment has printed."""
+        # The emulator's CloudFormation ignores a table's TTL.
+        accept = " --accept dynamodb-ttl-off=emulator" if project.store == "dynamodb" else ""
+        report = json.loads(project.run(f"'{project.inboxctl.parent}'/{command} --yes --json{accept}", check=False))
+        passed = {it["check"] for it in report["checks"] if it["status"] == "passed"}
+        self.assertEqual((report["status"], "prune" in passed), ("passed", project.store == "postgres"), report)
+
     def assert_the_doctor_finds_nothing(self, project: Project, *files: str | pathlib.Path):
         """The files are templates, cdk.out or a plan. The names of deployed functions work too."""
         report = project.run(f"'{project.inboxctl}' doctor --json {' '.join(map(str, files))}", check=False)

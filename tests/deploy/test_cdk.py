@@ -49,6 +49,8 @@ class Cdk(Case):
             self.assert_books_once_and_prunes(project, mapping["EventSourceArn"], outputs["PruneFunctionName"])
         else:
             self.assert_books_once_on_dynamodb(mapping["EventSourceArn"])
+        if source == "sqs":
+            self.assert_is_verified(project, outputs["VerifyCommand"])
         return project
 
     def test_typescript_on_a_queue_from_git_and_again_with_a_new_table(self):

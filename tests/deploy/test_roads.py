@@ -55,6 +55,7 @@ class Roads(Case):
         self.assertEqual(project.database.query("TABLE balance"), [("ann", 30)])
         self.assert_books_once_and_prunes(project, queue, outputs["PruneFunctionName"])
         self.assert_the_doctor_finds_nothing(project, outputs["ConsumerFunctionName"], outputs["PruneFunctionName"])
+        self.assert_is_verified(project, outputs["VerifyCommand"])
 
     def replace_rds(self, project: Project):
         """The emulator starts no Postgres. So database.yaml becomes a stack whose outputs name the test's own."""

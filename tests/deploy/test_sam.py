@@ -42,6 +42,8 @@ class Sam(Case):
         report = project.run(f"'{project.inboxctl}' doctor --json {functions}", check=False)
         # The emulator's CloudFormation ignores a table's TTL. `Templates` below checks it.
         self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] != "dynamodb-ttl-off"], [])
+        if source in ("sqs", "fifo"):
+            self.assert_is_verified(project, outputs["VerifyCommand"])
         return project
 
     def test_typescript_on_dynamodb_from_the_packages(self):

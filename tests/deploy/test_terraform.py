@@ -99,6 +99,8 @@ class Deployments(Case):
             self.assert_books_once_and_prunes(project, mapping["event_source_arn"], f"{project.name}-prune")
         else:
             self.assert_books_once_on_dynamodb(mapping["event_source_arn"])
+        if source == "sqs":
+            self.assert_is_verified(project, project.run("terraform output -raw verify_command"))
 
     def destroy(self, project: Project) -> list[str]:
         """Runs the command in the project's README, and returns what is left."""
@@ -126,7 +128,7 @@ class Deployments(Case):
         self.assertNotEqual(consumer_code(), before)
 
         self.assertEqual(self.destroy(project), ["aws_sqs_queue.dead_letters", "aws_sqs_queue.messages"])
-        self.assertEqual(project.database.query("SELECT count(*) FROM lambda_inbox.inbox"), [(2,)])
+        self.assertEqual(project.database.query("SELECT count(*) FROM lambda_inbox.inbox WHERE source <> 'inbox-probe'"), [(2,)])
 
     def test_python_with_the_store_dynamodb(self):
         project = self.prepare("python", "sqs", "git", tofu(), "dynamodb")

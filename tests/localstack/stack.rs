@@ -153,6 +153,13 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
     let report = inboxctl(&["doctor", &consumer, &prune, "--function", &operate]).await;
     assert_eq!(report, json!({ "findings": [], "not_checked": [] }));
 
+    let command = text("VerifyCommand") + " --yes";
+    let verified = inboxctl(&Vec::from_iter(command.split(' ').skip(1))).await;
+    let checks = verified["checks"].as_array().unwrap().iter();
+    let open = checks.filter(|it| it["status"] != "passed").map(|it| &it["check"]);
+    assert_eq!(Vec::from_iter(open), ["metrics", "alarm"], "{verified:#}");
+    assert_eq!(verified["status"], "passed", "{verified:#}");
+
     let prune = Function::at(&emulator, &text("PruneFunctionName"));
     let pruned = prune.invoke(&json!({})).await.unwrap();
     assert_eq!(pruned["finished"], true, "{pruned}");

@@ -6,6 +6,8 @@ use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use aws_sdk_lambda::primitives::Blob;
+use aws_sdk_lambda::types::LogType;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use lambda_inbox_connect::aws;
 use lambda_inbox_connect::table;
@@ -84,7 +86,10 @@ impl Common {
             Duty::Prune => (json!(command), "lambda-inbox-prune"),
         };
         let mut answer = match &self.function {
-            Some(name) => invoke(name, input).await?,
+            Some(name) => {
+                let answer = invoke(name, input, None).await?.answer;
+                answer.map_err(|text| format!("the function {name}: {text}"))?
+            }
             None => here(C::DUTY, input).await?,
         };
         if let Duty::Operate(name) = C::DUTY {
@@ -161,7 +166,20 @@ const NOT_READY: [&str; 3] = [
 const WAKE_MAX: Duration = Duration::from_secs(600);
 const PAUSE_STEP: Duration = Duration::from_millis(250);
 
-async fn invoke(name: &str, input: Value) -> Result<Value, Error> {
+/// A function has run, with or without success.
+pub(crate) struct Invoked {
+    /// Its answer, or the text of its error.
+    pub(crate) answer: Result<Value, String>,
+    /// The last 4 KB of its log, if they were asked for.
+    pub(crate) log: String,
+}
+
+/// Fails if Lambda has not run the function, or has not answered.
+pub(crate) async fn invoke(
+    name: &str,
+    input: Value,
+    log: Option<LogType>,
+) -> Result<Invoked, Error> {
     let region = region(name).await?;
     let missing = format!("there is no function {name} in {region}");
     let answered = TIME_MAX + Duration::from_secs(10);
@@ -176,7 +194,9 @@ async fn invoke(name: &str, input: Value) -> Result<Value, Error> {
         .retry_config(RetryConfig::disabled())
         .build();
     let request = Client::from_conf(config).invoke().function_name(name);
-    let request = request.payload(Blob::new(input.to_string()));
+    let request = request
+        .payload(Blob::new(input.to_string()))
+        .set_log_type(log);
     let (begun, mut pause) = (Instant::now(), Duration::ZERO);
     let answer = loop {
         let error = match request.clone().send().await {
@@ -212,13 +232,17 @@ async fn invoke(name: &str, input: Value) -> Result<Value, Error> {
         tokio::time::sleep(pause).await;
     };
     let payload = answer.payload.map(Blob::into_inner).unwrap_or_default();
-    let payload: Value = serde_json::from_slice(&payload)?;
-    if answer.function_error.is_none() {
-        return Ok(payload);
-    }
-    let text = payload.get("errorMessage").and_then(Value::as_str);
-    let text = text.unwrap_or("it failed without a message; its log says more");
-    Err(format!("the function {name}: {text}").into())
+    let payload: Value = serde_json::from_slice(&payload).unwrap_or_default();
+    let log = BASE64_STANDARD.decode(answer.log_result.unwrap_or_default());
+    let error = answer.function_error.map(|_| {
+        let text = payload["errorMessage"].as_str();
+        text.unwrap_or("it failed without a message; its log says more")
+            .to_owned()
+    });
+    Ok(Invoked {
+        answer: error.map_or(Ok(payload), Err),
+        log: String::from_utf8_lossy(&log.unwrap_or_default()).into_owned(),
+    })
 }
 
 /// An ARN or the URL of a queue names the region; otherwise it is the user's own.

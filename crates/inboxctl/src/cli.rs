@@ -9,6 +9,7 @@ use crate::commands::{
 };
 use crate::doctor::Doctor;
 use crate::ui::Ui;
+use crate::verify::Verify;
 use crate::{dynamodb, redis};
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
@@ -31,7 +32,7 @@ use std::process::ExitCode;
     after_help = "The database is the one of DATABASE_URL. If this machine cannot reach it, --function names the
 function lambda-inbox-operate, which can.
 
-Exit codes: 0 done, 1 the doctor has found something, 2 wrong arguments, 3 it failed"
+Exit codes: 0 done, 1 doctor or verify has found something, 2 wrong arguments, 3 it failed"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -43,6 +44,7 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Doctor(Doctor),
+    Verify(Verify),
     Ui(Ui),
     /// Tell what happened to a message
     #[command(after_help = redis::help(explain::HELP, redis::NOT_READ))]
@@ -165,6 +167,7 @@ impl Command {
         self.mention_other_engines(common)?;
         match self {
             Self::Doctor(command) => command.run(common).await,
+            Self::Verify(command) => Box::pin(command.run(common)).await,
             Self::Ui(command) => command.run(common).await,
             Self::Explain {
                 command,
@@ -204,6 +207,7 @@ impl Command {
     fn mention_other_engines(&self, common: &Common) -> Result<(), Error> {
         match self {
             Self::Doctor(_)
+            | Self::Verify(_)
             | Self::Migrate { print: true, .. }
             | Self::Migrate {
                 print_citus: true, ..

@@ -10,6 +10,7 @@ mod print;
 mod progress;
 mod redis;
 mod ui;
+mod verify;
 
 use clap::Parser;
 use std::io::{IsTerminal, stderr};

@@ -83,6 +83,8 @@ table! {
         /// The consumer [sends](outbox.md#who-sends) what it has published. On Lambda, Rust's default is `off`.
         SEND_OUTBOX = "LAMBDA_INBOX_SEND_OUTBOX", SWITCH,
             default: "on", when: "if polling", feature: "sqs";
+        /// Tells [`inboxctl verify`](verify.md) that all messages of this function go to an inbox, so that it may send a probe.
+        PROBES = "LAMBDA_INBOX_PROBES", SWITCH, default: "off";
         /// How Rust makes the [ids of published messages](outbox.md#copies-and-restores). Choose `lasting` for a new consumer.
         OUTBOX_IDS = "LAMBDA_INBOX_OUTBOX_IDS", Word("dated or lasting"), default: "dated";
         /// Whether an outage of the database fails the invocation, which shows in Lambda's `Errors`.

@@ -130,7 +130,7 @@ impl Verdict {
     pub(crate) fn ignored() -> Self {
         Self::new(
             Outcome::Ignored,
-            "S3's test message: there is nothing to do",
+            "a probe or S3's test message: there is nothing to do",
         )
     }
 

@@ -1,11 +1,11 @@
 //! One invocation from the event to the response, as the tower service that Lambda's runtime calls.
 
-use crate::batch::{Batch, Engine, response};
+use crate::batch::{Batch, Engine, response, verify};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
 use crate::outbox::with_trace;
-use crate::record::{Delivery, Record, find_keys, read};
+use crate::record::{Delivery, Question, Record, find_keys, read};
 use crate::settings::Settings;
 use crate::source::event::InboxEvent;
 use crate::source::system::System;
@@ -49,6 +49,9 @@ impl InboxService {
             Delivery::Sqs(records) => self.answer_each(records, deadline).await,
             Delivery::Whole(records) => self.answer_whole(records, deadline).await,
             Delivery::Parked(source) => self.answer_parked(source, deadline).await,
+            Delivery::Verify(question, records) => {
+                Box::pin(self.answer_verify(question, records, deadline)).await
+            }
         }
     }
 
@@ -127,6 +130,25 @@ impl InboxService {
         };
         self.run_due(source.as_deref(), false, &deadline).await;
         Ok(SqsBatchResponse::default())
+    }
+
+    /// A look-up changes nothing and counts nothing, because it is repeated until the probe has come through the queue.
+    async fn answer_verify(
+        &self,
+        question: Question,
+        mut records: Vec<Record>,
+        deadline: Deadline,
+    ) -> Result<SqsBatchResponse, InboxError> {
+        find_keys(&mut records, &self.settings, &deadline).await;
+        let batch = match question {
+            Question::Probe => self.run(records, &deadline).await,
+            Question::LookUp => {
+                let batch = Batch::new(Arc::clone(&self.settings), deadline, records, true);
+                verify::look_up(&*self.engine, &batch).await?;
+                batch
+            }
+        };
+        Ok(verify::answer(&batch, self.engine.name()))
     }
 
     /// Runs the stored records, and those that a person has retried. They come last and change no response. A function may have a

@@ -31,8 +31,8 @@ const POSTGRES_OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'failur
 /** SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit. */
 const PAUSE_MAX_SECONDS = 11 * 3600;
 
-/** The variables that need no more warning. The project's own test scripts read the first. */
-const named = new Set(['NODE_MODULES']);
+/** The variables that need no more warning. The project's own test scripts read the first, and `inboxctl verify` the second. */
+const named = new Set(['NODE_MODULES', 'PROBES']);
 
 /**
  * The settings of a function on Postgres.

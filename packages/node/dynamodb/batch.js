@@ -57,12 +57,12 @@ class Batch {
    * @param {(message: Message) => Promise<unknown>} handle
    */
   constructor(settings, context, table, handle) {
-    this.invocation = begin(settings, context, { worker: () => this, judgeAttempt: ifInboxCommits });
+    this.invocation = begin(settings, context, { engine: 'dynamodb', worker: () => this, judgeAttempt: ifInboxCommits });
     this.table = table;
     this.handle = handle;
   }
 
-  /** @param {unknown} event */
+  /** @param {any} event */
   async run(event) {
     const { consumer, settings, log, ends } = this.invocation;
     const { messages, isWhole } = read(event, settings.reading);
@@ -72,9 +72,11 @@ class Batch {
     }
     warnOfNil(consumer, messages, log);
     await this.findDuplicates(messages);
+    if (event.lambdaInbox === 'look-up') return require('../core/batch/verify').answerVerify(this.invocation, messages);
     hold(messages, log);
     await new Lanes(this.invocation, messages).run();
     const judged = report(this.invocation, messages);
+    if (event.lambdaInbox === 'probe') return require('../core/batch/verify').answerVerify(this.invocation, messages);
     await pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends);
     if (this.denial) {
       const outage = this.outage(this.denial);

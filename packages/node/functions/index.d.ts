@@ -29,6 +29,8 @@ export interface PruneAnswer {
   dry_run: boolean;
   /** The age of these consumers' oldest key. */
   oldest_seconds: number | null;
+  /** Those of its consumers that have keys. */
+  consumers_with_keys?: string[];
   warnings: string[];
 }
 

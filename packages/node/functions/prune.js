@@ -35,6 +35,7 @@ async function prune(run, settings, isDryRun, until) {
     stopped,
     dry_run: isDryRun,
     oldest_seconds: ages.length ? Math.max(...ages) : null,
+    consumers_with_keys: settings.consumers.filter((name) => presentIn(figures).includes(name)),
     warnings: warningsOf(settings, figures, wrongName?.warning),
   };
   return { answer, figures: { ...figures, ...wrongName } };
@@ -82,10 +83,13 @@ function unlessLocked(error) {
   return { rows: 0, next: null, stopped: 'locked' };
 }
 
+/** @type {(figures: { consumers: { consumer: string }[] }) => string[]} */
+const presentIn = (figures) => figures.consumers.map(({ consumer }) => consumer);
+
 /** @type {(settings: PruneSettings, figures: any, wrongName?: string) => string[]} */
 function warningsOf({ consumers }, figures, wrongName) {
   const warnings = wrongName ? [wrongName] : [];
-  const present = /** @type {{ consumer: string }[]} */ (figures.consumers).map(({ consumer }) => consumer);
+  const present = presentIn(figures);
   const absent = consumers.filter((consumer) => !present.includes(consumer));
   const others = present.filter((consumer) => !consumers.includes(consumer));
   if (!wrongName && absent.length && others.length) {

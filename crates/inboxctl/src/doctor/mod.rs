@@ -18,7 +18,7 @@ mod other_servers;
 mod parked;
 pub(crate) mod parts;
 mod place;
-mod print;
+pub(crate) mod print;
 mod pull_request;
 mod redis;
 pub(crate) mod report;
@@ -44,7 +44,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Something should be changed.
-const FOUND: u8 = 1;
+pub(crate) const FOUND: u8 = 1;
 
 /// Find settings that lose messages
 #[derive(Args, Clone, Debug, Default)]
@@ -65,6 +65,9 @@ pub(crate) struct Doctor {
     /// How to print the report. GitHub shows sarif and github at the lines of a pull request
     #[arg(long)]
     format: Option<Format>,
+    /// Whether it ignores the stores in this shell's variables, which may be a sandbox.
+    #[arg(skip)]
+    ignores_variables: bool,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -98,7 +101,7 @@ fn parameter(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-fn accept(text: &str) -> Result<(String, String), String> {
+pub(crate) fn accept(text: &str) -> Result<(String, String), String> {
     let parts = parameter(text)
         .ok()
         .filter(|(_, reason)| !reason.trim().is_empty());
@@ -112,6 +115,15 @@ impl Doctor {
         Self {
             functions,
             ..Self::default()
+        }
+    }
+
+    /// For deployed functions alone.
+    pub(crate) fn of_deployed(functions: Vec<String>, accept: Vec<(String, String)>) -> Self {
+        Self {
+            accept,
+            ignores_variables: true,
+            ..Self::of(functions)
         }
     }
 
@@ -142,12 +154,12 @@ impl Doctor {
         deployments.extend(live);
         let mut report = rules::check(&deployments);
         let facts = self.facts(common).await?;
-        let redis_url = REDIS_URL.in_env();
+        let redis_url = REDIS_URL.in_env().filter(|_| !self.ignores_variables);
         if let Some(url) = &redis_url {
             lambda_inbox_connect::check_environment()?;
             report.findings.extend(redis::check(url).await);
         }
-        let table = DYNAMODB_TABLE.in_env().filter(|_| self.template.is_empty());
+        let table = DYNAMODB_TABLE.in_env().filter(|_| self.reads_variables());
         if let Some(name) = &table {
             let (table, not_checked) = aws::key_table(name).await?;
             report.findings.extend(rules::dynamodb::table(&table));
@@ -167,7 +179,7 @@ impl Doctor {
         if let Some(facts) = &facts {
             report.add(database::check(facts, common.function.is_none()));
             report.add(parked::check(common).await);
-        } else if functions.any(parts::Function::is_on_postgres) {
+        } else if !self.ignores_variables && functions.any(parts::Function::is_on_postgres) {
             let line = "the database: name the function lambda-inbox-operate in --function, or set DATABASE_URL and give no file";
             report.not_checked.push(line.to_owned());
         }
@@ -189,9 +201,13 @@ impl Doctor {
         Ok((report, checked.into_iter().flatten().collect()))
     }
 
+    fn reads_variables(&self) -> bool {
+        self.template.is_empty() && !self.ignores_variables
+    }
+
     /// Looks at the database. A template is checked offline, unless a function is named that is to look.
     async fn facts(&self, common: &Common) -> Result<Option<Facts>, Error> {
-        if common.function.is_some() || (self.template.is_empty() && has_database()) {
+        if common.function.is_some() || (self.reads_variables() && has_database()) {
             return Ok(Some(common.call(&Examine::default()).await?));
         }
         let other_engine = REDIS_URL.in_env().or(DYNAMODB_TABLE.in_env());

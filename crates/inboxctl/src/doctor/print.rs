@@ -44,7 +44,7 @@ fn print(finding: &Finding) {
 }
 
 /// Keeps a template's text on one line. CI runners take `::` at the start of a line, and `##[` or `##vso[` anywhere, for a command.
-fn inert(text: &str) -> String {
+pub(crate) fn inert(text: &str) -> String {
     let mut text = harmless(text);
     if text.trim_start().starts_with("::") {
         text = text.replacen("::", r"\::", 1);

@@ -7,8 +7,11 @@ use crate::record::{Delivery, Record};
 use crate::settings::Settings;
 use futures_util::future::BoxFuture;
 
-/// A handler, together with the store of its keys. An engine that reads only SQS needs the first three methods.
+/// A handler, together with the store of its keys. An engine that reads only SQS needs the first four methods.
 pub(crate) trait Engine: Send + Sync {
+    /// The name by which `inboxctl verify` knows it.
+    fn name(&self) -> &'static str;
+
     /// Refuses an event that it cannot run safely, before any record runs. An engine that parks no records must refuse
     /// [`Delivery::Whole`], because one bad record would hold up its shard for ever.
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError>;
@@ -36,6 +39,15 @@ pub(crate) trait Engine: Send + Sync {
     /// before the response is due.
     fn finish<'a>(&'a self, _batch: &'a Batch) -> BoxFuture<'a, ()> {
         Box::pin(async {})
+    }
+
+    /// For `inboxctl verify`: whether the key of a record has committed.
+    fn has_key<'a>(
+        &'a self,
+        _batch: &'a Batch,
+        _record: &'a Record,
+    ) -> BoxFuture<'a, Result<bool, Outage>> {
+        Box::pin(async { Err(Outage("this engine takes no probes".to_owned())) })
     }
 
     /// Before a batch of a source other than SQS: finds out which records have failed before, and refuses those that are

@@ -14,6 +14,7 @@ pub(crate) mod supervise;
 pub(crate) mod timekeeper;
 pub(crate) mod turns;
 mod verdicts;
+pub(crate) mod verify;
 
 pub(crate) use self::engine::Engine;
 pub(crate) use self::response::response;

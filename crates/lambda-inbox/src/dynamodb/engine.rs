@@ -35,9 +35,13 @@ pub(super) struct DynamoDbEngine<T, H> {
 }
 
 impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
+    fn name(&self) -> &'static str {
+        "dynamodb"
+    }
+
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
         let origin = match delivery {
-            Delivery::Sqs(_) => return Ok(()),
+            Delivery::Sqs(_) | Delivery::Verify(..) => return Ok(()),
             Delivery::Whole(records) => records.first().and_then(|it| it.raw.origin.as_ref()),
             Delivery::Parked(_) => None,
         };
@@ -74,6 +78,16 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
             check_name(batch, &learnt.into_iter().flatten().chain(known).collect());
             Ok(())
         })
+    }
+
+    fn has_key<'a>(
+        &'a self,
+        batch: &'a Batch,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<bool, Outage>> {
+        let ids = id_of(record).into_iter().collect();
+        let known = self.table.look_up(ids, batch.deadline.handler_until());
+        Box::pin(known.map_ok(|known| !known.is_empty()))
     }
 }
 

@@ -46,6 +46,7 @@ mod envelope;
 mod failure;
 mod json_pointer;
 mod message_id;
+mod probe;
 mod tools;
 mod weak;
 
@@ -61,6 +62,7 @@ pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
 pub(crate) use message_id::{OUTBOX, OUTBOX_ID, by_message_id, time_of_a_lasting_id};
+pub(crate) use probe::of_probe;
 pub(crate) use weak::Weak;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};

@@ -5,7 +5,10 @@ use crate::batch::Batch;
 use crate::batch::turns::Found;
 use crate::error::Outage;
 use crate::outcome::Verdict;
+use crate::record::Record;
+use lambda_inbox_connect::chain;
 use lambda_inbox_store::{RowClaim, Store};
+use std::sync::Arc;
 
 /// On SQS: see [`Batch::acknowledge_first`]. The connection is kept for the batch's first worker.
 pub(super) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<(), Outage> {
@@ -35,6 +38,18 @@ pub(super) async fn skip_duplicates(worker: &mut Worker<'_>) {
             worker.batch.decide(position, Verdict::duplicate());
         }
     }
+}
+
+pub(super) async fn has_key(store: &Store, batch: &Batch, record: &Record) -> Result<bool, Outage> {
+    let Some(mut worker) = Worker::up_to(1, store, batch).await.pop() else {
+        return Ok(false);
+    };
+    worker.connect(true).await?;
+    let entries = vec![Arc::clone(record.entry())];
+    let rows = worker.read(entries, batch.deadline.before_handler()).await;
+    worker.leave().await;
+    let rows = rows.map_err(|error| Outage(chain(&error)))?;
+    Ok(matches!(rows[..], [RowClaim::Existing { .. }]))
 }
 
 /// Reads the key of each record, and waits until those that exist are on disk. If that fails, nothing is found.

@@ -42,9 +42,13 @@ pub(crate) struct Postgres {
 }
 
 impl Engine for Postgres {
+    fn name(&self) -> &'static str {
+        "postgres"
+    }
+
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
         match delivery {
-            Delivery::Sqs(records) => {
+            Delivery::Sqs(records) | Delivery::Verify(_, records) => {
                 if self.handler.takes_many() && records.iter().any(|it| it.group.is_some()) {
                     let consumer = settings.consumer.clone();
                     return Err(InboxError::Fifo { consumer });
@@ -96,6 +100,14 @@ impl Engine for Postgres {
             }
             after::run(&self.database, batch).await;
         })
+    }
+
+    fn has_key<'a>(
+        &'a self,
+        batch: &'a Batch,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<bool, Outage>> {
+        Box::pin(finished::has_key(&self.database.store, batch, record))
     }
 
     fn look_up<'a>(

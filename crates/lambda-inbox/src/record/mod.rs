@@ -6,7 +6,7 @@ mod read;
 mod sqs;
 
 pub(crate) use self::identify::find_keys;
-pub(crate) use self::read::{Delivery, read};
+pub(crate) use self::read::{Delivery, Question, read};
 
 use self::parked_row::Row;
 use crate::deadline::Deadline;

@@ -18,12 +18,23 @@ pub(crate) enum Delivery {
     Whole(Vec<Record>),
     /// A person wants the stored and due records to run, and may have named their source.
     Parked(Option<String>),
+    /// `inboxctl verify` asks about a probe. Without one, it only wants to know who we are.
+    Verify(Question, Vec<Record>),
+}
+
+/// What `inboxctl verify` wants for its probe.
+#[derive(Clone, Copy)]
+pub(crate) enum Question {
+    /// Only say whether it has committed.
+    LookUp,
+    /// Process it, as if SQS had delivered it.
+    Probe,
 }
 
 impl Delivery {
     pub(crate) fn into_records(self) -> Vec<Record> {
         match self {
-            Self::Sqs(records) | Self::Whole(records) => records,
+            Self::Sqs(records) | Self::Whole(records) | Self::Verify(_, records) => records,
             Self::Parked(_) => Vec::new(),
         }
     }
@@ -38,9 +49,15 @@ pub(crate) fn read(event: InboxEvent, partition_order: bool) -> Result<Delivery,
         return Ok(Delivery::Sqs(sqs::records(usual)));
     }
     let event = Object::read(event.object()?);
-    if event.text("lambdaInbox").as_deref() == Some("parked") {
-        let source = event.text("source").map(|it| it.trim().to_owned());
-        return Ok(Delivery::Parked(source.filter(|it| !it.is_empty())));
+    let verify = |question| Ok(Delivery::Verify(question, sqs::read_one_by_one(&event)?));
+    match event.text("lambdaInbox").as_deref() {
+        Some("look-up") => return verify(Question::LookUp),
+        Some("probe") => return verify(Question::Probe),
+        Some("parked") => {
+            let source = event.text("source").map(|it| it.trim().to_owned());
+            return Ok(Delivery::Parked(source.filter(|it| !it.is_empty())));
+        }
+        _ => {}
     }
     match source::items(&event, partition_order)? {
         Some(items) if items.is_empty() => Ok(Delivery::Parked(None)),

@@ -42,9 +42,13 @@ struct Invocation<'a> {
 type Place<'a> = Option<SemaphorePermit<'a>>;
 
 impl Engine for RedisEngine {
+    fn name(&self) -> &'static str {
+        "redis"
+    }
+
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
         match delivery {
-            Delivery::Sqs(_) => Ok(()),
+            Delivery::Sqs(_) | Delivery::Verify(..) => Ok(()),
             Delivery::Whole(_) | Delivery::Parked(_) => Err(settings.refuse(EventError::Redis)),
         }
     }

@@ -7,6 +7,7 @@ use super::raw::Raw;
 use crate::error::EventError;
 use crate::json::object::Object;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
@@ -32,9 +33,11 @@ impl InboxEvent {
         struct Messages {
             #[serde(rename = "Records")]
             records: Vec<Arc<Raw>>,
+            #[serde(rename = "lambdaInbox")]
+            command: Option<IgnoredAny>,
         }
-        let Messages { records } = serde_json::from_str(self.object().ok()?).ok()?;
-        Some(records).filter(|it| !it.is_empty())
+        let Messages { records, command } = serde_json::from_str(self.object().ok()?).ok()?;
+        Some(records).filter(|it| !it.is_empty() && command.is_none())
     }
 
     /// The event's text, if it is an object. serde also reads a struct from a list of its values.

@@ -29,6 +29,7 @@ const { isBeforeClaim } = require('../record/state');
 /**
  * How one kind of function runs its handlers. The inbox on DynamoDB is a third kind.
  * @typedef {object} Form
+ * @property {'postgres' | 'own-transaction' | 'dynamodb'} engine The name by which `inboxctl verify` knows it.
  * @property {() => Worker} worker
  * @property {JudgeAttempt} judgeAttempt
  * @property {(messages: Message[]) => Promise<void>} [settle] Asks the store about the attempts that do not prove their commit.

@@ -112,6 +112,7 @@ function createInbox(consumer, db, options = {}) {
 function invocationOf(settings, context, client, handler) {
   /** @type {PostgresInvocation} */
   const invocation = begin(settings, context, {
+    engine: 'postgres',
     worker: () => workerOf(client, invocation, handler),
     judgeAttempt: ifInboxCommits,
     settle: (messages) =>

@@ -56,6 +56,7 @@ function exactlyOnce(consumer, query, handler, options = {}) {
   return async (event, context) => {
     /** @type {PostgresInvocation} */
     const invocation = begin(settings, context, {
+      engine: 'own-transaction',
       worker: () => ({ attempt: (message, limit) => runHandler(invocation, guard, message, handler, limit) }),
       judgeAttempt: ifHandlerCommits,
       settle: (messages) => settle(invocation, messages).then(() => findStrays(invocation, messages)),

@@ -69,7 +69,7 @@ function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
   if (isDone) {
     if (hasState(error, /^2D000$/)) return { outcome: 'duplicate', reason: UNGUARDED, isBug: true };
     if (!hasTriedToCommit(attempt)) return DUPLICATE;
-    return isIgnored ? { outcome: 'ignored', reason: "S3's test message: there is nothing to do" } : { outcome: 'processed' };
+    return isIgnored ? { outcome: 'ignored', reason: "a probe or S3's test message: there is nothing to do" } : { outcome: 'processed' };
   }
   /** @type {(why: string) => Verdict} */
   const violation = (why) => ({

@@ -38,7 +38,7 @@ class Engine {
     this.extras = extras;
   }
 
-  /** @type {(event: unknown) => Promise<Response>} */
+  /** @type {(event: any) => Promise<Response>} */
   async answer(event) {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;
@@ -47,6 +47,10 @@ class Engine {
     const { messages, isWhole } = read(event, settings.reading);
     await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
     if (isWhole || messages.some(({ key }) => key)) await prepare?.();
+    if (event.lambdaInbox === 'look-up') {
+      await findDuplicates(invocation, messages);
+      return require('../batch/verify').answerVerify(invocation, messages);
+    }
     const areProbablyNew = streak?.beginBatch(messages);
     // Only SQS takes single messages back.
     if (isWhole) return this.#answerWhole(event, messages).finally(send);
@@ -55,6 +59,7 @@ class Engine {
     hold(messages, log);
     await this.#runHandlers(messages);
     const judged = await this.#report(messages);
+    if (event.lambdaInbox === 'probe') return require('../batch/verify').answerVerify(invocation, messages);
     checkOutage(invocation, messages);
     streak?.endBatch(messages);
     await Promise.all([send?.(), pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends)]);

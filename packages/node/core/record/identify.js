@@ -5,6 +5,7 @@
 const { fingerprintOf, fingerprintOfBytes } = require('../key/fingerprint');
 const { decode, textOf } = require('../source/item');
 const { byMessageId, idOf, keyOf } = require('../key/key');
+const { idOfProbe } = require('../key/probe');
 const { State } = require('./state');
 
 /** @import { SqsRecord } from '../../index.js' */
@@ -36,14 +37,16 @@ function identify(raw, reading, item) {
   /** @type {Message} */
   const message = { raw, record: raw, item, state: new State() };
   try {
+    const probe = idOfProbe(subject);
     // S3's test message lacks the key's field. Each queue may get a copy, so its key is the MessageId.
-    message.isIgnored = reading.ignoresS3TestEvents && Boolean(text?.includes('s3:TestEvent')) && require('../source/envelope').isS3TestEvent(text);
+    const isFromS3 = reading.ignoresS3TestEvents && Boolean(text?.includes('s3:TestEvent')) && require('../source/envelope').isS3TestEvent(text);
+    message.isIgnored = Boolean(probe) || isFromS3;
     if (reading.envelopes.length && !message.isIgnored) {
       require('../source/envelope').unwrap(subject, reading.envelopes);
       subject.record = unwrapped(subject);
       Object.assign(message, { record: subject.record, sns: subject.sns, eventBridge: subject.eventBridge });
     }
-    message.found = idOf(subject, message.isIgnored ? byMessageId : reading.find);
+    message.found = probe ?? idOf(subject, isFromS3 ? byMessageId : reading.find);
     checkBase64(subject);
     message.key = keyOf(message.found, subject);
     // A key from a field can have any scope.

@@ -23,7 +23,7 @@ const { isBeforeClaim } = require('./state');
  * @property {Found} [found] The id as the message has it.
  * @property {string} [fingerprint] In hexadecimal. A message with a key lacks it if it needs none, or if a middleware has decoded the body.
  * @property {boolean} [needsNoHash] Whether we skip the fingerprint, because the body is large and no other can have its key.
- * @property {boolean} [isIgnored] Whether it is S3's test message, which has a key, and for which no handler runs.
+ * @property {boolean} [isIgnored] Whether it is a probe or S3's test message, which has a key, and for which no handler runs.
  * @property {Key} [key]
  * @property {string} [group] Messages that share it run in order.
  * @property {Item} [item] Only sources other than SQS have it.

@@ -24,8 +24,8 @@ PAUSE_MAX = 11 * 3600
 
 SWITCH = {"on": True, "true": True, "yes": True, "1": True, "off": False, "false": False, "no": False, "0": False}
 
-# The variables that need no more warning. The project's own test scripts read the first.
-_named = {"NODE_MODULES"}
+# The variables that need no more warning. The project's own test scripts read the first, and `inboxctl verify` the second.
+_named = {"NODE_MODULES", "PROBES"}
 
 
 class Offer(NamedTuple):

@@ -35,6 +35,7 @@ def prune(run: Run, settings: PruneSettings, is_dry_run: bool, until: float) -> 
         "stopped": stopped,
         "dry_run": is_dry_run,
         "oldest_seconds": max((age for age in (figures["oldest_seconds"], time_ordered) if age is not None), default=None),
+        "consumers_with_keys": [name for name in settings.consumers if any(it["consumer"] == name for it in figures["consumers"])],
         "warnings": _warnings_of(settings.consumers, figures),
     }
     return answer, figures

@@ -39,6 +39,8 @@ class Worker(Protocol):
 class Form(ABC):
     """How one kind of function runs its handlers. The inbox on DynamoDB is a third kind."""
 
+    # The name by which `inboxctl verify` knows it.
+    engine = "postgres"
     # Whether `settle` must follow a stop at once, because the only connection may be closed afterwards.
     settles_after_stop = False
     # Whether the tables in Postgres cannot compare bodies, because they were not migrated.

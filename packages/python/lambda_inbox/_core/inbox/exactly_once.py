@@ -105,6 +105,7 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
 
 
 class _HandlerCommits(Form):
+    engine = "own-transaction"
     settles_after_stop = True
 
     def __init__(self, shared: Shared, tables: _Tables):

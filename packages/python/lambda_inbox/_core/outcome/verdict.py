@@ -78,7 +78,7 @@ def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
         if not attempt.has_tried_to_commit:
             return DUPLICATE
         if message.is_ignored:
-            return Verdict("ignored", "S3's test message: there is nothing to do")
+            return Verdict("ignored", "a probe or S3's test message: there is nothing to do")
         # On a connection that we hold, the error is that of the next claim. Otherwise it may be from a hook of the user's.
         is_ours = attempt.is_chained or attempt.was_stopped or (is_disconnect(error) and not isinstance(error, OSError))
         return PROCESSED if error is None or is_ours else _failed_afterwards(error)

@@ -9,6 +9,7 @@ from ..batch.lanes import Lanes, Watch
 from ..batch.report import report, warn_of_nil
 from ..batch.response import respond
 from ..batch.turns import hold
+from ..batch.verify import answer_verify, question_of
 from ..ground.errors import printable
 from ..outcome.outcomes import Judged
 from ..record.messages import Message, read_event
@@ -38,6 +39,9 @@ class Engine:
             await invocation.context.check_database(lambda: insist(invocation, "SELECT CAST(current_database() AS text)"))
         if is_whole or any(message.key for message in messages):
             await invocation.form.prepare(invocation)
+        if question_of(event) == "look-up":
+            await find_duplicates(invocation, messages, False)
+            return answer_verify(invocation, messages)
         are_probably_new = streak is not None and streak.begin_batch(messages)
         # Only SQS takes single messages back.
         if is_whole:
@@ -50,6 +54,8 @@ class Engine:
         if streak and are_probably_new:
             await streak.check_for_outage(invocation, messages)
         judged = await self._report(messages)
+        if question_of(event) == "probe":
+            return answer_verify(invocation, messages)
         self._fail_in_an_outage(messages)
         if streak:
             streak.end_batch(messages)

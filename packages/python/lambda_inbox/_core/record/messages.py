@@ -7,6 +7,7 @@ from typing import Literal
 
 from ..key.fingerprint import fingerprint_of_bytes
 from ..key.key import Found, Key, Subject, by_message_id, id_of, key_of, system_attribute
+from ..key.probe import id_of_probe
 from ..source.body import with_advice
 from ..source.envelope import EventBridgeEnvelope, SnsEnvelope, is_s3_test_event
 from ..source.events import items_of
@@ -50,7 +51,7 @@ class Message:
     fingerprint: str | None = None
     # Whether we skip the fingerprint, because the body is large and no other can have its key.
     needs_no_hash: bool = False
-    # Whether it is S3's test message, which has a key, and for which no handler runs.
+    # Whether it is a probe or S3's test message, which has a key, and for which no handler runs.
     is_ignored: bool = False
     parking: ParkingState | None = None
     # For a bulk handler: the set that it stands for, and the call that claims that set, given the seconds left and the wait in ms.
@@ -127,12 +128,13 @@ def _read(event: object, reading: Reading) -> list[Message]:
 def _message(record: Record, reading: Reading, item: Item | None = None) -> Message:
     message, subject = Message(record, item=item), Subject(record, record, item, text_of(record))
     try:
+        probe = id_of_probe(subject)
         # S3's test message lacks the key's field. Each queue may get a copy, so its key is the MessageId.
-        message.is_ignored = reading.ignores_s3_test_events and is_s3_test_event(subject.text)
+        message.is_ignored = bool(probe) or (reading.ignores_s3_test_events and is_s3_test_event(subject.text))
         if reading.envelopes and not message.is_ignored:
             subject = unwrapped(subject, reading.envelopes)
             message.record, message.sns, message.event_bridge = subject.record, subject.sns, subject.event_bridge
-        message.found = id_of(subject, by_message_id if message.is_ignored else reading.find)
+        message.found = probe or id_of(subject, by_message_id if message.is_ignored else reading.find)
         check_base64(subject)
         message.key = key_of(message.found, subject)
         # A key from a field can have any scope.

@@ -1,0 +1,171 @@
+//! Fires the consumer's alarm for outages, and reads in its history whether the topic has taken the notification.
+
+use super::metrics::{NAMESPACE, dimension};
+use super::report::{Checked, Problem, agree, of};
+use super::target::Target;
+use super::wait::until_found;
+use aws_sdk_cloudwatch::types::{
+    AlarmHistoryItem, HistoryItemType, MetricAlarm, ScanBy, StateValue,
+};
+use serde_json::Value;
+use std::time::Duration;
+
+const METRIC: &str = "lambda_inbox.inbox.outages";
+const REASON: &str = "A test by inboxctl verify. Nothing is wrong.";
+
+pub(super) async fn check(target: &Target, is_yes_given: bool, wait: Duration) -> Checked {
+    let alarm = find(target).await?;
+    let (name, topics) = (
+        alarm.alarm_name().unwrap_or_default(),
+        alarm.alarm_actions(),
+    );
+    let risk = format!(
+        "The alarm {name} will notify {}.\nWhatever else watches it reacts too, such as a deployment that rolls back on an alarm.",
+        topics.join(", ")
+    );
+    agree(&risk, "Fire the alarm?", is_yes_given)?;
+
+    let cloudwatch = target.cloudwatch();
+    let history = async || {
+        let request = cloudwatch.describe_alarm_history().alarm_name(name);
+        let request = request
+            .history_item_type(HistoryItemType::Action)
+            .scan_by(ScanBy::TimestampDescending);
+        let answer = request
+            .send()
+            .await
+            .map_err(of("cloudwatch:DescribeAlarmHistory"))?;
+        Ok::<_, Problem>(answer.alarm_history_items.unwrap_or_default())
+    };
+    let before = history().await?;
+    // CloudWatch restores the true state at its next evaluation. If we did, we could hide a real outage.
+    let request = cloudwatch
+        .set_alarm_state()
+        .alarm_name(name)
+        .state_value(StateValue::Alarm);
+    request
+        .state_reason(REASON)
+        .send()
+        .await
+        .map_err(of("cloudwatch:SetAlarmState"))?;
+    let find = async || {
+        let mut items = history().await?;
+        items.retain(|it| !before.contains(it));
+        Ok(result_in(&items, topics))
+    };
+    let wait = if target.is_emulated() {
+        Duration::ZERO
+    } else {
+        wait
+    };
+    let found = until_found("waiting for the alarm", wait, find).await?;
+    found.ok_or(Problem::not_checked(format!(
+        "{name} has fired, but its history does not say whether the topic was notified."
+    )))?
+}
+
+async fn find(target: &Target) -> Result<MetricAlarm, Problem> {
+    let request = target
+        .cloudwatch()
+        .describe_alarms()
+        .into_paginator()
+        .send();
+    let pages = request
+        .try_collect()
+        .await
+        .map_err(of("cloudwatch:DescribeAlarms"))?;
+    let alarms = pages
+        .into_iter()
+        .flat_map(|it| it.metric_alarms.unwrap_or_default());
+    let mut ours = alarms.filter(|it| {
+        (it.namespace(), it.metric_name()) == (Some(NAMESPACE), Some(METRIC))
+            && it.dimensions() == [dimension(target)]
+    });
+    let Some(alarm) =
+        ours.find(|it| it.actions_enabled != Some(false) && !it.alarm_actions().is_empty())
+    else {
+        return Err(Problem::failed(
+            format!("No alarm on this function's {METRIC} notifies anybody."),
+            "Deploy the alarms with a topic: AlarmTopicArn in SAM, alarmTopic in CDK, alarm_topic_arn in Terraform.",
+        ));
+    };
+    let name = alarm.alarm_name().unwrap_or_default();
+    if alarm.state_value == Some(StateValue::Alarm) {
+        return Err(Problem::not_checked(format!(
+            "{name} is firing already. Try again when it is over."
+        )));
+    }
+    if !alarm
+        .alarm_actions()
+        .iter()
+        .chain(alarm.ok_actions())
+        .all(|it| it.contains(":sns:"))
+    {
+        return Err(Problem::not_checked(format!(
+            "{name} is not fired, because it does more than notify a topic."
+        )));
+    }
+    Ok(alarm)
+}
+
+/// `None` until a topic has refused, or each has accepted. AWS does not specify these words, so other words prove nothing.
+fn result_in(items: &[AlarmHistoryItem], topics: &[String]) -> Option<Checked> {
+    let summary = |it: &AlarmHistoryItem| it.history_summary.clone().unwrap_or_default();
+    if let Some(failed) = items
+        .iter()
+        .find(|it| summary(it).starts_with("Failed to execute action"))
+    {
+        let data: Value =
+            serde_json::from_str(failed.history_data().unwrap_or_default()).unwrap_or_default();
+        return Some(Err(Problem::failed(
+            format!(
+                "{} {}",
+                summary(failed),
+                data["error"].as_str().unwrap_or_default()
+            ),
+            "Allow cloudwatch.amazonaws.com sns:Publish in the topic's policy. If the topic is encrypted, it needs a key of your own,\n\
+             whose policy allows that service kms:Decrypt and kms:GenerateDataKey*.",
+        )));
+    }
+    let has_accepted = |topic| {
+        items
+            .iter()
+            .any(|it| summary(it) == format!("Successfully executed action {topic}"))
+    };
+    let seen = format!(
+        "An alarm has reached {}. Check that a person has got it.",
+        topics.join(", ")
+    );
+    topics.iter().all(has_accepted).then_some(Ok(seen))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_alarm_passes_only_if_each_topic_has_accepted_it() {
+        let result = |summaries: &[&str]| {
+            let item =
+                AlarmHistoryItem::builder().history_data(r#"{"error":"no access to the key"}"#);
+            let items = summaries
+                .iter()
+                .map(|it| item.clone().history_summary(*it).build());
+            result_in(
+                &Vec::from_iter(items),
+                &["pager".to_owned(), "pager-2".to_owned()],
+            )
+        };
+        let [first, second] = [
+            "Successfully executed action pager",
+            "Successfully executed action pager-2",
+        ];
+        assert!(matches!(result(&[first, second]), Some(Ok(_))));
+        assert!(result(&[second]).is_none());
+        assert!(result(&[first, "Action muted: pager-2"]).is_none());
+        let refused = result(&[first, "Failed to execute action pager-2"]);
+        assert!(
+            matches!(refused, Some(Err(Problem::Failed { seen, .. })) if seen.ends_with("pager-2 no access to the key"))
+        );
+    }
+}

@@ -1,0 +1,65 @@
+//! Whether the prune reaches the database, and finds this consumer's keys there.
+
+use super::consumer::SEE_THE_LOG;
+use super::report::{Checked, Problem};
+use crate::call::invoke;
+use serde_json::json;
+
+/// `has_a_key` if a probe has committed. A prune that finds no key then has a wrong name or a wrong database.
+pub(super) async fn check(
+    function: Option<&str>,
+    consumer: Option<&str>,
+    has_a_key: bool,
+) -> Checked {
+    let function = function.ok_or(Problem::not_checked("Name its function with --prune."))?;
+    let answer = invoke(function, json!({ "dry_run": true }), None)
+        .await?
+        .answer;
+    let answer = answer
+        .map_err(|text| Problem::failed(format!("Its dry run has failed: {text}"), SEE_THE_LOG))?;
+    if answer["dry_run"] != true {
+        return Err(Problem::failed(
+            format!("{function} does not answer as a prune does."),
+            "Name the prune's function with --prune.",
+        ));
+    }
+    let open = |why: &str| {
+        Err(Problem::not_checked(format!(
+            "It reaches its database, but {why}."
+        )))
+    };
+    let Some(consumer) = consumer else {
+        return open("the consumer's name is not known");
+    };
+    // The packages list names, and Rust has an object for each.
+    let Some(found) = answer["consumers_with_keys"]
+        .as_array()
+        .or(answer["consumers"].as_array())
+    else {
+        return open("its release is too old to name its consumers");
+    };
+    let mut left_out = answer["other_consumers"].as_array().into_iter().flatten();
+    if found
+        .iter()
+        .any(|it| it == consumer || it["consumer"] == consumer)
+    {
+        Ok(format!(
+            "In a dry run, it has found the keys of {consumer}."
+        ))
+    } else if !has_a_key {
+        open("the consumer may have no key yet")
+    } else if answer["consumers"].is_array() && !answer["stopped"].is_null() {
+        open("its dry run has stopped early. Try again")
+    } else if answer["time_ordered"].is_object() && !left_out.any(|it| it == consumer) {
+        open("it does not name the consumers of the time-ordered table")
+    } else {
+        Err(Problem::failed(
+            format!(
+                "It does not prune the keys of {consumer}: it has a wrong name, or another database or schema."
+            ),
+            format!(
+                "Put {consumer} into LAMBDA_INBOX_PRUNE_CONSUMERS of {function}, or into `consumer` in CDK or Terraform.\nNever change the name in the handler."
+            ),
+        ))
+    }
+}

@@ -1,0 +1,172 @@
+//! The results of the checks. Each is printed as soon as it is known.
+
+use crate::ask::ask;
+use crate::call::{Error, FAILED};
+use crate::doctor::FOUND;
+use crate::doctor::print::inert;
+use aws_sdk_lambda::error::ProvideErrorMetadata;
+use clap::builder::styling::AnsiColor;
+use lambda_inbox_connect::chain;
+use regex_lite::Regex;
+use serde::Serialize;
+use serde_json::json;
+use std::process::ExitCode;
+
+/// What a check has seen if it has passed, or why it has not.
+pub(super) type Checked = Result<String, Problem>;
+
+#[derive(Clone, Debug)]
+pub(super) enum Problem {
+    Failed { seen: String, fix: String },
+    NotChecked(String),
+}
+
+impl Problem {
+    pub(super) fn failed(seen: impl Into<String>, fix: impl Into<String>) -> Self {
+        let (seen, fix) = (seen.into(), fix.into());
+        Self::Failed { seen, fix }
+    }
+
+    pub(super) fn not_checked(why: impl Into<String>) -> Self {
+        Self::NotChecked(why.into())
+    }
+}
+
+/// Our own call has failed, which says nothing about the deployment.
+impl From<Error> for Problem {
+    fn from(error: Error) -> Self {
+        Self::NotChecked(chain(&*error))
+    }
+}
+
+/// Names the action of a call that has failed, because the user may lack the right to it.
+pub(super) fn of<E: ProvideErrorMetadata + std::error::Error + 'static>(
+    action: &str,
+) -> impl Fn(E) -> Error {
+    move |error| {
+        let said = error.message().map_or_else(|| chain(&error), str::to_owned);
+        format!("{action} has failed: {said}").into()
+    }
+}
+
+/// Names the risk, also with `--yes`, and asks.
+pub(super) fn agree(risk: &str, question: &str, is_yes_given: bool) -> Result<(), Problem> {
+    eprintln!("\n{risk}\n");
+    match ask(question, is_yes_given) {
+        Ok(true) => Ok(()),
+        Ok(false) | Err(_) => Err(Problem::not_checked(
+            "Nothing was sent. Answer yes on a terminal, or add --yes.",
+        )),
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Status {
+    Passed,
+    Failed,
+    NotChecked,
+}
+
+#[derive(Serialize)]
+struct Line {
+    check: &'static str,
+    status: Status,
+    seen: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    fix: String,
+}
+
+pub(super) struct Report {
+    is_json: bool,
+    lines: Vec<Line>,
+}
+
+impl Report {
+    pub(super) fn new(is_json: bool) -> Self {
+        let lines = Vec::new();
+        Self { is_json, lines }
+    }
+
+    /// Returns whether the check has passed.
+    pub(super) fn add(&mut self, check: &'static str, checked: Checked) -> bool {
+        let (status, seen, fix) = match checked {
+            Ok(seen) => (Status::Passed, seen, String::new()),
+            Err(Problem::Failed { seen, fix }) => (Status::Failed, seen, fix),
+            Err(Problem::NotChecked(why)) => (Status::NotChecked, why, String::new()),
+        };
+        let line = Line {
+            check,
+            status,
+            seen,
+            fix,
+        };
+        match self.is_json {
+            true => anstream::eprintln!("{}", line.text()),
+            false => anstream::println!("{}", line.text()),
+        }
+        self.lines.push(line);
+        status == Status::Passed
+    }
+
+    /// Adds those of these checks that have not run.
+    pub(super) fn skip_the_rest_of(&mut self, checks: &[&'static str]) {
+        for check in checks {
+            if self.lines.iter().all(|it| it.check != *check) {
+                self.add(
+                    check,
+                    Err(Problem::not_checked("It depends on a check above.")),
+                );
+            }
+        }
+    }
+
+    pub(super) fn finish(self) -> Result<ExitCode, Error> {
+        let count = |status| self.lines.iter().filter(|it| it.status == status).count();
+        let [passed, failed, open] =
+            [Status::Passed, Status::Failed, Status::NotChecked].map(count);
+        let mut proofs = self
+            .lines
+            .iter()
+            .filter(|it| ["queue", "duplicate"].contains(&it.check));
+        let (status, word, code) = if failed > 0 {
+            (Status::Failed, "Failed", FOUND)
+        } else if proofs.all(|it| it.status == Status::Passed) {
+            (Status::Passed, "Verified", 0)
+        } else {
+            (Status::NotChecked, "Not verified", FAILED)
+        };
+        if self.is_json {
+            let report = json!({ "inboxctl": env!("CARGO_PKG_VERSION"), "status": status, "checks": self.lines });
+            // An account's id can also be part of a name, or of an error's text. A UUID's end may look like one too.
+            println!(
+                "{}",
+                Regex::new("[0-9]{12,}")?.replace_all(&format!("{report:#}"), "ACCOUNT")
+            );
+        } else {
+            println!("\n{word}: {passed} passed, {failed} failed, {open} not checked.");
+        }
+        Ok(code.into())
+    }
+}
+
+impl Line {
+    fn text(&self) -> String {
+        let (word, colour) = match self.status {
+            Status::Passed => ("passed", AnsiColor::Green),
+            Status::Failed => ("FAILED", AnsiColor::Red),
+            Status::NotChecked => ("not checked", AnsiColor::Yellow),
+        };
+        let style = colour.on_default();
+        let mut text = format!(
+            "{style}{word:12}{style:#} {:10} {}",
+            self.check,
+            inert(&self.seen)
+        );
+        for (number, line) in self.fix.lines().enumerate() {
+            let label = if number == 0 { "fix:" } else { "" };
+            text += &format!("\n{:12} {label:10} {}", "", inert(line));
+        }
+        text
+    }
+}

@@ -1,0 +1,213 @@
+//! The function and its queue as Lambda describes them, and whether a probe can reach only this code.
+
+use super::report::{Checked, Problem, of};
+use crate::call::{Error, region};
+use crate::doctor::parts::{Environment, account, are_apart, function_name};
+use aws_sdk_lambda::Client;
+use aws_sdk_lambda::operation::list_event_source_mappings::builders::ListEventSourceMappingsFluentBuilder;
+use aws_sdk_lambda::types::{
+    EventSourceMappingConfiguration as Mapping, FunctionResponseType, LastUpdateStatus,
+};
+use lambda_inbox::address::name_of;
+use lambda_inbox_connect::{aws, table};
+
+pub(super) struct Target {
+    pub(super) region: String,
+    /// Without an alias, as its metrics have it.
+    pub(super) name: String,
+    /// What the mapping invokes, with its alias or version.
+    pub(super) arn: String,
+    pub(super) queue_arn: String,
+    pub(super) mapping: Mapping,
+    pub(super) declares_probes: bool,
+    pub(super) is_on_dynamodb: bool,
+    pub(super) is_on_redis: bool,
+    /// Changes with each deployment.
+    revision: [Option<String>; 3],
+    is_being_deployed: bool,
+    lambda: Client,
+}
+
+impl Target {
+    pub(super) async fn find(function: &str, queue: Option<&str>) -> Result<Self, Error> {
+        let region = region(function).await?;
+        let lambda = Client::new(&aws::config(region.clone(), "LAMBDA"));
+        let configuration = async |name: &str| {
+            let request = lambda.get_function_configuration().function_name(name);
+            request
+                .send()
+                .await
+                .map_err(of("lambda:GetFunctionConfiguration"))
+        };
+        // The list of mappings would not say that the name is wrong.
+        configuration(function).await?;
+        let mappings = list(lambda.list_event_source_mappings().function_name(function)).await?;
+        let mapping = choose(mappings, function, queue)?;
+        let arn = mapping.function_arn().unwrap_or(function).to_owned();
+        let found = configuration(&arn).await?;
+        let variables = found
+            .environment
+            .and_then(|it| it.variables)
+            .into_iter()
+            .flatten();
+        let environment = Environment::new(variables.map(|(name, value)| (name, Some(value))));
+        let probes = environment
+            .get(table::PROBES.name)
+            .value()
+            .copied()
+            .unwrap_or_default();
+        Ok(Self {
+            name: function_name(&arn).to_owned(),
+            queue_arn: queue_of(&mapping).to_owned(),
+            declares_probes: ["on", "true", "yes", "1"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(probes)),
+            is_on_dynamodb: environment.names_dynamodb(),
+            is_on_redis: environment.names_redis(),
+            revision: [found.version, found.code_sha256, found.last_modified],
+            is_being_deployed: found.last_update_status == Some(LastUpdateStatus::InProgress),
+            region,
+            arn,
+            mapping,
+            lambda,
+        })
+    }
+
+    pub(super) fn queue_name(&self) -> &str {
+        name_of(&self.queue_arn)
+    }
+
+    /// LocalStack and MiniStack use this account, which AWS does not have.
+    pub(super) fn is_emulated(&self) -> bool {
+        account(&self.arn) == Some("000000000000")
+    }
+
+    pub(super) fn cloudwatch(&self) -> aws_sdk_cloudwatch::Client {
+        aws_sdk_cloudwatch::Client::new(&aws::config(self.region.clone(), "CLOUDWATCH"))
+    }
+
+    pub(super) fn reads_failures(&self) -> Checked {
+        let types = self.mapping.function_response_types();
+        match types.contains(&FunctionResponseType::ReportBatchItemFailures) {
+            true => Ok(format!(
+                "ReportBatchItemFailures is on for {}.",
+                self.queue_name()
+            )),
+            false => Err(Problem::failed(
+                "ReportBatchItemFailures is off, so Lambda deletes failed messages.",
+                self.update("--function-response-types ReportBatchItemFailures"),
+            )),
+        }
+    }
+
+    /// Whether the code that has confirmed is the only one that Lambda can give a probe to.
+    pub(super) async fn has_one_reader(&self) -> Result<(), Problem> {
+        let refuse = |why: &str| {
+            Err(Problem::not_checked(format!(
+                "No probe is sent, because {why}"
+            )))
+        };
+        if self.is_being_deployed || !matches!(self.mapping.state(), Some("Enabled" | "Disabled")) {
+            return refuse("the function or its mapping is being changed. Try again in a minute.");
+        }
+        let is_alias = |it: &&str| !it.starts_with('$') && it.parse::<u64>().is_err();
+        if let Some(alias) = self.arn.split(':').nth(7).filter(is_alias) {
+            let request = self
+                .lambda
+                .get_alias()
+                .function_name(&self.name)
+                .name(alias);
+            let routing = request
+                .send()
+                .await
+                .map_err(of("lambda:GetAlias"))?
+                .routing_config;
+            let weights = routing.and_then(|it| it.additional_version_weights);
+            if weights.is_some_and(|it| !it.is_empty()) {
+                return refuse(
+                    "the alias is weighted between two versions. Try again when it has one.",
+                );
+            }
+        }
+        // One that is disabled can be enabled while the probe waits.
+        let request = self.lambda.list_event_source_mappings();
+        if list(request.event_source_arn(&self.queue_arn)).await?.len() > 1 {
+            return refuse("the queue has several mappings, and another function could get it.");
+        }
+        Ok(())
+    }
+
+    pub(super) async fn is_unchanged(&self) -> Result<(), Problem> {
+        let now = Box::pin(Self::find(&self.arn, Some(&self.queue_arn))).await?;
+        if (&now.arn, &now.revision, now.mapping.state())
+            != (&self.arn, &self.revision, self.mapping.state())
+        {
+            return Err(Problem::not_checked(
+                "No probe is sent, because the deployment has just changed. Try again.",
+            ));
+        }
+        now.has_one_reader().await
+    }
+
+    /// Whether a probe in the queue would reach the function now.
+    pub(super) fn delivers_probes(&self) -> Result<(), Problem> {
+        if self.mapping.state() != Some("Enabled") {
+            let fix = format!(
+                "Unless somebody has stopped it on purpose:\n{}",
+                self.update("--enabled")
+            );
+            return Err(Problem::failed(
+                "The mapping is disabled, so nothing reads the queue.",
+                fix,
+            ));
+        }
+        // Lambda's list leaves out encrypted filters.
+        let has_filters = self
+            .mapping
+            .filter_criteria()
+            .is_some_and(|it| !it.filters().is_empty());
+        if has_filters || self.mapping.kms_key_arn().is_some_and(|it| !it.is_empty()) {
+            return Err(Problem::not_checked(
+                "The mapping has filters, which would delete a probe.",
+            ));
+        }
+        if are_apart(Some(&self.queue_arn), Some(&self.arn)) {
+            return Err(Problem::not_checked(
+                "The queue is in another account, whose functions could get a probe.",
+            ));
+        }
+        Ok(())
+    }
+
+    fn update(&self, change: &str) -> String {
+        let (region, uuid) = (&self.region, self.mapping.uuid().unwrap_or_default());
+        format!("aws lambda update-event-source-mapping --region {region} --uuid {uuid} {change}")
+    }
+}
+
+async fn list(request: ListEventSourceMappingsFluentBuilder) -> Result<Vec<Mapping>, Error> {
+    let all = request.into_paginator().items().send().try_collect().await;
+    all.map_err(of("lambda:ListEventSourceMappings"))
+}
+
+fn choose(
+    mut mappings: Vec<Mapping>,
+    function: &str,
+    queue: Option<&str>,
+) -> Result<Mapping, Error> {
+    mappings.retain(|it| queue_of(it).contains(":sqs:"));
+    let names = Vec::from_iter(mappings.iter().map(|it| name_of(queue_of(it)))).join(", ");
+    mappings.retain(|it| queue.is_none_or(|queue| name_of(queue) == name_of(queue_of(it))));
+    match mappings.pop() {
+        Some(one) if mappings.iter().all(|it| queue_of(it) == queue_of(&one)) => Ok(one),
+        None if names.is_empty() => Err(format!(
+            "no queue of SQS invokes {function}. If one invokes an alias, write NAME:ALIAS. For other sources, run `inboxctl doctor`"
+        )
+        .into()),
+        _ => Err(format!("name one of the queues of {function} with --queue: {names}").into()),
+    }
+}
+
+fn queue_of(mapping: &Mapping) -> &str {
+    mapping.event_source_arn().unwrap_or_default()
+}

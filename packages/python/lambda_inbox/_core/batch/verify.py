@@ -1,0 +1,28 @@
+"""Answers the direct invocations of `inboxctl verify`. tests/conformance/README.md has their form."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from ..outcome.verdict import judge
+from ..record.messages import Message
+from ..source.middleware import as_sent
+from .invocation import Invocation
+
+
+def question_of(event: object) -> object:
+    """It is "look-up" or "probe" if the event is from `inboxctl verify`."""
+    return as_sent(event).get("lambdaInbox")
+
+
+def answer_verify(invocation: Invocation, messages: list[Message]) -> dict[str, Any]:
+    """The answer is one more item of the response's list, as in Rust. It is also printed, because a wrapper may replace the response."""
+    fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine, "outcome": "not_started"}
+    if messages:
+        verdict = judge(messages[0], invocation.form.judge_attempt)
+        fields.update(outcome=verdict.outcome, reason=verdict.reason)
+    answer = json.dumps({"lambdaInbox": fields})
+    print(answer, flush=True)
+    failed = [message.record["messageId"] for message in messages if message.is_open]
+    return {"batchItemFailures": [{"itemIdentifier": id} for id in (*failed, answer)]}
