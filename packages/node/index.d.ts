@@ -88,6 +88,12 @@ export interface LambdaContext {
 /** Lambda deletes each message from the queue that this does not name, if the mapping has ReportBatchItemFailures. */
 export type Response = { batchItemFailures: { itemIdentifier: string }[] };
 
+/** What `trace.getTracer` of OpenTelemetry returns. */
+export interface Tracer {
+  startSpan(name: string, options?: any): unknown;
+  startActiveSpan: unknown;
+}
+
 /** Each method gets a text and an object with fields. `console` and the loggers of Powertools, pino and winston fit. */
 export type Logger = Record<'debug' | 'info' | 'warn' | 'error', (message: any, fields: any) => unknown>;
 
@@ -107,6 +113,8 @@ export interface Options extends ReadingOptions {
   retryPauseMaxSeconds?: number;
   /** Gets our log lines. Without it, `createInbox` writes JSON to standard output, and `exactlyOnce` writes text to the console. */
   logger?: Logger;
+  /** Gives each message a span, and each published message the attribute `traceparent`. */
+  tracer?: Tracer;
 }
 
 /**
@@ -140,7 +148,7 @@ export interface RedisClient {
   eval(script: string, ...rest: any[]): PromiseLike<unknown>;
 }
 
-export interface RedisOptions extends ReadingOptions, Pick<Options, 'mismatch'> {
+export interface RedisOptions extends ReadingOptions, Pick<Options, 'mismatch' | 'tracer'> {
   /** How many messages run at once, besides those that have outlasted their turn. The default is LAMBDA_INBOX_CONCURRENCY, or else 100. */
   concurrency?: number;
   /** How long a key is kept, such as `14d` or `1d 12h`; we add 12 hours. The default is LAMBDA_INBOX_RETENTION, or else `14d`. */

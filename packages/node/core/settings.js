@@ -26,7 +26,7 @@ const { Outbox } = require('./outbox/outbox');
 const PREFIX = 'LAMBDA_INBOX_';
 
 /** The options that each function on Postgres has. */
-const POSTGRES_OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds', 'sqs', 'logger'];
+const POSTGRES_OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'failureLog', 'retryPauseMaxSeconds', 'sqs', 'logger', 'tracer'];
 
 /** SQS hides a message for 12 hours at most, counted from its receive. Rust has the same limit. */
 const PAUSE_MAX_SECONDS = 11 * 3600;
@@ -49,7 +49,7 @@ function settingsOf(offer, consumer, options) {
     ...shared,
     failureLog: Boolean(options.failureLog ?? switchOf('FAILURE_LOG')),
     claimWaitMs: whole(variable('CLAIM_WAIT_MS') ?? 250, `${PREFIX}CLAIM_WAIT_MS`, 0, 900_000),
-    outbox: new Outbox(sendsOutbox === false ? { log() {} } : { sqs, sns, log }),
+    outbox: new Outbox({ ...(sendsOutbox === false ? { log() {} } : { sqs, sns, log }), isTraced: Boolean(shared.tracer) }),
   };
   const working = ['SCHEMA', 'PARK_AFTER_S', 'OVERTAKE', 'MISMATCH_POLICY', 'FAILURE_LOG', 'CLAIM_WAIT_MS'];
   if (sqs) working.push('RETRY_PAUSE_MAX_S');
@@ -86,7 +86,14 @@ function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 
     /** @type {number | undefined} */
     retryPauseMaxSeconds: sqs && pauseOf(options.retryPauseMaxSeconds),
     sqs,
+    tracer: tracerOf(options.tracer),
   };
+}
+
+/** @type {(option: any) => import('../index.js').Tracer | undefined} */
+function tracerOf(option) {
+  if (option == null || typeof option.startActiveSpan === 'function') return option;
+  throw new TypeError("the option tracer takes a tracer of OpenTelemetry: trace.getTracer('orders') of @opentelemetry/api");
 }
 
 /**
@@ -157,4 +164,15 @@ function markAsRead(names) {
   for (const name of names) named.add(name);
 }
 
-module.exports = { POSTGRES_OPTIONS, markAsRead, mismatchOf, patience, settingsOf, sharedSettings, variable, warnOfVariables, whole };
+module.exports = {
+  POSTGRES_OPTIONS,
+  markAsRead,
+  mismatchOf,
+  patience,
+  settingsOf,
+  sharedSettings,
+  tracerOf,
+  variable,
+  warnOfVariables,
+  whole,
+};

@@ -64,12 +64,18 @@ class Batch {
 
   /** @param {any} event */
   async run(event) {
-    const { consumer, settings, log, ends } = this.invocation;
+    const { settings, spans } = this.invocation;
     const { messages, isWhole } = read(event, settings.reading);
     if (isWhole) {
       const source = SOURCES[String(messages[0]?.record.eventSource)] ?? 'another source';
       throw new TypeError(`the inbox on DynamoDB takes only events of SQS, and this one is from ${source}; use createInbox and Postgres`);
     }
+    return spans.batch(messages, () => this.answer(messages));
+  }
+
+  /** @param {Message[]} messages */
+  async answer(messages) {
+    const { consumer, settings, log, ends } = this.invocation;
     warnOfNil(consumer, messages, log);
     await this.findDuplicates(messages);
     if (event.lambdaInbox === 'look-up') return require('../core/batch/verify').answerVerify(this.invocation, messages);

@@ -12,7 +12,7 @@ const { Table } = require('./table');
 
 const OPTIONS = [
   ...READING_OPTIONS.filter((name) => name !== 'partitionOrder'),
-  ...['table', 'retention', 'schema', 'json', 'mismatch', 'concurrency', 'retryPauseMaxSeconds', 'sqs', 'logger'],
+  ...['table', 'retention', 'schema', 'json', 'mismatch', 'concurrency', 'retryPauseMaxSeconds', 'sqs', 'logger', 'tracer'],
 ];
 
 /** @type {typeof import('./index.js').createDynamoDBInbox} */

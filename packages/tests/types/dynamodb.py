@@ -3,6 +3,7 @@
 import boto3
 from lambda_inbox import InboxMessage
 from lambda_inbox.dynamodb import Writes, create_dynamodb_inbox
+from opentelemetry.trace import get_tracer
 from pydantic import BaseModel
 
 
@@ -10,7 +11,7 @@ class Order(BaseModel):
     id: str
 
 
-inbox = create_dynamodb_inbox("orders", boto3.resource("dynamodb"), schema=Order, table="keys", key="/id")
+inbox = create_dynamodb_inbox("orders", boto3.resource("dynamodb"), schema=Order, table="keys", key="/id", tracer=get_tracer("orders"))
 
 
 @inbox.handler

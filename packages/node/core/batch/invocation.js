@@ -24,6 +24,7 @@ const { isBeforeClaim } = require('../record/state');
  * @property {number} ends
  * @property {import('./turns.js').Progress} progress
  * @property {F} form
+ * @property {Spans} spans
  */
 
 /**
@@ -65,10 +66,19 @@ const { isBeforeClaim } = require('../record/state');
  * @property {(ends: number) => Promise<void>} makeWay Waits until the next handler can do no harm to one that still runs.
  */
 
+/** @typedef {Omit<InstanceType<typeof import('./spans.js').Spans>, 'settings'>} Spans */
+
+/** @type {Spans} */
+const NO_SPANS = { batch: (_, work) => work(), around: (_, work) => work(), noteOutcomes() {} };
+
+/** @type {(settings: Pick<Settings, 'consumer' | 'tracer' | 'log'>) => Spans} */
+const spansOf = (settings) => (settings.tracer ? new (require('./spans').Spans)(settings) : NO_SPANS);
+
 /** @type {<F extends Form>(settings: Settings, context: any, form: F) => Invocation<F>} */
 function begin(settings, context, form) {
   const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
-  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time, progress: {}, form };
+  const spans = spansOf(settings);
+  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time, progress: {}, form, spans };
 }
 
 /**
@@ -81,4 +91,4 @@ function noteMismatch({ settings }, { state, key, item }) {
   state.noteMismatch(`the same key was committed for another body: ${causeOfMismatch(key)}`, policy);
 }
 
-module.exports = { begin, noteMismatch };
+module.exports = { begin, noteMismatch, spansOf };

@@ -115,7 +115,7 @@ class Lanes {
 
   /** @type {(worker: Worker, message: Message, limit: number, peek: () => Message | undefined) => Promise<void>} */
   async #attempt(worker, message, limit, peek) {
-    const { progress } = this.invocation;
+    const { progress, spans } = this.invocation;
     const began = Date.now();
     const longestWithThis = () => Math.max(progress.longestSuccess ?? 0, Date.now() - began);
     /** @type {Next} */
@@ -125,7 +125,7 @@ class Lanes {
       return itsLimit ? { message: following, limit: itsLimit } : undefined;
     };
     progress.hasAnyStarted = true;
-    const attempt = await worker.attempt(message, limit, next);
+    const attempt = await spans.around(message, () => worker.attempt(message, limit, next));
     message.state.noteAttempt(attempt);
     if (attempt.wasStopped) {
       progress.wasAnyStopped = true;

@@ -20,7 +20,7 @@ const NOT_STARTED_LINES_MAX = 100;
  * Reports each message's verdict, and returns them.
  * @type {(invocation: Invocation, messages: Message[]) => Judged[]}
  */
-function report({ consumer, settings, log, context, form }, messages) {
+function report({ consumer, settings, log, context, form, spans }, messages) {
   const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
   const metrics = judged.flatMap(metricsOf);
   let notStarted = 0;
@@ -43,6 +43,7 @@ function report({ consumer, settings, log, context, form }, messages) {
     context?.printOutcome?.(message_id, isParked ? 'parked' : verdict.outcome, withoutStack(verdict), settings.logsInTests);
   }
   count(consumer, metrics);
+  spans.noteOutcomes(judged);
   return judged;
 }
 

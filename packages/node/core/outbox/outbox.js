@@ -20,13 +20,15 @@ class Outbox {
   #hasWarned = false;
   #clients;
   #log;
+  #isTraced;
 
-  /** @param {{ sqs?: SqsClient, sns?: SnsClient, log: Log }} options */
-  constructor({ sqs, sns, log }) {
+  /** @param {{ sqs?: SqsClient, sns?: SnsClient, log: Log, isTraced?: boolean }} options */
+  constructor({ sqs, sns, log, isTraced }) {
     checkClient(sqs, 'sqs');
     checkClient(sns, 'sns');
     this.#clients = { sqs, sns };
     this.#log = log;
+    this.#isTraced = isTraced;
   }
 
   /**
@@ -39,7 +41,7 @@ class Outbox {
    * @returns {Promise<string>}
    */
   async publish(run, destination, body, options = {}, trace = process.env._X_AMZN_TRACE_ID) {
-    const { id, ...published } = await require('./publish').publish(run, destination, body, options, trace);
+    const { id, ...published } = await require('./publish').publish(run, destination, body, options, trace, this.#isTraced);
     if (this.#published.length < REMEMBERED_MAX) this.#published.push(published);
     return id;
   }

@@ -6,6 +6,7 @@ const { addressOf } = require('../ground/address');
 const { attributesText, bodyText } = require('./outgoing');
 const { chain } = require('../ground/errors');
 const { literal, schema } = require('../ground/sql');
+const { activeTraceparent, untraced } = require('../ground/trace-context');
 
 /** @import { First, Published } from './outbox.js' */
 /** @import { PublishOptions } from '../../types/outbox.js' */
@@ -23,9 +24,10 @@ const SQLSTATE = /^([0-9][0-9A-Z]|F0|HV|P0|XX)[0-9A-Z]{3}$/;
 const INTEGER_MAX = 2 ** 31 - 1;
 
 /**
- * @type {(run: First, destination: string, body: unknown, options: PublishOptions, trace?: string) => Promise<Published & { id: string }>}
+ * @type {(run: First, destination: string, body: unknown, options: PublishOptions, trace?: string, isTraced?: boolean)
+ *   => Promise<Published & { id: string }>}
  */
-async function publish(run, destination, body, options, trace) {
+async function publish(run, destination, body, options, trace, isTraced) {
   const { group, delaySeconds, attributes, maximumMessageSize, freshId, causedBy, ...unknown } = options ?? {};
   for (const name in unknown) {
     throw new TypeError(`publish has no option "${name}"; it has group, delaySeconds, attributes, maximumMessageSize, freshId and causedBy`);
@@ -42,9 +44,10 @@ async function publish(run, destination, body, options, trace) {
   const origin = causedBy == null ? undefined : require('../record/inbox-message').originOf(causedBy);
   const call = origin && !freshId ? `publish_for(${origin.count(address.arn)}, ` : 'publish(';
   trace = origin?.trace || trace;
+  const text = bodyText(body);
   const values = [
     literal(address.arn),
-    compact(bodyText(body)),
+    compact(text),
     `CAST(${compact(attributesText(attributes ?? {}))} AS jsonb)`,
     group == null ? 'NULL' : compact(bodyText(String(group))),
     integer(delaySeconds, 'delaySeconds'),
@@ -52,15 +55,28 @@ async function publish(run, destination, body, options, trace) {
     Boolean(freshId),
     integer(maximumMessageSize, 'maximumMessageSize'),
   ];
+  const traceparent = isTraced && activeTraceparent();
+  if (traceparent) values[2] = attributesWith(traceparent, Buffer.byteLength(text), values);
+  const sql = `SELECT concat_ws(' ', id, row_id, pg_current_xact_id()) FROM ${schema()}.${call}${values.join(', ')})`;
   let answer;
   try {
-    answer = await run(`SELECT concat_ws(' ', id, row_id, pg_current_xact_id()) FROM ${schema()}.${call}${values.join(', ')})`);
+    answer = await untraced(() => run(sql));
   } catch (error) {
     throw withoutStatement('the message was not stored in the outbox', error);
   }
   if (typeof answer !== 'string') throw new TypeError("what you give to publish must return the query's result");
   const [id, rowId, transactionId] = answer.split(' ');
   return { id, rowId, transactionId, address };
+}
+
+/**
+ * The user's own traceparent wins. Ours is left out if the message would be too large with it, or have too many attributes.
+ * @type {(traceparent: string, bodyBytes: number, values: unknown[]) => string}
+ */
+function attributesWith(traceparent, bodyBytes, [destination, , attributes, group, delay, , , maximumSize]) {
+  const traced = `jsonb_build_object('traceparent', '${traceparent}') || ${attributes}`;
+  const refusal = `${schema()}.why_unsendable(${destination}, repeat('x', ${bodyBytes}), ${traced}, ${group}, ${delay}, ${maximumSize})`;
+  return `CASE WHEN ${refusal} IS NULL THEN ${traced} ELSE ${attributes} END`;
 }
 
 /**

@@ -40,11 +40,16 @@ class Engine {
 
   /** @type {(event: any) => Promise<Response>} */
   async answer(event) {
+    const { messages, isWhole } = read(event, this.invocation.settings.reading);
+    return this.invocation.spans.batch(messages, () => this.#answer(event, messages, isWhole));
+  }
+
+  /** @type {(event: unknown, messages: Message[], isWhole: boolean) => Promise<Response>} */
+  async #answer(event, messages, isWhole) {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;
     const { prepare, streak, send } = this.extras;
 
-    const { messages, isWhole } = read(event, settings.reading);
     await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
     if (isWhole || messages.some(({ key }) => key)) await prepare?.();
     if (event.lambdaInbox === 'look-up') {

@@ -6,8 +6,9 @@ const { checkConsumer } = require('../key/key');
 const { textLog } = require('../ground/log');
 const { keptMs } = require('../key/expiring');
 const { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, read, readingOf } = require('../record/messages');
-const { mismatchOf, warnOfVariables } = require('../settings');
+const { mismatchOf, tracerOf, warnOfVariables } = require('../settings');
 const { RedisBatch } = require('./engine');
+const { spansOf } = require('../batch/invocation');
 const { count, warnOfLastingId, warnOfNil } = require('../batch/report');
 const { responseOf } = require('../batch/response');
 const { metricsOf } = require('../outcome/outcomes');
@@ -17,7 +18,7 @@ const { HELD, ifInboxCommits, judge } = require('../outcome/verdict');
 /** @import { Verdict } from '../outcome/outcomes.js' */
 /** @import { Message } from '../record/messages.js' */
 
-const OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'retention'];
+const OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'retention', 'tracer'];
 
 /** @type {typeof import('../../index.js').onceOnRedis} */
 function onceOnRedis(consumer, client, handler, options = {}) {
@@ -34,6 +35,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
   }
   const [mismatch, kept] = [mismatchOf(options.mismatch), keptMs(options.retention)];
   const [reading, log] = [readingOf({ ...options, mismatch }), textLog(consumer)];
+  const tracer = tracerOf(options.tracer);
   // The user's own code makes the client from REDIS_URL.
   warnOfVariables(['CONCURRENCY', 'RETENTION', 'MISMATCH_POLICY', 'REDIS_URL'], log);
 
@@ -41,14 +43,23 @@ function onceOnRedis(consumer, client, handler, options = {}) {
     const { messages, isWhole } = read(event, reading);
     if (isWhole) throw new TypeError('the inbox on Redis takes only events of SQS; other sources need exactlyOnce and Postgres');
     const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
-    const batch = new RedisBatch({ consumer, client, handler, concurrency, kept, mismatch: mismatch ?? 'skip', log }, messages, time);
+    const spans = spansOf({ consumer, tracer, log });
+    const batch = new RedisBatch(
+      { consumer, client, handler, concurrency, kept, mismatch: mismatch ?? 'skip', log, spans },
+      messages,
+      time,
+    );
     warnOfNil(consumer, messages);
-    await batch.run();
+    const judged = await spans.batch(messages, async () => {
+      await batch.run();
+      const all = messages.map((message) => ({ message, verdict: judge(message, ifInboxCommits) }));
+      spans.noteOutcomes(all);
+      return all;
+    });
     const { claimOf, problem } = batch;
 
     // The command `invoke` has it.
     const printOutcome = /** @type {any} */ (context)?.printOutcome;
-    const judged = messages.map((message) => ({ message, verdict: judge(message, ifInboxCommits) }));
     for (const { message, verdict } of judged) {
       const isDuplicate = verdict.outcome === 'duplicate';
       if (!(isDuplicate && printOutcome)) log(...sentence(message, verdict), { message_id: message.record.messageId });

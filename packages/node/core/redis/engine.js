@@ -41,6 +41,7 @@ const { endsWithin } = require('../ground/deadline');
  * @property {number} kept
  * @property {'report' | 'skip'} mismatch
  * @property {Log} log
+ * @property {import('../batch/invocation.js').Spans} spans
  */
 
 /** After this time without an answer about one key, the messages with other keys go on. */
@@ -153,7 +154,7 @@ class RedisBatch {
     const turn = this.#turn(message) ?? 0;
     this.#progress.hasAnyStarted = true;
     Object.assign(claim, { state: 'running', runner: message, fingerprint: message.fingerprint ?? '' });
-    const handled = this.#handle(message, claim);
+    const handled = this.settings.spans.around(message, () => this.#handle(message, claim));
     claim.step = handled.then(() => this.#mark(message, claim));
     if (await endsWithin(turn, handled)) return;
     this.#progress.wasAnyStopped = true;

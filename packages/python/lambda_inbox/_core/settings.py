@@ -14,7 +14,7 @@ from .record.reading import reading_of
 
 READING_OPTIONS = ("key", "attribute", "unwrap", "may_differ", "handles_s3_test_events", "partition_order")
 # The options that each function on Postgres has.
-POSTGRES_OPTIONS = (*READING_OPTIONS, "mismatch", "concurrency", "failure_log", "retry_pause_max_seconds", "sqs", "logger")
+POSTGRES_OPTIONS = (*READING_OPTIONS, "mismatch", "concurrency", "failure_log", "retry_pause_max_seconds", "sqs", "logger", "tracer")
 
 PREFIX = "LAMBDA_INBOX_"
 VARIABLES = ("SCHEMA", "PARK_AFTER_S", "OVERTAKE", "MISMATCH_POLICY", "FAILURE_LOG", "CLAIM_WAIT_MS")
@@ -76,6 +76,7 @@ class Settings:
         self.has_logger = options.get("logger") is not None
         self.logs_text = offer.default_log == "text" and not self.has_logger
         self.logs_in_tests = offer.logs_in_tests
+        self.tracer = tracer_of(options.get("tracer"))
         self.sqs = options.get("sqs")
         self.retry_pause_max_seconds = _pause_of(options.get("retry_pause_max_seconds"), self.sqs)
 
@@ -90,6 +91,12 @@ def mismatch_of(option: object) -> str | None:
     if policy not in (None, "report", "skip"):
         raise ValueError(f"mismatch (or {PREFIX}MISMATCH_POLICY) must be report or skip")
     return None if policy is None else str(policy)
+
+
+def tracer_of(option: object) -> object:
+    if option is not None and not hasattr(option, "start_as_current_span"):
+        raise TypeError('the option tracer takes a tracer of OpenTelemetry: opentelemetry.trace.get_tracer("orders")')
+    return option
 
 
 def mark_as_read(names: Iterable[str]) -> None:

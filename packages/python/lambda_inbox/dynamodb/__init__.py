@@ -29,7 +29,7 @@ __all__ = ["DynamoDBInbox", "Writes", "create_dynamodb_inbox"]
 
 OPTIONS = [
     *(name for name in READING_OPTIONS if name != "partition_order"),
-    *("table", "retention", "schema", "json", "mismatch", "concurrency", "retry_pause_max_seconds", "sqs", "logger"),
+    *("table", "retention", "schema", "json", "mismatch", "concurrency", "retry_pause_max_seconds", "sqs", "logger", "tracer"),
 ]
 
 # Each request needs one of the 64 threads of ground/aws.py, and one that we have given up keeps its thread for a while.

@@ -114,7 +114,7 @@ class Sets {
    * @type {(part: Part) => Promise<Part[]>}
    */
   async #attempt(part) {
-    const { consumer, time, ends, progress } = this.invocation;
+    const { consumer, time, ends, progress, spans } = this.invocation;
     const { members } = part;
     const claimSql = claimOf(consumer, members, part.waitMs);
     const left = ends - RESERVE_MS - Date.now();
@@ -127,7 +127,9 @@ class Sets {
     const standIn = { record, raw, key, state: new State(), members, claimSql };
     const worker = this.invocation.form.worker();
     this.#hasStarted = progress.hasAnyStarted = true;
-    const attempt = await worker.attempt(standIn, hasAll ? left : left / 2, () => undefined).finally(worker.close);
+    const attempt = await spans
+      .around(standIn, () => worker.attempt(standIn, hasAll ? left : left / 2, () => undefined))
+      .finally(worker.close);
     this.#hasClaimed ||= isPastClaim(attempt);
     if (attempt.obstacle?.isOutage) {
       this.#isOutage = true;

@@ -12,6 +12,7 @@ const { insist } = require('../look-up');
 const { patience } = require('../../settings');
 const { reason, sqlstate, withFix } = require('../../ground/errors');
 const { bytes, first, literal, schema } = require('../../ground/sql');
+const { untraced } = require('../../ground/trace-context');
 const { STARTS_MAX, startRow } = require('./crashes');
 const { judge, whyBehind } = require('../../outcome/verdict');
 
@@ -245,7 +246,8 @@ class Parking {
    */
   async #change(sql, warning) {
     try {
-      const [transaction, value] = String(first(await this.form.query(`SELECT concat(pg_current_xact_id(), '/', (${sql}))`))).split('/');
+      const answer = await untraced(() => this.form.query(`SELECT concat(pg_current_xact_id(), '/', (${sql}))`));
+      const [transaction, value] = String(first(answer)).split('/');
       if (first(await this.form.query(`SELECT pg_xact_status(${literal(transaction)})`)) === 'committed') return value;
       throw new Error('`query` must run outside of any transaction');
     } catch (error) {

@@ -8,7 +8,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import nullcontext
-from typing import Any, NoReturn, Optional, Protocol
+from typing import TYPE_CHECKING, Any, NoReturn, Optional, Protocol
 
 from ..ground.errors import Outage, first_line
 from ..ground.log import Log
@@ -18,6 +18,9 @@ from ..outcome.verdict import if_inbox_commits
 from ..record.messages import Message
 from ..record.state import Attempt
 from ..settings import Settings
+
+if TYPE_CHECKING:
+    from .spans import Spans
 
 # What is left of the function's time for the last question to the database, and for the answer to SQS, in seconds.
 RESERVE = 1.0
@@ -68,10 +71,25 @@ class Form(ABC):
         raise Outage(f"consumer {invocation.consumer} cannot use its database: {first_line(error)}") from None
 
 
+class NoSpans:
+    batch = around = nullcontext[object]
+
+    def note_outcomes(self, judged: object) -> None: ...
+
+
+def spans_of(consumer: str, tracer: object, log: Log) -> Spans | NoSpans:
+    if tracer is None:
+        return NoSpans()
+    from .spans import Spans
+
+    return Spans(consumer, tracer, log)
+
+
 class Invocation:
     def __init__(self, settings: Settings, context: Any, is_async: bool, form: Form):
         self.settings, self.consumer, self.log, self.context = settings, settings.consumer, settings.log, context
         self.is_async, self.form = is_async, form
+        self.spans = spans_of(self.consumer, settings.tracer, self.log)
         remaining = getattr(context, "get_remaining_time_in_millis", None)
         # How long it may take, in seconds.
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA

@@ -90,7 +90,8 @@ class Lanes:
         self._waiting.remove(message)
         if message.state.can_run:
             self._turns.has_any_started |= not message.is_ignored
-            attempt = await worker.attempt(message, limit, partial(self._next, lane, message, began))
+            with self._invocation.spans.around(message):
+                attempt = await worker.attempt(message, limit, partial(self._next, lane, message, began))
             message.state.note_attempt(attempt)
             self._note_time(message, attempt, limit, began)
         await self._conclude(message)

@@ -42,6 +42,7 @@ def report(invocation: Invocation, messages: list[Message]) -> Judged:
         if message.is_noted and message.place == "parked":
             metrics.append("parked")
     _count(invocation.consumer, metrics)
+    invocation.spans.note_outcomes(judged)
     return judged
 
 

@@ -72,7 +72,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         self._db, self._client = db, client_of(db, self._settings.joins)
         self._check_join()
         self._schema, self._is_json, self._streak = schema, json, Streak()
-        self._outbox = Outbox(**self._settings.senders, log=self._settings.log)
+        self._outbox = Outbox(**self._settings.senders, log=self._settings.log, is_traced=self._settings.tracer is not None)
         if self._client.is_async is False:
             self._settings.check_concurrency(is_async=False)
 

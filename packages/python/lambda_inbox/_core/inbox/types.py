@@ -66,6 +66,8 @@ class SharedOptions(TypedDict, total=False):
     # boto3.client("sqs"), for pauses and to send what a handler publishes.
     sqs: Any
     logger: Logger | None
+    # opentelemetry.trace.get_tracer(...). It gives each message a span, and each published message the attribute `traceparent`.
+    tracer: Any
 
 
 class Options(SharedOptions, total=False):

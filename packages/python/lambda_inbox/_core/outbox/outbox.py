@@ -20,9 +20,10 @@ REMEMBERED_MAX = 20_000
 
 
 class Outbox:
-    def __init__(self, *, sqs: Any = None, sns: Any = None, log: Log) -> None:
+    def __init__(self, *, sqs: Any = None, sns: Any = None, log: Log, is_traced: bool = False) -> None:
         self._clients = {"sqs": sqs, "sns": sns}
         self._log = log
+        self._is_traced = is_traced
         self._published: deque[Published] = deque(maxlen=REMEMBERED_MAX)
         self._has_warned = False
         for service, client in self._clients.items():
@@ -36,7 +37,8 @@ class Outbox:
         """Stores a message in the transaction of `run`, and returns the id that its receiver sees. `trace` is X-Ray's header."""
         from .publish import publish
 
-        published = await publish(run, destination, body, trace or os.environ.get("_X_AMZN_TRACE_ID"), **(options or {}))
+        trace = trace or os.environ.get("_X_AMZN_TRACE_ID")
+        published = await publish(run, destination, body, trace, self._is_traced, **(options or {}))
         self._published.append(published)
         return published.id
 

@@ -11,6 +11,7 @@ from uuid import UUID
 from ..ground.address import Address, address_of
 from ..ground.errors import _chain, sqlstate
 from ..ground.sql import _literal, _schema
+from ..ground.trace_context import active_traceparent, untraced
 from ..record.inbox_message import origin_of
 from .outgoing import attributes_text, body_text
 
@@ -46,6 +47,7 @@ async def publish(
     destination: str,
     body: object,
     trace: str | None,
+    is_traced: bool,
     *,
     group: object = None,
     delay_seconds: int | None = None,
@@ -68,9 +70,10 @@ async def publish(
     if origin := caused_by is not None and origin_of(caused_by):
         trace = origin.trace or trace
         call = call if fresh_id else f"publish_for({origin.count(address.arn)}, "
+    text = body_text(body)
     values = [
         _literal(address.arn),
-        _compact(body_text(body)),
+        _compact(text),
         f"CAST({_compact(attributes_text(attributes or {}))} AS jsonb)",
         "NULL" if group is None else _compact(body_text(group if isinstance(group, str) else str(group))),
         _integer(delay_seconds, "delay_seconds"),
@@ -78,9 +81,12 @@ async def publish(
         str(bool(fresh_id)),
         _integer(maximum_message_size, "maximum_message_size"),
     ]
+    if is_traced and (traceparent := active_traceparent()):
+        values[2] = _attributes_with(traceparent, len(text.encode()), values)
     sql = f"SELECT concat_ws(' ', id, row_id, pg_current_xact_id()) FROM {_schema()}.{call}{', '.join(values)})"
     try:
-        answer = await run(sql)
+        with untraced():
+            answer = await run(sql)
     except Exception as error:  # noqa: BLE001 - each driver has its own errors
         answer = without_statement("the message was not stored in the outbox", error)
     # In the except clause, the driver's error would become the context of ours.
@@ -90,6 +96,14 @@ async def publish(
         raise TypeError("what you give to publish must return the query's result")
     id, row_id, transaction_id = answer.split()
     return Published(id, row_id, transaction_id, address)
+
+
+def _attributes_with(traceparent: str, body_bytes: int, values: list[str]) -> str:
+    """The user's own traceparent wins. Ours is left out if the message would be too large with it, or have too many attributes."""
+    destination, _, attributes, group, delay, *_, maximum_size = values
+    traced = f"jsonb_build_object('traceparent', '{traceparent}') || {attributes}"
+    refusal = f"{_schema()}.why_unsendable({destination}, repeat('x', {body_bytes}), {traced}, {group}, {delay}, {maximum_size})"
+    return f"CASE WHEN {refusal} IS NULL THEN {traced} ELSE {attributes} END"
 
 
 def _compact(text: str) -> str:

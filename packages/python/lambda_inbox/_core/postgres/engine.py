@@ -32,9 +32,13 @@ class Engine:
         self._invocation, self._streak, self._is_bulk = invocation, streak, is_bulk
 
     async def answer(self, event: object) -> dict[str, Any]:
+        messages, is_whole = read_event(event, self._invocation.settings.reading)
+        with self._invocation.spans.batch(messages):
+            return await self._answer(event, messages, is_whole)
+
+    async def _answer(self, event: object, messages: list[Message], is_whole: bool) -> dict[str, Any]:
         invocation, streak = self._invocation, self._streak
 
-        messages, is_whole = read_event(event, invocation.settings.reading)
         if invocation.is_a_test:
             await invocation.context.check_database(lambda: insist(invocation, "SELECT CAST(current_database() AS text)"))
         if is_whole or any(message.key for message in messages):

@@ -7,7 +7,7 @@ from functools import wraps
 from logging import ERROR, INFO, WARNING
 from typing import TYPE_CHECKING, Any, Literal
 
-from ..batch.invocation import OUTSIDE_OF_LAMBDA, end_process
+from ..batch.invocation import OUTSIDE_OF_LAMBDA, end_process, spans_of
 from ..batch.report import _count, warn_of_lasting_id, warn_of_nil
 from ..batch.response import Function
 from ..ground.errors import printable
@@ -18,7 +18,7 @@ from ..outcome.outcomes import Verdict, metrics_of
 from ..outcome.verdict import HELD, if_inbox_commits, judge
 from ..record.messages import Message, read_event
 from ..record.reading import Envelope, reading_of
-from ..settings import mismatch_of, warn_of_variables
+from ..settings import mismatch_of, tracer_of, warn_of_variables
 from .engine import RedisBatch, RedisHandler
 
 if TYPE_CHECKING:
@@ -36,6 +36,7 @@ def once_on_redis(
     handles_s3_test_events: bool | None = None,
     mismatch: Literal["report", "skip"] | None = None,
     retention: str | None = None,
+    tracer: Any = None,
 ) -> Callable[[RedisHandler], Function]:
     """Turns a handler of one message into a Lambda function for SQS, with the inbox on Redis or Valkey.
 
@@ -58,6 +59,7 @@ def once_on_redis(
     if not hasattr(client, "pipeline"):
         raise TypeError("once_on_redis takes a name, and a client of redis-py or valkey-py")
     policy = mismatch_of(mismatch)
+    tracer = tracer_of(tracer)
     kept = kept_ms(retention)
     reading = reading_of(
         key=key, attribute=attribute, unwrap=unwrap, may_differ=may_differ, handles_s3_test_events=handles_s3_test_events, mismatch=policy
@@ -73,9 +75,12 @@ def once_on_redis(
                 raise TypeError("the inbox on Redis takes only events of SQS; other sources need exactly_once and Postgres")
             total = context.get_remaining_time_in_millis() / 1000 if context else OUTSIDE_OF_LAMBDA
             warn_of_nil(consumer, messages)
-            problem = RedisBatch(consumer, client, messages, kept, policy or "skip", total).run(handler, log_of(consumer))
+            spans = spans_of(consumer, tracer, log_of(consumer))
+            with spans.batch(messages):
+                problem = RedisBatch(consumer, client, messages, kept, policy or "skip", total, spans.around).run(handler, log_of(consumer))
+                judged = [(message, judge(message, if_inbox_commits)) for message in messages]
+                spans.note_outcomes(judged)
 
-            judged = [(message, judge(message, if_inbox_commits)) for message in messages]
             for message, verdict in judged:
                 if sentence := _sentence(message, verdict):
                     log.log(sentence[0], "%s, message %s %s", consumer, printable(message.record["messageId"]), sentence[1])

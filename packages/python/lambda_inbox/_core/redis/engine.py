@@ -8,6 +8,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -27,6 +28,7 @@ from ..source.item import Record
 from .store import Store
 
 RedisHandler = Callable[[Record, str], Any]
+InSpan = Callable[[Message], AbstractContextManager[object]]
 
 # The time for a coroutine to end after it was cancelled, and for a handler to return after a long call into C, in seconds.
 GRACE = 0.1
@@ -86,10 +88,11 @@ def _claim_of(consumer: str, message: Message, claims: dict[str, _Claim]) -> _Cl
 class RedisBatch:
     """Claims the keys of a batch, and then runs and marks one message after the other."""
 
-    def __init__(self, consumer: str, client: Any, messages: list[Message], kept: int, mismatch: str, total: float):
+    def __init__(self, consumer: str, client: Any, messages: list[Message], kept: int, mismatch: str, total: float, in_span: InSpan):
         by_name: dict[str, _Claim] = {}
         self._claims = {id(it): claim for it in messages if (claim := _claim_of(consumer, it, by_name))}
         self._messages, self._mismatch, self._ends = messages, mismatch, time.monotonic() + total
+        self._in_span = in_span
         self._store = Store(client, _call, kept, self._ends)
         self._turns = Turns(total, workers=1, is_patient=is_patient(messages, rolls_back=False))
 
@@ -133,7 +136,8 @@ class RedisBatch:
                 return
             if self._can_run(message) and all(self._has_passed(it, "done") for it in ahead):
                 last = claim
-                self._attempt(handler, message, claim, limit)
+                with self._in_span(message):
+                    self._attempt(handler, message, claim, limit)
             if not self._has_passed(message, "done", "succeeded"):
                 waiting.remove_lane(message)
 

@@ -123,7 +123,8 @@ class Sets:
         stand_in.members, stand_in.claim_sql = members, claim_sql
         worker, self._has_started = invocation.form.new_worker(invocation), True
         try:
-            attempt = await worker.attempt(stand_in, invocation.left / (1 if has_all else 2), lambda: None)
+            with invocation.spans.around(stand_in):
+                attempt = await worker.attempt(stand_in, invocation.left / (1 if has_all else 2), lambda: None)
         finally:
             await worker.close()
         if attempt.is_outage:

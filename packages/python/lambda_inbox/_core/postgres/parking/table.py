@@ -13,6 +13,7 @@ from ...batch.invocation import Invocation
 from ...ground.driver import _execute, _first, _roll_back
 from ...ground.errors import first_line, name_the_fix, sqlstate
 from ...ground.sql import _literal, _schema, utf8
+from ...ground.trace_context import untraced
 from ...outcome.outcomes import Outcome
 from ...outcome.verdict import judge, why_behind
 from ...record.messages import Message, ParkingState, read_item
@@ -224,7 +225,8 @@ class Parking:
         """Runs a statement that writes, and returns its value. Warns and returns an empty text unless it has committed: if `query`
         ran it in an open transaction, the source would forget a record that is stored nowhere."""
         try:
-            answer = await _first(await _execute(self._query, f"SELECT concat(pg_current_xact_id(), '/', ({sql}))"))
+            with untraced():
+                answer = await _first(await _execute(self._query, f"SELECT concat(pg_current_xact_id(), '/', ({sql}))"))
             transaction, _, value = str(answer).partition("/")
             if await _first(await _execute(self._query, f"SELECT pg_xact_status({_literal(transaction)})")) == "committed":
                 return value
