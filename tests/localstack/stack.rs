@@ -156,7 +156,9 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
     let command = text("VerifyCommand") + " --yes";
     let verified = inboxctl(&Vec::from_iter(command.split(' ').skip(1))).await;
     let checks = verified["checks"].as_array().unwrap().iter();
-    let open = checks.filter(|it| it["status"] != "passed").map(|it| &it["check"]);
+    let open = checks
+        .filter(|it| it["status"] != "passed")
+        .map(|it| &it["check"]);
     assert_eq!(Vec::from_iter(open), ["metrics", "alarm"], "{verified:#}");
     assert_eq!(verified["status"], "passed", "{verified:#}");
 

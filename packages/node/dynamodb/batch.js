@@ -62,7 +62,7 @@ class Batch {
     this.handle = handle;
   }
 
-  /** @param {any} event */
+  /** @param {unknown} event */
   async run(event) {
     const { settings, spans } = this.invocation;
     const { messages, isWhole } = read(event, settings.reading);
@@ -70,11 +70,14 @@ class Batch {
       const source = SOURCES[String(messages[0]?.record.eventSource)] ?? 'another source';
       throw new TypeError(`the inbox on DynamoDB takes only events of SQS, and this one is from ${source}; use createInbox and Postgres`);
     }
-    return spans.batch(messages, () => this.answer(messages));
+    return spans.batch(messages, () => this.answer(event, messages));
   }
 
-  /** @param {Message[]} messages */
-  async answer(messages) {
+  /**
+   * @param {any} event
+   * @param {Message[]} messages
+   */
+  async answer(event, messages) {
     const { consumer, settings, log, ends } = this.invocation;
     warnOfNil(consumer, messages, log);
     await this.findDuplicates(messages);

@@ -3,7 +3,7 @@
 import json
 import unittest
 
-from support import Consumer, Database, emulator, record
+from support import ROOT, Consumer, Database, emulator, record
 from support.events import encode, kafka
 from support.redis_server import Server
 
@@ -13,23 +13,8 @@ SECRET = "a-private-body!"
 
 TRACE, SPAN = "6b2f01c4" + "d7" * 12, "9e" * 8
 PRODUCER, OTHER = f"00-{TRACE}-{SPAN}-01", f"00-{'12' * 16}-{'34' * 8}-00"
-XRAY = f"Root=1-{TRACE[:8]}-{TRACE[8:]};Parent={SPAN};Sampled=1;Lineage=1:a87bd80c:0"
 
-# A traceparent, X-Ray's header, and the links that they give.
-LINKS = [
-    (PRODUCER, "", [PRODUCER]),
-    (OTHER, XRAY, [OTHER]),
-    ("nonsense", XRAY, [PRODUCER]),
-    (f"01-{TRACE}-{SPAN}-03-more", "", [PRODUCER]),
-    (f"{PRODUCER}-more", "", []),
-    (f"{PRODUCER}\n", "", []),
-    (PRODUCER.upper(), "", []),
-    (f"ff-{TRACE}-{SPAN}-01", "", []),
-    (f"00-{'0' * 32}-{SPAN}-01", "", []),
-    (f"00-{TRACE}-{'0' * 16}-01", "", []),
-    ("", XRAY.partition(";")[0], []),
-    ("", XRAY.replace("Root=1", "Root=2"), []),
-]
+LINKS = json.loads((ROOT / "tests/conformance/traces/links.json").read_text())
 
 
 def order(traceparent=None, **body):
@@ -133,9 +118,9 @@ class Spans(unittest.TestCase):
 
     @in_each("inbox")
     def test_which_producer_is_linked(self):
-        records = [order(traceparent) | {"attributes": {"AWSTraceHeader": header}} for traceparent, header, _ in LINKS]
+        records = [order(it["traceparent"]) | {"attributes": {"AWSTraceHeader": it["x_ray"]}} for it in LINKS]
         self.deliver(*records)
-        self.assertEqual([self.span_of(it)["links"] for it in records], [links for *_, links in LINKS])
+        self.assertEqual([self.span_of(it)["links"] for it in records], [[it["link"]] if it["link"] else [] for it in LINKS])
 
     @in_each("sns")
     def test_the_traceparent_in_an_envelope_is_linked(self):

@@ -21,7 +21,7 @@ pub(crate) fn batch(consumer: &Consumer, records: &[Record]) -> Span {
 /// Runs one message in its span, and measures how long it takes.
 pub(crate) async fn around<T>(record: &Record, run: impl Future<Output = T>) -> T {
     let entry = record.entry();
-    let span = message(&entry.consumer, &entry.key, &record.raw);
+    let span = message(&entry.consumer, &entry.key, record);
     let started = Instant::now();
     let ended = run.instrument(span.clone()).await;
     metrics::duration(entry.consumer.as_str(), started.elapsed());
@@ -39,18 +39,35 @@ pub(crate) fn note_outcome(span: &Span, record: &Record) {
     }
 }
 
-fn message(consumer: &Consumer, key: &Key, record: &Raw) -> Span {
-    let span = process(consumer, Some(record));
+fn message(consumer: &Consumer, key: &Key, record: &Record) -> Span {
+    let span = process(consumer, Some(&record.raw));
     span.record(
         "messaging.message.id",
-        record.message_id.as_deref().unwrap_or_default(),
+        record.raw.message_id.as_deref().unwrap_or_default(),
     );
     span.record("lambda_inbox.key", key.id());
-    if let Some(producer) = record.trace_header.as_deref().and_then(TraceHeader::parse) {
+    if let Some(producer) = TraceHeader::of(traceparent(record), record.raw.trace_header.as_deref())
+    {
         span.record("link.trace_id", &producer.root);
         link(&span, &producer);
     }
     span
+}
+
+/// Through SNS it may be in the envelope.
+fn traceparent(record: &Record) -> Option<&str> {
+    match record.raw.message_attributes.get("traceparent") {
+        Some(own) => own.string_value.as_deref(),
+        None => Some(
+            &record
+                .content
+                .sns
+                .as_ref()?
+                .attributes
+                .get("traceparent")?
+                .value,
+        ),
+    }
 }
 
 fn process(consumer: &Consumer, record: Option<&Raw>) -> Span {
@@ -98,6 +115,28 @@ struct TraceHeader {
 }
 
 impl TraceHeader {
+    fn of(traceparent: Option<&str>, of_x_ray: Option<&str>) -> Option<Self> {
+        traceparent
+            .and_then(Self::of_traceparent)
+            .or_else(|| Self::parse(of_x_ray?))
+    }
+
+    /// Source: W3C Trace Context, "traceparent Header". Only a later version than 00 may have more fields.
+    fn of_traceparent(header: &str) -> Option<Self> {
+        let mut fields = header.split('-');
+        let is_hex = |it: &str| it.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
+        let mut next = |length: usize| fields.next().filter(|it| it.len() == length && is_hex(it));
+        let (version, trace, span, flags) = (next(2)?, next(32)?, next(16)?, next(2)?);
+        let is_known = version != "ff" && (version != "00" || fields.next().is_none());
+        let has_ids = [trace, span].iter().all(|id| id.bytes().any(|b| b != b'0'));
+        let (time, random) = trace.split_at(8);
+        (is_known && has_ids).then(|| Self {
+            root: format!("1-{time}-{random}"),
+            parent: Some(span.to_owned()),
+            sampled: u8::from_str_radix(flags, 16).is_ok_and(|it| it & 1 == 1),
+        })
+    }
+
     fn parse(header: &str) -> Option<Self> {
         let field = |name: &str| {
             header
@@ -152,6 +191,29 @@ fn link(span: &Span, producer: &TraceHeader) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(feature = "otel")]
+    fn the_producer_is_the_same_as_in_the_packages() {
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../tests/conformance/traces/links.json"
+        );
+        let cases: Vec<serde_json::Value> =
+            serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        for case in cases {
+            let found = TraceHeader::of(case["traceparent"].as_str(), case["x_ray"].as_str());
+            let link = found.and_then(|it| {
+                let trace = it.root.strip_prefix("1-")?.replace('-', "");
+                Some(format!(
+                    "00-{trace}-{}-0{}",
+                    it.parent?,
+                    u8::from(it.sampled)
+                ))
+            });
+            assert_eq!(link.as_deref(), case["link"].as_str(), "{case}");
+        }
+    }
 
     #[test]
     fn a_trace_header_that_is_not_one_links_nothing() {

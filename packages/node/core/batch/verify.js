@@ -14,7 +14,9 @@ const { responseOf } = require('./response');
 function answerVerify({ consumer, form }, messages) {
   const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
   const verdict = judged[0]?.verdict ?? { outcome: 'not_started' };
-  const answer = JSON.stringify({ lambdaInbox: { consumer, engine: form.engine, outcome: verdict.outcome, reason: withoutStack(verdict) } });
+  const answer = JSON.stringify({
+    lambdaInbox: { consumer, engine: form.engine, outcome: verdict.outcome, reason: withoutStack(verdict) },
+  });
   process.stdout.write(`${answer}\n`);
   const response = responseOf(judged);
   response.batchItemFailures.push({ itemIdentifier: answer });

@@ -38,13 +38,13 @@ class Engine {
     this.extras = extras;
   }
 
-  /** @type {(event: any) => Promise<Response>} */
+  /** @type {(event: unknown) => Promise<Response>} */
   async answer(event) {
     const { messages, isWhole } = read(event, this.invocation.settings.reading);
     return this.invocation.spans.batch(messages, () => this.#answer(event, messages, isWhole));
   }
 
-  /** @type {(event: unknown, messages: Message[], isWhole: boolean) => Promise<Response>} */
+  /** @type {(event: any, messages: Message[], isWhole: boolean) => Promise<Response>} */
   async #answer(event, messages, isWhole) {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;

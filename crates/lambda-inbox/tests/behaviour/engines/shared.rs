@@ -49,6 +49,7 @@ on_each_engine!(
     a_message_that_hangs_leaves_time_for_the_others,
     finished_messages_are_acknowledged_first,
     messages_run_at_once_if_they_may,
+    a_probe_commits_its_key_and_never_reaches_the_handler,
 );
 
 async fn only_a_success_is_remembered_and_only_the_rest_is_reported(stage: Stage) {
@@ -153,4 +154,29 @@ async fn a_closure_with_state_is_a_handler(stage: Stage) {
         assert_eq!(answer, Ok(vec!["bad".to_owned()]));
         assert_eq!(stage.runs(), runs);
     }
+}
+
+async fn a_probe_commits_its_key_and_never_reaches_the_handler(stage: Stage) {
+    let id = "1767600000000-0123456789abcdef0123456789abcdef";
+    let body = format!("lambda-inbox probe {id}");
+    let probe = |name| message(name, &body).attribute("inbox-probe", "String", id);
+    let ask = async |question: &str| {
+        let mut event = event([probe("asked")]);
+        event["lambdaInbox"] = json!(question);
+        let mut listed = invoke(&stage.function(), MINUTE, event).await.unwrap();
+        let answer: serde_json::Value = serde_json::from_str(&listed.pop().unwrap()).unwrap();
+        (answer["lambdaInbox"]["outcome"].clone(), listed.len())
+    };
+    let looks_up = !matches!(stage.store, Store::Redis(_));
+    if looks_up {
+        assert_eq!(ask("look-up").await, (json!("not_started"), 1));
+    }
+    let batch = [probe("first"), message("alike", &body), probe("copy")];
+    assert!(stage.deliver(batch).await.unwrap().is_empty());
+    assert_eq!(stage.outcomes(), [Ignored, Processed, Duplicate]);
+    if looks_up {
+        assert_eq!(ask("look-up").await, (json!("duplicate"), 0));
+    }
+    assert_eq!(ask("probe").await, (json!("duplicate"), 0));
+    assert_eq!(stage.runs(), ["alike"]);
 }

@@ -24,7 +24,7 @@ pub(super) enum Store {
 }
 
 pub(super) struct Stage {
-    store: Store,
+    pub(super) store: Store,
     actor: Actor,
     reports: Arc<Mutex<Vec<Report>>>,
     pub(super) consumer: &'static str,

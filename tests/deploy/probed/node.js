@@ -1,0 +1,35 @@
+'use strict';
+
+// Functions for test_verify.py. Each notes in the table `seen` what has reached the user's code.
+
+const { createInbox, exactlyOnce } = require('lambda-inbox');
+const { pruneHandler } = require('lambda-inbox/functions');
+const { Pool } = require('pg');
+
+const pool = new Pool({ connectionString: process.env.DATABASE_URL });
+const note = (what) => pool.query('INSERT INTO seen VALUES ($1)', [what]);
+const inbox = createInbox('payments', pool, { json: false });
+const middyPart = async (name) => (await import(`${process.env.MODULES}/@middy/${name}/index.js`)).default;
+
+exports.consumer = inbox.handler(() => note('a message'));
+exports.bulk = inbox.bulkHandler(() => note('messages'));
+exports.own_transaction = exactlyOnce(
+  'payments',
+  (sql) => pool.query(sql),
+  () => note('a message'),
+);
+exports.prune = pruneHandler();
+
+exports.drops_the_response = async (event, context) => {
+  await exports.consumer(event, context);
+};
+
+exports.parses_first = async (event, context) => {
+  for (const record of event.Records) JSON.parse(record.body);
+  return exports.consumer(event, context);
+};
+
+exports.middy = async (event, context) => {
+  const [middy, partialBatchFailure] = await Promise.all(['core', 'sqs-partial-batch-failure'].map(middyPart));
+  return middy(exports.consumer).use(partialBatchFailure({ logger: false }))(event, context);
+};

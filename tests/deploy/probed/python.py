@@ -1,0 +1,20 @@
+"""Functions for test_verify.py. Each notes in the table `seen` what has reached the user's code."""
+
+from lambda_inbox import create_inbox
+from lambda_inbox.connect import connect
+from lambda_inbox.functions import prune_handler
+
+
+def note(what):
+    with connect() as connection:
+        connection.execute("INSERT INTO seen VALUES (%s)", [what])
+
+
+inbox = create_inbox("payments", connect, json=False)
+consumer = inbox.handler(lambda message, tx: note("a message"))
+bulk = inbox.bulk_handler(lambda messages, tx: note("messages"))
+prune = prune_handler()
+
+
+def no_inbox(event, context):
+    note(f"{len(event['Records'])} records")

@@ -1,0 +1,248 @@
+"""`inboxctl verify` on planted faults. The functions are deployed by hand, which is quick. The projects of `init` are verified in their own tests."""
+
+import functools
+import io
+import json
+import os
+import pathlib
+import secrets
+import subprocess
+import unittest
+import zipfile
+
+import boto3
+import psycopg
+from project import ROOT, TARGET, Database, Project, aws, scratch
+
+MODULES = TARGET / "packages/node/node_modules"
+PROBED = ROOT / "tests/deploy/probed"
+PROBE_CHECKS = ["commit", "response", "queue", "duplicate"]
+RUNTIMES = {"node": "nodejs22.x", "python": "python3.11", "rust": "provided.al2023"}
+
+
+@functools.cache
+def zip_of(language: str, handler: str) -> bytes:
+    """The emulator runs functions on this machine, so a zip only has to load the code."""
+    if language == "node":
+        packages = scratch() / f"node-{handler}"
+        packages.mkdir()
+        (packages / "lambda-inbox").symlink_to(ROOT / "packages/node")
+        if not MODULES.exists():
+            subprocess.run([ROOT / "scripts/dev/test-packages", "--install"], check=True)
+        name = "index.js"
+        text = f"process.env.NODE_PATH = '{packages}:{MODULES}'; require('module')._initPaths(); module.exports = require('{PROBED}/node')"
+    elif language == "python":
+        paths = [str(it) for it in (PROBED, ROOT / "packages/python", pathlib.Path(psycopg.__file__).parents[1])]
+        name, text = "index.py", f"import sys\nsys.dont_write_bytecode = True\nsys.path[:0] = {paths}\nfrom python import *"
+    else:
+        name, text = "bootstrap", f"#!/bin/sh\nexec '{TARGET}/debug/{'lambda-inbox-prune' if handler == 'prune' else 'payments'}'"
+    content, entry = io.BytesIO(), zipfile.ZipInfo(name)
+    entry.external_attr = 0o100755 << 16
+    with zipfile.ZipFile(content, "w") as archive:
+        archive.writestr(entry, text)
+    return content.getvalue()
+
+
+class Verify(unittest.TestCase):
+    maxDiff = None
+
+    def deploy(self, language="python", handler="consumer", suffix="", account="000000000000", alias=None, **variables):
+        """A sound deployment. The emulator takes an access key of twelve digits for the account."""
+        self.language, self.account, self.name = language, account, f"verify-{secrets.token_hex(4)}"
+        session = functools.partial(boto3.client, aws_access_key_id=account, aws_secret_access_key="test")
+        self.functions, self.sqs, self.cloudwatch = map(session if int(account) else aws, ("lambda", "sqs", "cloudwatch"))
+        self.database = Database(self.name, self.addCleanup)
+        self.inboxctl("migrate", "--yes", DATABASE_URL=self.database.url, **variables).check_returncode()
+        self.database.query("CREATE TABLE seen (what text)")
+
+        both = {"FifoQueue": "true"} if suffix else {}
+        self.sqs.create_queue(QueueName=f"dead-{self.name}{suffix}", Attributes=both | {"MessageRetentionPeriod": "1209600"})
+        self.queue_arn = f"arn:aws:sqs:eu-central-1:{account}:{self.name}{suffix}"
+        redrive = json.dumps({"deadLetterTargetArn": self.queue_arn.replace(":verify", ":dead-verify"), "maxReceiveCount": 22})
+        settings = both | {"VisibilityTimeout": "190", "RedrivePolicy": redrive}
+        self.queue = self.sqs.create_queue(QueueName=self.name + suffix, Attributes=settings)["QueueUrl"]
+        self.invoked = self.function(self.name, handler, {"LAMBDA_INBOX_PROBES": "on"} | variables)
+        if alias:
+            version = self.functions.publish_version(FunctionName=self.name)["Version"]
+            self.functions.create_alias(FunctionName=self.name, Name=alias, FunctionVersion=version)
+            self.invoked += f":{alias}"
+        self.mapping = self.map(self.invoked)
+
+    def function(self, name, handler, variables):
+        self.functions.create_function(
+            FunctionName=name,
+            Runtime=RUNTIMES[self.language],
+            Handler=f"index.{handler}",
+            Role=f"arn:aws:iam::{self.account}:role/any",
+            Timeout=30,
+            Code={"ZipFile": zip_of(self.language, handler)},
+            Environment={"Variables": {"DATABASE_URL": self.database.url, "MODULES": str(MODULES)} | variables},
+        )
+        self.addCleanup(self.functions.delete_function, FunctionName=name)
+        self.functions.get_waiter("function_active").wait(FunctionName=name, WaiterConfig={"Delay": 0.1, "MaxAttempts": 600})
+        return name
+
+    def prune_of(self, consumer):
+        variables = {"PRUNE_CONSUMERS": consumer, "RETENTION": "28d", "SOURCE_RETENTION": "18d"}
+        return self.function(f"{self.name}-{consumer}", "prune", {f"LAMBDA_INBOX_{name}": it for name, it in variables.items()})
+
+    def map(self, function):
+        settings = {"FunctionResponseTypes": ["ReportBatchItemFailures"], "ScalingConfig": {"MaximumConcurrency": 10}}
+        mapping = self.functions.create_event_source_mapping(FunctionName=function, EventSourceArn=self.queue_arn, **settings)["UUID"]
+        self.addCleanup(self.functions.delete_event_source_mapping, UUID=mapping)
+        return mapping
+
+    def inboxctl(self, *arguments, **variables):
+        variables = os.environ | {"AWS_ACCESS_KEY_ID": self.account} | variables
+        command = [Project.inboxctl, *arguments]
+        return subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+
+    def verify(self, code, *arguments, yes=("--yes",), seen=()):
+        """Whatever the fault, no probe reaches the user's code. DATABASE_URL names another database, which must not count."""
+        ran = self.inboxctl("verify", self.invoked, "--json", *yes, *arguments)
+        self.said = ran.stderr
+        self.assertEqual(ran.returncode, code, self.said)
+        self.assertNotIn(self.account, ran.stdout)
+        self.assertNotIn(self.database.password, ran.stdout + ran.stderr)
+        self.assertEqual({what for (what,) in self.database.query("TABLE seen")}, set(seen))
+        self.checks = json.loads(ran.stdout)["checks"]
+
+    def assert_is(self, status, *checks, saying="."):
+        for check in checks:
+            (line,) = (it for it in self.checks if it["check"] == check)
+            self.assertEqual((line["status"], "fix" in line), (status, status == "failed"), self.said)
+            self.assertRegex(line["seen"] + line.get("fix", ""), saying)
+
+    def assert_keys(self, count):
+        keys = self.database.query("SELECT consumer, source, status::text FROM lambda_inbox.inbox")
+        self.assertEqual(keys, [("payments", "inbox-probe", "ignored")] * count)
+
+    def assert_the_queue_is_empty(self):
+        attributes = self.sqs.get_queue_attributes(QueueUrl=self.queue, AttributeNames=["All"])["Attributes"]
+        self.assertEqual({value for name, value in attributes.items() if name.startswith("Approximate")}, {"0"})
+
+    def test_each_language_passes_until_the_prune_or_a_right_or_the_tables_are_wrong(self):
+        for language in RUNTIMES:
+            with self.subTest(language):
+                self.deploy(language, suffix=".fifo")
+                self.verify(0, "--prune", self.prune_of("payments"))
+                self.assert_is("passed", "mapping", "function", *PROBE_CHECKS, "prune")
+                self.assert_is("not_checked", "metrics", "alarm")
+                self.assert_keys(2)
+
+                self.database.query("UPDATE lambda_inbox.inbox SET consumer = 'paymnets', processed_at = now() - interval '99d'")
+                self.verify(1, "--prune", self.prune_of("paymnets"))
+                self.assert_is("failed", "prune", saying="wrong name.*Put payments into LAMBDA_INBOX_PRUNE_CONSUMERS")
+                self.assertEqual(self.database.query("SELECT count(*) FROM lambda_inbox.inbox"), [(4,)])
+
+                self.database.query("REVOKE INSERT ON lambda_inbox.inbox FROM CURRENT_USER")
+                self.verify(1)
+                self.assert_is("failed", "commit", saying="permission denied")
+
+                self.database.query("DROP SCHEMA lambda_inbox CASCADE")
+                self.verify(1, "--prune", f"{self.name}-payments")
+                self.assert_is("failed", "commit", "prune", saying="migrat")
+                self.assert_is("not_checked", "queue", "duplicate")
+                self.assert_the_queue_is_empty()
+
+    def test_bulk_handlers_and_middy_pass(self):
+        for language, handler in ("node", "bulk"), ("python", "bulk"), ("node", "middy"):
+            with self.subTest(language=language, handler=handler):
+                self.deploy(language, handler)
+                self.verify(0)
+                self.assert_keys(2)
+
+    def test_the_time_ordered_layout_recognises_the_copy(self):
+        self.deploy("rust", LAMBDA_INBOX_LAYOUT="time-ordered")
+        self.verify(0, "--prune", self.prune_of("payments"))
+        self.assert_is("not_checked", "prune", saying="time-ordered")
+
+    def test_the_flag_is_off(self):
+        self.deploy()
+        self.functions.update_event_source_mapping(UUID=self.mapping, FunctionResponseTypes=[])
+        self.verify(1)
+        self.assert_is("failed", "mapping", saying="is off.*--function-response-types ReportBatchItemFailures")
+
+    def test_the_mapping_is_disabled(self):
+        self.deploy()
+        self.functions.update_event_source_mapping(UUID=self.mapping, Enabled=False)
+        self.verify(1)
+        self.assert_is("failed", "queue", saying="disabled")
+        self.assert_the_queue_is_empty()
+
+    def test_a_function_without_an_inbox_gets_no_record(self):
+        for declared, seen in ("", []), (" On ", ["0 records"]):
+            self.deploy(handler="no_inbox", LAMBDA_INBOX_PROBES=declared)
+            self.verify(1, seen=seen)
+            self.assert_is("failed", "function", saying="no inbox")
+            self.assert_is("not_checked", *PROBE_CHECKS)
+            self.assert_the_queue_is_empty()
+
+    def test_a_wrapper_that_would_do_harm_keeps_the_probe_out_of_the_queue(self):
+        for handler, check, cause in ("drops_the_response", "response", "deletes failed messages"), ("parses_first", "commit", "JSON"):
+            self.deploy("node", handler)
+            self.verify(1)
+            self.assert_is("failed", check, saying=cause)
+            self.assert_is("not_checked", "queue")
+            self.assert_the_queue_is_empty()
+
+    def test_no_probe_is_sent_without_consent_or_with_several_mappings(self):
+        self.deploy()
+        self.verify(3, yes=())
+        self.assert_is("not_checked", "commit", saying="--yes")
+        self.assertIn("rolled back", self.said)
+        self.map(self.function(f"{self.name}-other", "no_inbox", {}))
+        self.verify(1)
+        self.assert_is("not_checked", "commit", saying="several mappings")
+        self.assert_keys(0)
+
+    def test_an_alias_gets_probes_unless_it_is_weighted(self):
+        self.deploy(alias="live")
+        self.verify(0)
+        self.functions.update_function_configuration(FunctionName=self.name, MemorySize=512)
+        weights = {self.functions.publish_version(FunctionName=self.name)["Version"]: 0.1}
+        self.functions.update_alias(FunctionName=self.name, Name="live", RoutingConfig={"AdditionalVersionWeights": weights})
+        self.verify(3)
+        self.assert_is("not_checked", "commit", saying="weighted")
+        self.assert_keys(2)
+
+    def test_a_filter_leaves_only_the_queue_unchecked(self):
+        self.deploy()
+        self.functions.update_event_source_mapping(UUID=self.mapping, FilterCriteria={"Filters": [{"Pattern": '{"body": {"a": [1]}}'}]})
+        self.verify(3)
+        self.assert_is("not_checked", "queue", saying="filters")
+        self.assert_is("passed", "commit", "duplicate")
+
+    def test_a_probe_that_still_waits_has_not_passed(self):
+        self.deploy(suffix=".fifo")
+        self.sqs.set_queue_attributes(QueueUrl=self.queue, Attributes={"DelaySeconds": "900"})
+        self.verify(3, "--wait", "1s")
+        self.assert_is("not_checked", "queue", saying="delay")
+        self.assert_keys(1)
+
+    def test_a_handler_with_its_own_transaction_gets_no_probe(self):
+        self.deploy("node", "own_transaction")
+        self.verify(3)
+        self.assert_is("not_checked", "commit", saying="exactlyOnce")
+
+    def test_metric_and_alarm_in_an_account_that_looks_real(self):
+        self.deploy(account="111122223333")
+        # The probe stays out of the queue, so that nothing depends on the short wait.
+        self.functions.update_event_source_mapping(UUID=self.mapping, Enabled=False)
+        self.verify(1, "--alarm", "--wait", "0s")
+        self.assert_is("failed", "metrics", "alarm")
+
+        function = [{"Name": "function_name", "Value": self.name}]
+        metric = {"MetricName": "lambda_inbox.inbox.ignored", "Dimensions": function, "Value": 1}
+        self.cloudwatch.put_metric_data(Namespace="lambda-inbox", MetricData=[metric])
+        rule = {"Statistic": "Sum", "Period": 60, "EvaluationPeriods": 1, "Threshold": 0, "ComparisonOperator": "GreaterThanThreshold"}
+        watched = {"Namespace": "lambda-inbox", "MetricName": "lambda_inbox.inbox.outages", "Dimensions": function}
+        for action, options, fires in ("sns", [], False), ("lambda", ["--alarm"], False), ("sns", ["--alarm"], True):
+            actions = [f"arn:aws:{action}:eu-central-1:111122223333:pager"]
+            self.cloudwatch.put_metric_alarm(AlarmName=self.name, AlarmActions=actions, **watched, **rule)
+            self.verify(1, *options, "--wait", "0s")
+            self.assert_is("passed", "metrics")
+            # The emulator's history has no actions.
+            self.assert_is("not_checked", "alarm")
+            history = self.cloudwatch.describe_alarm_history(AlarmName=self.name)["AlarmHistoryItems"]
+            self.assertEqual(any("to ALARM" in it["HistorySummary"] for it in history), fires, history)
