@@ -2,6 +2,7 @@
 
 mod citus;
 pub(crate) mod ddl;
+mod intact;
 mod migrate;
 pub(crate) mod owner;
 pub(crate) mod partitions;

@@ -7,6 +7,7 @@
 use crate::schema::{Schema, dollar_quote};
 use crate::tables::citus;
 use crate::tables::ddl::{DdlWaits, begin_ddl_sql};
+use crate::tables::intact::unless_intact;
 use crate::tables::owner::block_then_hand_over;
 
 /// Forward only. A number that has been released never changes.
@@ -115,8 +116,9 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
     missing.map(|(number, name, _)| format!("{number} {name}"))
 }
 
-/// The migrations with functions and triggers, which a restore may have left out. Each run repeats them in their order, so
-/// the latest definition of a function wins. A new migration that replaces a function belongs here.
+/// The migrations with functions and triggers, which a restore may have left out. A run that finds anything changed
+/// repeats them in their order, so the latest definition of a function wins.
+/// A new migration that replaces a function belongs here.
 const REPEATED: &[i64] = &[
     3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
 ];
@@ -150,10 +152,13 @@ pub(super) fn upgrade_sql(schema: &Schema) -> String {
     let block = format!(
         "DECLARE
     found_version bigint;
+    our_schema oid := to_regnamespace('{name}');
+    role_before text := current_setting('role');
 BEGIN
--- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
-IF to_regnamespace('{name}') IS NULL THEN
+{first_user}-- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
+IF our_schema IS NULL THEN
     CREATE SCHEMA {name};
+    our_schema := to_regnamespace('{name}');
 END IF;
 IF to_regclass('{name}.migration') IS NOT NULL THEN
     found_version := (SELECT max(version) FROM {name}.migration);
@@ -162,6 +167,7 @@ found_version := greatest(0, found_version, ({by_tables}));
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
 IF found_version > {LATEST_VERSION} THEN
+    {restore_role}
     RETURN;
 END IF;
 -- The sequence outlives its table.
@@ -169,12 +175,15 @@ IF found_version >= 4 AND {lacks_outbox} THEN
     DROP SEQUENCE IF EXISTS {name}.outbox_position;
 END IF;
 {steps}
+{restore_role}
 {warn_of_citus}END;",
- warn_of_citus = citus::warn_sql(schema),
+        first_user = include_str!("first_user.sql"),
+        restore_role = "IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;",
+        warn_of_citus = citus::warn_sql(schema),
         name = schema.quoted(),
         by_tables = version_sql(schema, false),
         lacks_outbox = lacks(schema, OUTBOX),
-        steps = String::from_iter(steps),
+        steps = unless_intact(schema, LATEST_VERSION, &String::from_iter(steps)),
     );
     block_then_hand_over(schema, &block)
 }

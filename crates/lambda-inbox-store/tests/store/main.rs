@@ -4,6 +4,7 @@
 
 mod connecting;
 mod inspect;
+mod intact;
 mod migrate;
 mod outbox;
 mod owners;
