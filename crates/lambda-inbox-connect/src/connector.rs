@@ -3,6 +3,7 @@
 use crate::error::{ConnectError, sqlstate};
 use crate::login::Login;
 use crate::place::Attempt;
+use crate::rotation::retries;
 use crate::table::SCHEMA;
 use crate::tls::Tls;
 use rustls::CertificateError;
@@ -34,7 +35,7 @@ pub const DIRECT_MARK: &str = "lambda_inbox.direct";
 /// Opens connections to one database.
 ///
 /// For a secret or a token, it takes AWS credentials from the environment or from the container's endpoint. On a laptop, run
-/// `eval $(aws configure export-credentials --format env)` first. While a secret is rotated, connecting can fail for some seconds.
+/// `eval $(aws configure export-credentials --format env)` first.
 pub struct Connector {
     login: Login,
     tls: Tls,
@@ -116,7 +117,7 @@ impl Connector {
     }
 
     /// Opens a connection, in at most five seconds and not beyond `until`. If the server refuses a secret's password,
-    /// reads the secret again and, if it has changed, retries once.
+    /// it reads the secret again, and then its pending version. On Lambda it also waits 3.5 seconds for the secret to change.
     ///
     /// Cancel safe: a dropped attempt closes its socket.
     ///
@@ -157,7 +158,7 @@ impl Connector {
         }
         let until = until.min(Instant::now() + CONNECT_MAX);
         let mut attempt = self.login.attempt(until).await?;
-        let mut is_first = true;
+        let mut retries = retries();
         loop {
             let options = self.options(&attempt, pooler);
             self.tls.warn_if_weak(&options);
@@ -170,16 +171,11 @@ impl Connector {
                     return Err(ConnectError::NoAnswer { address });
                 }
             };
-            let another = if is_first {
-                self.login.another(&attempt, until).await?
-            } else {
-                None
-            };
+            let another = self.login.another(&attempt, &mut retries, until).await?;
             let Some(another) = another else {
                 return Err(self.explain_refusal(refusal, &options));
             };
             attempt = another;
-            is_first = false;
         }
     }
 

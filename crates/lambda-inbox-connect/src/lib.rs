@@ -33,6 +33,7 @@ mod iam;
 mod login;
 mod misspelt;
 mod place;
+mod rotation;
 #[cfg(feature = "secrets-manager")]
 mod secret;
 #[cfg(feature = "secrets-manager")]

@@ -2,6 +2,7 @@
 
 use crate::error::ConnectError;
 use crate::place::Attempt;
+use crate::rotation::Retries;
 use sqlx::postgres::PgConnectOptions;
 use tokio::time::Instant;
 
@@ -41,12 +42,13 @@ impl Login {
     pub(crate) async fn another(
         &self,
         refused: &Attempt,
+        retries: &mut Retries,
         until: Instant,
     ) -> Result<Option<Attempt>, ConnectError> {
         match self {
             Self::Fixed(_) => Ok(None),
             #[cfg(feature = "secrets-manager")]
-            Self::Secret(login) => login.another(refused, until).await,
+            Self::Secret(login) => login.another(refused, retries, until).await,
             // The refused token was already a new one.
             #[cfg(feature = "iam")]
             Self::Iam(_) => Ok(None),

@@ -6,6 +6,7 @@ use crate::aws;
 use crate::chain::{chain, sources};
 use crate::error::ConnectError;
 use crate::place::{Attempt, PORT_DEFAULT, Place};
+use crate::rotation::{Retries, Retry};
 use crate::secret::Secret;
 use crate::table::{DB_HOST, DB_NAME, DB_USER};
 use aws_credential_types::provider::error::CredentialsError;
@@ -15,9 +16,13 @@ use aws_sdk_secretsmanager::operation::get_secret_value::GetSecretValueError;
 use sqlx::postgres::PgConnectOptions;
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::time::{Instant, timeout_at};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
 
 const SERVICE: &str = "SECRETS_MANAGER";
+
+/// The time that a pause must leave to read the secret and log in.
+const LOGIN_TIME: Duration = Duration::from_millis(500);
 
 pub(crate) struct SecretLogin {
     place: Place,
@@ -58,20 +63,38 @@ impl SecretLogin {
         self.attempt_with(secret)
     }
 
-    /// Reads the secret again, unless somebody has done so since `refused` was made.
+    /// Goes through `retries` until one finds another secret than that of `refused`.
     pub(crate) async fn another(
         &self,
         refused: &Attempt,
+        retries: &mut Retries,
         until: Instant,
     ) -> Result<Option<Attempt>, ConnectError> {
         let Some(old) = &refused.secret else {
             return Ok(None);
         };
-        let secret = self.secret(Some(old), until).await?;
-        if secret == *old {
-            return Ok(None);
+        let mut last_read = Arc::clone(old);
+        for retry in retries {
+            let secret = match retry {
+                // Outside a rotation there is no such version. We do not keep it, because its rotation may fail.
+                Retry::Pending => match timeout_at(until, self.read(Some("AWSPENDING"))).await {
+                    Ok(Ok(secret)) => secret,
+                    Ok(Err(_)) | Err(_) => continue,
+                },
+                Retry::CurrentAfter(pause) => {
+                    if !pause.is_zero() && Instant::now() + pause + LOGIN_TIME > until {
+                        break;
+                    }
+                    sleep(pause).await;
+                    last_read = self.secret(Some(&last_read), until).await?;
+                    Arc::clone(&last_read)
+                }
+            };
+            if secret != *old {
+                return self.attempt_with(secret).map(Some);
+            }
         }
-        self.attempt_with(secret).map(Some)
+        Ok(None)
     }
 
     pub(crate) fn forget(&self) {
@@ -97,14 +120,14 @@ impl SecretLogin {
         let name = place.name.as_ref().or(secret.database());
         let name = name.ok_or_else(|| missing(DB_NAME.name))?;
         let user = match (&place.user, &secret.username) {
-            (Some(expected), Some(found)) if expected != found => {
+            (Some(expected), Some(found)) if first_user(expected) != first_user(found) => {
                 return Err(ConnectError::SecretOfAnotherUser {
                     expected: expected.clone(),
                     found: found.clone(),
                     arn: self.arn.clone(),
                 });
             }
-            (Some(user), _) | (None, Some(user)) => user,
+            (_, Some(user)) | (Some(user), None) => user,
             (None, None) => return Err(missing(DB_USER.name)),
         };
         let port = place.port.or(secret.port()).unwrap_or(PORT_DEFAULT);
@@ -130,7 +153,11 @@ impl SecretLogin {
                 Some(secret) if !stale.is_some_and(|stale| Arc::ptr_eq(stale, &secret)) => {
                     Ok(secret)
                 }
-                _ => self.read().await,
+                _ => {
+                    let secret = self.read(None).await?;
+                    self.state().secret = Some(Arc::clone(&secret));
+                    Ok(secret)
+                }
             }
         };
         timeout_at(until, reading)
@@ -138,9 +165,10 @@ impl SecretLogin {
             .unwrap_or_else(|late| Err(self.unreachable(late)))
     }
 
-    async fn read(&self) -> Result<Arc<Secret>, ConnectError> {
-        let client = self.client();
-        let answer = client.get_secret_value().secret_id(&self.arn).send().await;
+    async fn read(&self, stage: Option<&str>) -> Result<Arc<Secret>, ConnectError> {
+        let request = self.client().get_secret_value().secret_id(&self.arn);
+        let request = request.set_version_stage(stage.map(str::to_owned));
+        let answer = request.send().await;
         let answer = answer.map_err(|error| self.explain(error))?;
         let malformed = || ConnectError::SecretMalformed {
             arn: self.arn.clone(),
@@ -149,9 +177,7 @@ impl SecretLogin {
             .secret_string()
             .and_then(Secret::parse)
             .ok_or_else(malformed)?;
-        let secret = Arc::new(secret);
-        self.state().secret = Some(Arc::clone(&secret));
-        Ok(secret)
+        Ok(Arc::new(secret))
     }
 
     fn client(&self) -> Client {
@@ -199,6 +225,11 @@ impl SecretLogin {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A secret that alternates users names `USER` and `USER_clone` in turn.
+fn first_user(name: &str) -> &str {
+    name.strip_suffix("_clone").unwrap_or(name)
 }
 
 #[cfg(test)]

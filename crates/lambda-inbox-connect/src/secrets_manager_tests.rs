@@ -84,3 +84,10 @@ fn a_password_is_not_tried_for_another_user() {
         "{error}"
     );
 }
+
+#[test]
+fn the_clone_of_the_named_user_logs_in_under_its_own_name() {
+    let login = login(Some("h"), None, Some("d"), Some("u"));
+    let options = login.options(&secret(r#"{"username":"u_clone","password":"x"}"#));
+    assert_eq!(options.unwrap().get_username(), "u_clone");
+}

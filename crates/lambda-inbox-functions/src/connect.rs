@@ -1,9 +1,50 @@
 //! The one connection of an invocation.
 
-use lambda_inbox_connect::table::DB_POOLED;
-use lambda_inbox_connect::{ConnectError, Connector, DatabaseEnvError, is_behind_pooler};
+use lambda_inbox_connect::table::{AWS_LAMBDA_FUNCTION_NAME, DB_POOLED, DB_SECRET_ARN};
+use lambda_inbox_connect::{ConnectError, Connector, DatabaseEnvError, chain, is_behind_pooler};
 use sqlx::PgConnection;
-use tokio::time::{Instant, timeout_at};
+use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// Aurora Serverless wakes in 15 seconds, or in 30 and more after a day's pause. RDS rotates a password in about a minute.
+const RETRY_MAX: Duration = Duration::from_secs(90);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Like [`connect`], but on Lambda it waits for a database that wakes up, and for a rotation. It begins no attempt after half
+/// of its time, so that the last one can still report the cause.
+pub(crate) async fn connect_patiently(until: Instant) -> Result<PgConnection, NoConnection> {
+    let half = until.saturating_duration_since(Instant::now()) / 2;
+    let retry_until = Instant::now() + half.min(RETRY_MAX);
+    let has_time = || {
+        AWS_LAMBDA_FUNCTION_NAME.in_env().is_some() && Instant::now() + RETRY_PAUSE < retry_until
+    };
+    loop {
+        match connect(until).await {
+            Err(NoConnection::Connect(error)) if may_pass(&error) && has_time() => {
+                tracing::warn!(reason = chain(&error), "connecting again");
+            }
+            result => return result,
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Whether the server is silent, hangs up, is starting (57P03), or refuses a password that may change (28P01).
+fn may_pass(error: &ConnectError) -> bool {
+    if let ConnectError::Unreachable {
+        source: sqlx::Error::Io(cause),
+        ..
+    } = error
+    {
+        return matches!(cause.kind(), ConnectionReset | UnexpectedEof);
+    }
+    match error.sqlstate().as_deref() {
+        Some("28P01") => DB_SECRET_ARN.in_env().is_some(),
+        Some(code) => code == "57P03",
+        None => matches!(error, ConnectError::NoAnswer { .. }),
+    }
+}
 
 /// Connects to the database that the environment names, as [`Connector::from_env`] reads it.
 ///
@@ -35,9 +76,7 @@ pub(crate) async fn connect(until: Instant) -> Result<PgConnection, NoConnection
 /// Whether the environment names a table of DynamoDB, or a Redis and no database.
 #[cfg(feature = "sqs")]
 pub(crate) fn are_keys_elsewhere() -> bool {
-    use lambda_inbox_connect::table::{
-        DATABASE_URL, DB_HOST, DB_SECRET_ARN, DYNAMODB_TABLE, REDIS_URL,
-    };
+    use lambda_inbox_connect::table::{DATABASE_URL, DB_HOST, DYNAMODB_TABLE, REDIS_URL};
     let ways = [DATABASE_URL, DB_HOST, DB_SECRET_ARN];
     DYNAMODB_TABLE.in_env().is_some()
         || REDIS_URL.in_env().is_some() && ways.iter().all(|way| way.in_env().is_none())

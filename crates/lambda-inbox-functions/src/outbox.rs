@@ -1,6 +1,6 @@
 //! Commands for the outbox: send what is due, and decide about messages that were refused.
 
-use crate::connect::connect;
+use crate::connect::{connect, connect_patiently};
 use crate::error::{FunctionError, duration};
 use crate::metrics;
 use crate::settings::FunctionSettings;
@@ -50,7 +50,7 @@ pub(crate) async fn send_due(
     until: Instant,
 ) -> Result<RelayAnswer, FunctionError> {
     let until = until.min(Instant::now() + RUN_MAX);
-    let mut connection = connect(until).await?;
+    let mut connection = connect_patiently(until).await?;
     let work = async {
         let relayed = match destinations {
             Some(destinations) => relay_to(&mut connection, schema, destinations, until).await?,

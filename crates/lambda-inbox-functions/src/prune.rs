@@ -1,6 +1,6 @@
 //! One run of the prune: settings, guard, connection, prune, report.
 
-use crate::connect::connect;
+use crate::connect::connect_patiently;
 use crate::error::FunctionError;
 use crate::metrics;
 use crate::prune_input::Overrides;
@@ -58,7 +58,7 @@ pub async fn prune(event: LambdaEvent<Value>) -> Result<PruneAnswer, FunctionErr
         tracing::warn!("{text}");
         warnings.push(text);
     }
-    let mut connection = connect(until).await?;
+    let mut connection = connect_patiently(until).await?;
     let report = pruner.run(&mut connection, until).await?;
     metrics::record(&report);
     log(&report);

@@ -4,10 +4,12 @@
 
 const { requireFromHere } = require('../core/ground/builtin');
 const { markAsRead, variable, whole } = require('../core/settings');
+const { logIn } = require('../core/connection/rotation');
 const { loginOf } = require('../core/connection/secret');
 const { VARIABLES, databaseSettings } = require('../core/connection/variables');
 
 /** @import { Login } from '../core/connection/secret.js' */
+/** @import { DatabaseSettings } from '../core/connection/variables.js' */
 
 /**
  * See index.d.ts.
@@ -18,7 +20,7 @@ function databaseConfig() {
   markAsRead([...VARIABLES, 'CONNECTIONS']);
   const size = variable('CONNECTIONS') && { max: whole(variable('CONNECTIONS'), 'LAMBDA_INBOX_CONNECTIONS', 1) };
   const { host, port, database, user, connectionString, secretArn, tlsFor } = settings;
-  if (secretArn) return { ...size, Client: clientThatLogsIn(() => loginOf(settings)), password: needsPool };
+  if (secretArn) return { ...size, Client: clientThatLogsIn(settings), password: needsPool };
   if (connectionString) return { ...size, connectionString, ssl: tlsFor(host) };
   // A token is valid for 15 minutes, so each connection gets its own.
   return { ...size, host, port, database, user, ssl: tlsFor(host), password: async () => String((await loginOf(settings)).password) };
@@ -26,19 +28,43 @@ function databaseConfig() {
 
 /**
  * The class from which the pool makes its connections. A secret names the user, and often the host, but pg can wait only for a password.
- * @type {(logIn: () => Promise<Login>) => any}
+ * @type {(settings: DatabaseSettings) => any}
  */
-function clientThatLogsIn(logIn) {
-  return class extends loadPg().Client {
+function clientThatLogsIn(settings) {
+  const { Client } = loadPg();
+  return class extends Client {
+    #options;
+
+    /** @param {object} options */
+    constructor(options) {
+      super(options);
+      this.#options = options;
+    }
+
     /** @param {(error?: unknown) => void} callback The pool always passes one. */
     connect(callback) {
+      let attempts = 0;
       const open = (/** @type {Login} */ login) => {
+        if (attempts++) this.#renew();
         Object.assign(this, login);
         Object.assign(this.connectionParameters, login);
         this.connection.ssl = login.ssl;
-        super.connect(callback);
+        return super.connect();
       };
-      logIn().then(open).catch(callback);
+      // The pool listens only after the callback, and an error without a listener would end the process.
+      const ignore = () => {};
+      this.on('error', ignore);
+      logIn(settings, open).then(() => {
+        this.off('error', ignore);
+        callback();
+      }, callback);
+    }
+
+    /** A client of pg connects only once, and the pool holds this one. So it takes the state of a new client, except for the listeners. */
+    #renew() {
+      this.connection.removeAllListeners().on('error', () => {});
+      this.connection.stream.destroy();
+      Object.assign(this, new Client(this.#options), { _events: this._events, _eventsCount: this._eventsCount });
     }
   };
 }

@@ -2,10 +2,11 @@
 
 // The connection of one invocation, which ends before the function's time does.
 
-const { loginOf } = require('../core/connection/secret');
+const { logIn } = require('../core/connection/rotation');
 const { databaseSettings } = require('../core/connection/variables');
 const { openConnection } = require('../core/connection/open');
 const { Late, endsWithin, within } = require('../core/ground/deadline');
+const { jsonLog } = require('../core/ground/log');
 
 /** @typedef {import('../core/connection/open.js').Connection['run']} Run */
 
@@ -15,6 +16,13 @@ const OUT_OF_TIME =
 
 /** How long we wait for a connection to close. */
 const CLOSE_MS = 200;
+
+/** Aurora Serverless wakes in 15 seconds, or in 30 and more after a day's pause. RDS rotates a password in about a minute. */
+const RETRY_MAX_MS = 90_000;
+const RETRY_PAUSE_MS = 1000;
+
+/** The server is silent, or hangs up. pg has no code for either. */
+const NO_ANSWER = /^no connection.*(timeout expired|terminated unexpectedly|CONNECT_TIMEOUT|CONNECTION_CLOSED|ECONNRESET|ETIMEDOUT)/;
 
 /**
  * The time at which work must stop, so that the answer still gets out. We keep a tenth of the time, from 1.5 to 10 seconds.
@@ -30,7 +38,7 @@ function workUntil(context) {
  * @type {<T>(until: number, work: (run: Run) => Promise<T>) => Promise<T>}
  */
 async function connected(until, work) {
-  const opening = loginOf(databaseSettings()).then(openConnection);
+  const opening = openPatiently(until);
   try {
     const { run } = await within(until - Date.now(), opening);
     return await within(until - Date.now(), work(run));
@@ -38,6 +46,26 @@ async function connected(until, work) {
     throw error instanceof Late ? new Error(OUT_OF_TIME) : error;
   } finally {
     await endsWithin(CLOSE_MS, opening.then(({ close }) => close()).catch(() => {}));
+  }
+}
+
+/**
+ * On Lambda it waits for a database that wakes up, and for a rotation. It begins no attempt after half of its time, so that the last
+ * one can still report the cause.
+ * @type {(until: number) => ReturnType<typeof openConnection>}
+ */
+async function openPatiently(until) {
+  const settings = databaseSettings();
+  const retryUntil = Date.now() + Math.min((until - Date.now()) / 2, RETRY_MAX_MS);
+  for (;;) {
+    try {
+      return await logIn(settings, openConnection);
+    } catch (/** @type {any} */ error) {
+      const mayPass = NO_ANSWER.test(error.message) || error.code === '57P03' || (error.code === '28P01' && settings.secretArn);
+      if (!mayPass || !process.env.AWS_LAMBDA_FUNCTION_NAME || Date.now() + RETRY_PAUSE_MS >= retryUntil) throw error;
+      jsonLog()('warn', 'connecting again', { reason: error.message });
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
   }
 }
 

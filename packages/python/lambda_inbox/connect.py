@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
 
+from ._core.connection.rotation import database_urls, log_in, may_be_rotating
 from ._core.connection.variables import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
 from ._core.settings import _variable, mark_as_read
 
@@ -35,21 +37,21 @@ def connect(**options: Any) -> psycopg.Connection[Any]:
 
     Each failure is a `psycopg.OperationalError` that names the fix.
     """
-    url = _url()
-    try:
-        return psycopg.connect(url, **_defaults(url) | options)
-    except Exception as error:  # noqa: BLE001 - any error may quote the URL
-        reason = why_not_connected(error, url)
-    raise psycopg.OperationalError(reason)
+    with _as_outage():
+        return log_in(lambda url: psycopg.connect(url, **_defaults(url) | options))
 
 
 async def connect_async(**options: Any) -> psycopg.AsyncConnection[Any]:
     """The same as `connect`, for a handler with `async def`: `create_inbox("payments", connect_async)`."""
-    url = await asyncio.get_running_loop().run_in_executor(_login_thread, _url)
-    try:
-        return await psycopg.AsyncConnection.connect(url, **_defaults(url) | options)
-    except Exception as error:  # noqa: BLE001 - any error may quote the URL
-        reason = why_not_connected(error, url)
+    urls = database_urls()
+    with _as_outage():
+        while url := await asyncio.get_running_loop().run_in_executor(_login_thread, lambda: next(urls, "")):
+            try:
+                return await psycopg.AsyncConnection.connect(url, **_defaults(url) | options)
+            except Exception as error:  # noqa: BLE001 - any error may quote the URL
+                reason = why_not_connected(error, url)
+            if not may_be_rotating(reason):
+                break
     raise psycopg.OperationalError(reason)
 
 
@@ -58,7 +60,8 @@ def connection_parameters() -> dict[str, Any]:
 
     Call it for each new connection, because it reads the secret or signs a token anew. The result has the password, so do not log it.
     """
-    url = _url()
+    with _as_outage():
+        url = database_url()
     try:
         return conninfo_to_dict(url) | _defaults(url)
     except psycopg.Error as error:
@@ -66,9 +69,10 @@ def connection_parameters() -> dict[str, Any]:
     raise psycopg.OperationalError(reason)
 
 
-def _url() -> str:
+@contextmanager
+def _as_outage() -> Iterator[None]:
     try:
-        return database_url()
+        yield
     except (RuntimeError, ValueError) as error:
         # By this type the inbox knows that no message is to blame.
         raise psycopg.OperationalError(str(error)) from None

@@ -11,6 +11,7 @@ from urllib.parse import parse_qs, quote, urlsplit
 
 import psycopg
 from support import MODULES, ROOT, SERVER, TESTS, emulator
+from support.endpoint import Endpoint
 from support.tls_front import REMOTE, TlsFront
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}
@@ -102,6 +103,23 @@ class Connecting:
         self.addCleanup(self.server.execute, f"DROP ROLE {clone}; ALTER ROLE {self.name} LOGIN")
         emulator.client("secretsmanager").put_secret_value(SecretId=arn, SecretString=json.dumps({"username": clone, "password": "rotated"}))
         self.assertEqual(self.send(None), f"{clone} in {self.name}")
+        who = self.log_in(DB_SECRET_ARN=arn, DB_HOST="127.0.0.1", DB_PORT=PORT, DB_NAME=self.name, DB_USER=self.name)
+        self.assertEqual(who, f"{clone} in {self.name}")
+
+    def test_it_logs_in_while_the_secret_is_behind_the_database(self):
+        endpoint = Endpoint(self)
+        place = {"host": "127.0.0.1", "port": endpoint.port, "dbname": self.name}
+        arn = self.secret(**place)
+        endpoint.refusals = ["28P01"]
+        self.assertIn("password authentication failed", self.log_in(DB_SECRET_ARN=arn))
+        endpoint.refusals = ["28P01"]
+        self.assertEqual(self.send(named({"DB_SECRET_ARN": arn}) | {"AWS_LAMBDA_FUNCTION_NAME": "payments"}), self.who)
+
+        arn = self.secret(**place, password="outdated")
+        pending = json.dumps({"username": self.name, "password": PASSWORD, **place})
+        emulator.client("secretsmanager").put_secret_value(SecretId=arn, SecretString=pending, VersionStages=["AWSPENDING"])
+        endpoint.refusals = ["28P01"]
+        self.assertEqual(self.log_in(DB_SECRET_ARN=arn), self.who)
 
     def test_a_token_is_signed_for_the_user_and_goes_only_to_a_verified_server(self):
         self.front.passwords = []

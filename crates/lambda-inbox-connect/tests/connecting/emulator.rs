@@ -79,6 +79,13 @@ impl Emulator {
         self.call("PutSecretValue", &body).await;
     }
 
+    pub(crate) async fn put_pending(&self, arn: &str, user: &str, password: &str) {
+        let secret = serde_json::json!({ "username": user, "password": password }).to_string();
+        let mut body = serde_json::json!({ "SecretId": arn, "SecretString": secret });
+        body["VersionStages"] = serde_json::json!(["AWSPENDING"]);
+        self.call("PutSecretValue", &body).await;
+    }
+
     async fn call(&self, operation: &str, body: &serde_json::Value) -> serde_json::Value {
         let body = body.to_string();
         let request = format!(

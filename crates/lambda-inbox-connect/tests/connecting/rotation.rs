@@ -30,6 +30,9 @@ async fn a_password_that_changes_under_a_warm_process_is_read_again() {
     let error = process.connect();
     assert!(error.ends_with("28P01"), "{error}");
 
+    emulator.put_pending(&arn, "app", NEW_PASSWORD).await;
+    assert_eq!(process.connect(), "connected");
+
     emulator.put_secret(&arn, "app", NEW_PASSWORD).await;
     assert_eq!(process.connect(), "connected");
 

@@ -93,7 +93,7 @@ async function openConnection(login, another) {
     const driver = installedHere(name) ?? (await load());
     if (!driver) continue;
     // A driver's error may hold the URL, so it is not kept as the cause.
-    const refuse = (/** @type {unknown} */ error) => Promise.reject(new Error(whyNoConnection(error)));
+    const refuse = (/** @type {any} */ error) => Promise.reject(Object.assign(new Error(whyNoConnection(error)), { code: error.code }));
     return open(driver.default ?? driver, login).catch((error) => {
       const next = /certificate|ssl|encryption/i.test(error.message) && another?.();
       return next ? open(driver.default ?? driver, next).catch(refuse) : refuse(error);

@@ -1,6 +1,6 @@
 'use strict';
 
-// Gets the password for one new connection: from Secrets Manager, or as an IAM token. We keep none, so a rotation needs no care.
+// Gets the password for one new connection: from Secrets Manager, or as an IAM token. We keep none, because they change.
 
 const { textOf } = require('../ground/aws');
 const { Late, within } = require('../ground/deadline');
@@ -15,11 +15,11 @@ const { Late, within } = require('../ground/deadline');
 /** How long we wait for Secrets Manager. */
 const SECRET_MS = 5000;
 
-/** @type {(settings: DatabaseSettings) => Promise<Login>} */
-async function loginOf(settings) {
+/** @type {(settings: DatabaseSettings, stage?: string) => Promise<Login>} */
+async function loginOf(settings, stage) {
   const { connectionString, secretArn, region, host, port, database, user, tlsFor } = settings;
   if (connectionString) return { connectionString, ssl: tlsFor(host) };
-  if (secretArn) return withSecret(settings, parseSecret(await readSecret(secretArn, region), secretArn));
+  if (secretArn) return withSecret(settings, parseSecret(await readSecret(secretArn, region, stage), secretArn));
   const { Signer } = await loadSigner();
   const password = await new Signer({ hostname: host, port, username: user, region }).getAuthToken();
   return { host, port, database, user, password, ssl: tlsFor(host) };
@@ -33,12 +33,13 @@ function withSecret(settings, secret) {
   const { secretArn, tlsFor } = settings;
   const host = settings.host ?? secret.host;
   const database = settings.database ?? (secret.dbname || secret.dbName || secret.database);
-  const user = settings.user ?? secret.username;
+  const user = secret.username || settings.user;
   for (const [name, value] of Object.entries({ HOST: host, NAME: database, USER: user })) {
     if (!value) throw new Error(`neither LAMBDA_INBOX_DB_${name} nor the secret ${secretArn} contains it; set the variable`);
   }
-  if (secret.username && secret.username !== user) {
-    throw new Error(`LAMBDA_INBOX_DB_USER is "${user}", but the secret ${secretArn} is for "${secret.username}"; unset the variable, or name the other secret`);
+  // A secret that alternates users names USER and USER_clone in turn.
+  if (settings.user && settings.user.replace(/_clone$/, '') !== user.replace(/_clone$/, '')) {
+    throw new Error(`LAMBDA_INBOX_DB_USER is "${settings.user}", but the secret ${secretArn} is for "${user}"; unset the variable, or name the other secret`);
   }
   return { host, port: settings.port ?? Number(secret.port || 5432), database, user, password: secret.password, ssl: tlsFor(host) };
 }
@@ -54,11 +55,11 @@ function parseSecret(text, arn) {
   throw new Error(`the secret ${arn} is no JSON object with a password, as in {"username":"app","password":"..."}`);
 }
 
-/** @type {(arn: string, region?: string) => Promise<string>} */
-async function readSecret(arn, region) {
+/** @type {(arn: string, region?: string, stage?: string) => Promise<string>} */
+async function readSecret(arn, region, stage) {
   const { GetSecretValueCommand, SecretsManagerClient } = await loadSecretsManager();
   const client = new SecretsManagerClient({ region });
-  const asked = client.send(new GetSecretValueCommand({ SecretId: arn }));
+  const asked = client.send(new GetSecretValueCommand({ SecretId: arn, VersionStage: stage }));
   // The stub that MiniStack has in place of the SDK cannot be destroyed.
   const answer = within(SECRET_MS, asked).finally(() => client.destroy?.());
   // The SDK's error may hold the whole response, so it is not kept as the cause.

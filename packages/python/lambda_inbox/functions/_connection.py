@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 import threading
 import time
 from collections.abc import Callable
@@ -10,7 +12,8 @@ from contextlib import ExitStack
 from typing import Any, TypeVar
 
 from .._core.connection.open import Run, opener
-from .._core.connection.variables import log_in
+from .._core.connection.rotation import log_in, may_be_rotating
+from .._core.ground.log import json_log
 
 T = TypeVar("T")
 
@@ -18,6 +21,13 @@ OUT_OF_TIME = (
     "the function's time ran out; check that its subnets and security group reach the database, and that no transaction holds a lock "
     "for long, or raise its timeout"
 )
+
+# In seconds. Aurora Serverless wakes in 15, or in 30 and more after a day's pause. RDS rotates a password in about a minute.
+RETRY_MAX = 90
+RETRY_PAUSE = 1
+
+# The server is silent, hangs up, or is starting. libpq gives no SQLSTATE for a connection that failed.
+NO_ANSWER = "no connection.*(timeout expired|TimeoutError|timed out|closed|connection_lost|EOF|reset by peer|the database system is)"
 
 
 def work_until(context: Any) -> float:
@@ -31,7 +41,7 @@ def connected(until: float, work: Callable[[Run], T]) -> T:
 
     def on_connection() -> T:
         with ExitStack() as cleanups:
-            run = log_in(opener(cleanups))
+            run = _open_patiently(opener(cleanups), until)
 
             def run_in_time(sql: str) -> list[dict[str, Any]]:
                 if time.monotonic() >= until:
@@ -41,6 +51,23 @@ def connected(until: float, work: Callable[[Run], T]) -> T:
             return work(run_in_time)
 
     return within(until, on_connection, RuntimeError(OUT_OF_TIME))
+
+
+def _open_patiently(open_url: Callable[[str], Run], until: float) -> Run:
+    """On Lambda it waits for a database that wakes up, and for a rotation.
+
+    It begins no attempt after half of its time, so that the last one can still report the cause.
+    """
+    retry_until = time.monotonic() + min((until - time.monotonic()) / 2, RETRY_MAX)
+    while True:
+        try:
+            return log_in(open_url)
+        except RuntimeError as error:
+            may_pass = re.match(NO_ANSWER, str(error)) or may_be_rotating(str(error))
+            if not may_pass or not os.environ.get("AWS_LAMBDA_FUNCTION_NAME") or time.monotonic() + RETRY_PAUSE >= retry_until:
+                raise
+            json_log("warn", "connecting again", {"reason": str(error)})
+        time.sleep(RETRY_PAUSE)
 
 
 def within(until: float, work: Callable[[], T], late: Exception) -> T:

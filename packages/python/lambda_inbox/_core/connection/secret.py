@@ -11,13 +11,14 @@ from ..ground.aws import client_of, response_of, text_of
 ARN = r"arn:[^:]+:secretsmanager:([^:]+):[^:]*:secret:.+"
 
 
-def read_secret(arn: str) -> dict[str, str]:
-    """The secret's values that are not empty. We keep no copy, so a rotation needs no care."""
+def read_secret(arn: str, stage: str | None) -> dict[str, str]:
+    """The secret's values that are not empty. We keep no copy, because they change."""
     if not (found := re.fullmatch(ARN, arn)):
         raise RuntimeError("LAMBDA_INBOX_DB_SECRET_ARN is not the ARN of a secret, like arn:aws:secretsmanager:REGION:ACCOUNT:secret:NAME")
     client = client_of("secretsmanager", found[1])
+    version = {"VersionStage": stage} if stage else {}
     try:
-        text = client.get_secret_value(SecretId=arn).get("SecretString", "")
+        text = client.get_secret_value(SecretId=arn, **version).get("SecretString", "")
     except Exception as error:  # noqa: BLE001 - botocore has many errors
         raise RuntimeError(f"{_advice(arn, error)}: {text_of(error)}") from None
     # The parser's error holds the secret.

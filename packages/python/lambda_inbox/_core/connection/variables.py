@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable
-from typing import TypeVar
 from urllib.parse import quote, unquote, urlencode
 
 from ..ground.aws import client_of, text_of
@@ -13,8 +11,6 @@ from ..settings import _variable, _whole
 from .secret import read_secret
 from .tls import tls_parameters
 from .url import read_url
-
-T = TypeVar("T")
 
 CONNECT_SECONDS = 10
 
@@ -36,16 +32,6 @@ FIXES = {
 }
 
 
-def log_in(open_url: Callable[[str], T]) -> T:
-    """Calls `open_url` with the database's URL. No error quotes the password."""
-    url = database_url()
-    try:
-        return open_url(url)
-    except Exception as error:  # noqa: BLE001 - each driver has its own errors
-        reason = why_not_connected(error, url)
-    raise RuntimeError(reason)
-
-
 def why_not_connected(error: Exception, url: str) -> str:
     """The driver's reason without the password, and the fix."""
     reason = text_of(error).replace(url, "...")
@@ -53,7 +39,7 @@ def why_not_connected(error: Exception, url: str) -> str:
     return f"no connection to the database: {reason}{fix}"
 
 
-def database_url() -> str:
+def database_url(stage: str | None = None) -> str:
     """It blocks while it reads a secret."""
     part = next(filter(_variable, PARTS), None)
     if os.environ.get("DATABASE_URL", "").strip():
@@ -74,11 +60,11 @@ def database_url() -> str:
         raise RuntimeError(
             "a database is named, but not how to log in; set LAMBDA_INBOX_DB_SECRET_ARN, or LAMBDA_INBOX_DB_AUTH=iam, or DATABASE_URL instead"
         )
-    return _url_by_secret(arn) if arn else _url_by_token()
+    return _url_by_secret(arn, stage) if arn else _url_by_token()
 
 
-def _url_by_secret(arn: str) -> str:
-    secret = read_secret(arn)
+def _url_by_secret(arn: str, stage: str | None) -> str:
+    secret = read_secret(arn, stage)
 
     def needed(name: str, *fields: str) -> str:
         if value := _variable(name) or next(filter(None, map(secret.get, fields)), ""):
@@ -86,12 +72,13 @@ def _url_by_secret(arn: str) -> str:
         raise RuntimeError(f"neither LAMBDA_INBOX_{name} nor the secret {arn} contains it; set the variable")
 
     host, name, user = needed("DB_HOST", "host"), needed("DB_NAME", "dbname", "dbName", "database"), needed("DB_USER", "username")
-    if secret.get("username", user) != user:
+    # A secret that alternates users names USER and USER_clone in turn.
+    if secret.get("username", user).removesuffix("_clone") != user.removesuffix("_clone"):
         raise RuntimeError(
             f'LAMBDA_INBOX_DB_USER is "{user}", but the secret {arn} is for "{secret["username"]}"; unset the variable, or name the '
             "other secret"
         )
-    return with_tls(_joined(user, secret.get("password", ""), host, _port(secret.get("port")), name))
+    return with_tls(_joined(secret.get("username", user), secret.get("password", ""), host, _port(secret.get("port")), name))
 
 
 def _url_by_token() -> str:
