@@ -35,6 +35,7 @@ mod outbox;
 #[cfg(feature = "sqs")]
 #[doc(hidden)]
 pub mod overview;
+mod own_script;
 #[cfg(feature = "sqs")]
 pub mod parked;
 mod programs;

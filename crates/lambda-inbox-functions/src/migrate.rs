@@ -1,6 +1,6 @@
 //! Creates and upgrades the tables, for a plain invocation or as a CloudFormation custom resource.
 
-use crate::connect::connect;
+use crate::connect::connect_patiently;
 use crate::custom_resource::CustomResource;
 use crate::error::{FunctionError, within};
 use crate::settings::FunctionSettings;
@@ -10,10 +10,14 @@ use lambda_inbox_store::{CITUS_WARNING, Duty, Layout, citus_gaps, create_time_or
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
-use sqlx::PgConnection;
+use sqlx::{Executor, PgConnection};
 use std::error::Error;
 use std::pin::Pin;
 use tokio::time::{Instant, timeout_at};
+
+/// If a secret alternates users, the clone goes on as the first user, so that both can use what it creates.
+const ACT_AS_FIRST_USER: &str = "SELECT set_config('role', rolname, false) FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid \
+     WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin";
 
 /// The function's answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,8 +163,8 @@ async fn run(input: Value, own: Own, until: Instant) -> Result<MigrateReport, Fu
         None => settings.layout,
     };
     let work = async {
-        let mut connection = connect(until).await?;
-        let answer = create(&mut connection, &settings, layout).await?;
+        let mut connection = connect_patiently(until).await?;
+        let answer = create(&mut connection, &settings, layout, until).await?;
         own(&mut connection).await.map_err(FunctionError::Own)?;
         // This comes last, because the time-ordered table may be new, and `own` may have run the script.
         let gaps = within(until, citus_gaps(&mut connection, &settings.schema)).await?;
@@ -180,9 +184,11 @@ async fn create(
     connection: &mut PgConnection,
     settings: &FunctionSettings,
     layout: Layout,
+    until: Instant,
 ) -> Result<MigrateAnswer, FunctionError> {
     let schema = &settings.schema;
     let migrated = lambda_inbox_store::migrate(connection, schema).await?;
+    within(until, connection.execute(ACT_AS_FIRST_USER)).await?;
     let mut answer = MigrateAnswer {
         schema: schema.name().to_owned(),
         before: migrated.before,

@@ -1,20 +1,21 @@
 //! Whole programs, so that a project's own `migrate` and `prune` are one line each.
 
 use crate::error::FunctionError;
-use crate::migrate::{OwnTables, migrate_with};
+use crate::migrate::migrate_with;
+use crate::own_script::run_own_script;
 use crate::prune::prune;
 #[cfg(feature = "sqs")]
 use crate::schedule::send_and_prune;
+use crate::time_left::work_until_with_answer;
 use lambda_inbox::emf::Emf;
 use lambda_inbox::install_log;
 use lambda_runtime::{Error, LambdaEvent, service_fn};
 use serde_json::Value;
-use sqlx::PgConnection;
 
 /// Runs a Lambda function that does what [`migrate`](crate::migrate()) does, and then runs `sql` as one transaction.
 ///
 /// `sql` creates your own tables. It runs at every deployment, so write `CREATE TABLE IF NOT EXISTS`. For numbered migrations, or
-/// if two deployments may run it at once, use [`migrate_with`].
+/// if two deployments may run it at once, use [`migrate_with`]. An error names its line. SQL in the event is never run.
 ///
 /// ```no_run
 /// fn main() -> Result<(), lambda_inbox_functions::Error> {
@@ -30,21 +31,13 @@ use sqlx::PgConnection;
 #[tokio::main(flavor = "current_thread")]
 pub async fn run_migrate(sql: &'static str) -> Result<(), Error> {
     install_log();
-    let migrate = move |event| migrate_with(event, move |owner| own_tables(owner, sql));
+    let migrate = move |event: LambdaEvent<Value>| {
+        let until = work_until_with_answer(&event.context);
+        migrate_with(event, move |owner| {
+            Box::pin(run_own_script(owner, sql, until))
+        })
+    };
     lambda_runtime::run(service_fn(migrate)).await
-}
-
-fn own_tables<'c>(owner: &'c mut PgConnection, sql: &'static str) -> OwnTables<'c> {
-    Box::pin(async move {
-        // Consumers wait behind an ALTER TABLE that waits for its lock. Several statements in one query are one transaction.
-        let sql = format!(
-            "SELECT pg_advisory_xact_lock(hashtextextended('lambda-inbox own sql', 0)); SET LOCAL lock_timeout = '10s';\n{}",
-            sql.trim_start_matches('\u{feff}')
-        );
-        let script = sqlx::raw_sql(sqlx::AssertSqlSafe(sql));
-        script.execute(owner).await?;
-        Ok(())
-    })
 }
 
 /// Runs a Lambda function that does what [`prune`] does, and writes its metrics. `lambda-inbox-prune` is this program.

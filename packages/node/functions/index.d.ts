@@ -43,6 +43,13 @@ export interface OutboxAnswer {
   oldest_seconds: number;
 }
 
+export interface MigrateOptions {
+  /** Your own script. An error names its line. */
+  sql?: string | undefined;
+  /** With false, an event that has SQL is refused. The default is true: whoever may invoke the function can run SQL as the owner. */
+  sqlFromEvent?: boolean | undefined;
+}
+
 export interface MigrateAnswer {
   schema: string;
   /** The version of the tables before, or 0 if there were none. */
@@ -71,7 +78,7 @@ export function pruneHandler(options?: PruneOptions): Handler<Partial<PruneAnswe
  * a Delete changes nothing. For any other event it returns its answer, or throws. It connects as `pruneHandler` does.
  *
  * `sql` is your own script. It runs after ours each time, in one transaction, so write `CREATE TABLE IF NOT EXISTS`. A script in the
- * event (`ResourceProperties.Sql`, or `{"sql": "..."}`) runs after that. So whoever may invoke the function can run SQL as the owner.
+ * event (`ResourceProperties.Sql`, or `{"sql": "..."}`) runs after that, unless `sqlFromEvent` is false.
  * A script waits 10 seconds for a lock, unless it sets `lock_timeout`.
  */
-export function migrateHandler(options?: { sql?: string | undefined }): Handler<MigrateAnswer | undefined>;
+export function migrateHandler(options?: MigrateOptions): Handler<MigrateAnswer | undefined>;

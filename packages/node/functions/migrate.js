@@ -8,10 +8,15 @@ const { variable } = require('../core/settings');
 const { schemaName } = require('../core/ground/sql');
 const { connected, workUntil } = require('./connection');
 const { answer, isCustomResource } = require('./custom-resource');
+const { runOwnScript } = require('./own-script');
 const { grantConsumer, rolesOf } = require('./roles');
 const { checkOptions, warnOfOthers } = require('./settings');
 
-/** @import { Run } from './connection.js' */
+/** @import { MigrateOptions } from './index.js' */
+
+/** If a secret alternates users, the clone goes on as the first user, so that both can use what it creates. */
+const ACT_AS_FIRST_USER = `SELECT set_config('role', rolname, false) FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
+  WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin`;
 
 /**
  * See index.d.ts. The handler reads the variables, because a function that fails to load cannot answer CloudFormation.
@@ -36,7 +41,7 @@ function migrateHandler(options = {}) {
 
 /**
  * Returns the attributes that a stack can read with `Fn::GetAtt`.
- * @type {(options: { sql?: string }, request: any, until: number) => Promise<object>}
+ * @type {(options: MigrateOptions, request: any, until: number) => Promise<object>}
  */
 async function serve(options, { RequestType, ResourceProperties }, until) {
   // The data outlives the stack. To delete it, drop the schema.
@@ -46,9 +51,16 @@ async function serve(options, { RequestType, ResourceProperties }, until) {
   return { Schema: schema, VersionBefore: String(before), VersionAfter: String(after) };
 }
 
-/** @type {(options: { sql?: string }, sqlOfEvent: unknown, until: number) => Promise<import('./index.js').MigrateAnswer>} */
+/** @type {(options: MigrateOptions, sqlOfEvent: unknown, until: number) => Promise<import('./index.js').MigrateAnswer>} */
 async function migrate(options, sqlOfEvent, until) {
-  checkOptions('migrateHandler', options, ['sql']);
+  checkOptions('migrateHandler', options, ['sql', 'sqlFromEvent']);
+  const { sqlFromEvent = true } = options;
+  if (typeof sqlFromEvent !== 'boolean') throw new TypeError('sqlFromEvent must be true or false');
+  if (sqlOfEvent && !sqlFromEvent) {
+    throw new Error(
+      'nothing was migrated, because this function runs no SQL from an event; move it to the option sql, or set sqlFromEvent: true',
+    );
+  }
   const scripts = [options.sql ?? '', sqlOfEvent ?? ''];
   if (!scripts.every((script) => typeof script === 'string')) throw new TypeError('sql must be the text of a script');
   const [schema, roles] = [schemaName(), rolesOf(variable('CONSUMER_ROLES'))];
@@ -56,6 +68,7 @@ async function migrate(options, sqlOfEvent, until) {
   return connected(until, async (run) => {
     const migrated = await runMigrations(run);
     const { before, after } = migrated;
+    await run(ACT_AS_FIRST_USER);
     for (const role of roles) await grantConsumer(run, role);
     for (const script of scripts) if (script.trim()) await runOwnScript(run, script, until);
     // The user's script may have done what the warning asks for.
@@ -65,27 +78,6 @@ async function migrate(options, sqlOfEvent, until) {
     // `inboxctl migrate --function` reads the same fields as from Rust's function.
     return { schema, before, after, layout: 'keyed', partitions_created: [], roles, ...(warning ? { warning } : {}) };
   });
-}
-
-/**
- * The lock makes two runs wait for each other, because `CREATE TABLE IF NOT EXISTS` fails if both run it at once.
- * @type {(run: Run, script: string, until: number) => Promise<void>}
- */
-async function runOwnScript(run, script, until) {
-  try {
-    // The server would go on with a statement after we have left, and keep its locks.
-    await run(`BEGIN; SET LOCAL statement_timeout = ${Math.max(0, Math.round(until - Date.now())) + 500}`);
-    await run("SELECT pg_advisory_xact_lock(hashtextextended('lambda-inbox own sql', 0))");
-    // While an ALTER TABLE waits for a lock, all consumers wait behind it.
-    await run("SET LOCAL lock_timeout = '10s'");
-    // Editors on Windows begin a file with a byte order mark.
-    await run(script.replace(/^\uFEFF/, ''));
-    await run('COMMIT');
-  } catch (/** @type {any} */ error) {
-    // The driver's error may hold the whole script, and that may hold a password.
-    // eslint-disable-next-line preserve-caught-error
-    throw new Error(`the inbox's tables are ready, but your own SQL failed: ${error.message}`);
-  }
 }
 
 module.exports = { migrateHandler };

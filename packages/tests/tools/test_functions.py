@@ -11,6 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import psycopg
 from support import MODULES, ROOT, TESTS, Database, emulator
+from support.endpoint import Endpoint
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}
 PRUNE = {"PRUNE_CONSUMERS": "payments", "RETENTION": "28d", "SOURCE_RETENTION": "18d"}
@@ -152,6 +153,58 @@ class Functions:
         error = self.migrate({"sql": "CREATE TABLE half (); SELECT 1 / 0"})
         self.assertIn("your own SQL failed: division by zero", error)
         self.assertEqual((self.has_table("half"), self.has_table(f'"{self.schema}".inbox')), (False, True))
+
+    def test_an_error_in_a_script_names_its_line_and_quotes_no_string(self):
+        start = "\ufeffBEGIN; CREATE TABLE crate AS -- a; b\r\nSELECT '📦📦📦;é' AS label, $$;$$;\r\n/* c; */ -- d;\r\n"
+        for rest, message in [
+            ("x;\r\n", 'syntax error at or near "x"'),
+            ("ALTER ROLE a 'hunter2'", "syntax error"),
+            ("SELECT 'hunter2;\r\nSELECT", "unterminated quoted string"),
+            ("CREATE TABLE\r\ncrate (); COMMIT", 'relation "crate" already exists'),
+            ("DO $$ BEGIN PERFORM 1;\r\nPERFORM 1 / 0; END $$ -- end", "division by zero"),
+        ]:
+            error = self.invoke("migrate", {"sql": start + rest})
+            self.assertEqual(error, f"the inbox's tables are ready, but line 4 of your own SQL failed: {message}")
+            self.assertFalse(self.has_table("crate"))
+
+    def test_sql_in_an_event_can_be_refused(self):
+        server, options = self.cloud_formation(), {"sql_from_event": False}
+        self.assertIn("runs no SQL from an event", self.migrate({"sql": "SELECT"}, options=options))
+        for kind in "Create", "Delete":
+            self.migrate(server.request(kind, ResourceProperties={"Sql": "SELECT"}), options=options)
+        self.assertEqual([it["Status"] for it in server.answers], ["FAILED", "SUCCESS"])
+        self.assertIn("must be", self.migrate(options={"sql_from_event": "false"}))
+        self.assertEqual(self.migrate({"sql": ""}, options=options)["before"], 0)
+
+    def test_a_function_waits_for_a_database_that_wakes_up_and_a_command_does_not(self):
+        endpoint = Endpoint(self)
+        variables = {"DATABASE_URL": endpoint.url(self.database.url)}
+        endpoint.refusals = [None, "57P03"]
+        self.assertEqual(self.invoke("migrate", {}, environment=variables)["after"], LATEST)
+        endpoint.refusals = ["57P03"] * 100
+        self.assertIn("is starting up", self.migrate(environment=variables, seconds=4))
+        endpoint.refusals = ["57P03"]
+        self.assertIn("is starting up", self.command("--consumer a --retention 2d --source-retention 1d", **variables)[1])
+        endpoint.refusals = ["28P01"]
+        self.assertIn("password authentication failed", self.migrate(environment=variables))
+
+    def test_with_alternating_users_all_belongs_to_the_first_user(self):
+        first = f"packages_{uuid.uuid4().hex}"
+        clone, info = f"{first}_clone", self.database.connection.info
+        for user in first, clone:
+            self.execute(f"CREATE ROLE {user} LOGIN PASSWORD 'p'; GRANT CREATE ON DATABASE {info.dbname} TO {user}")
+            self.addCleanup(self.execute, f"DROP OWNED BY {user} CASCADE; DROP ROLE {user}")
+
+        def deploy(user, sql):
+            url = f"postgres://{user}:p@{info.host}:{info.port}/{info.dbname}"
+            return self.migrate({"sql": f'SET search_path = "{self.schema}"; {sql}'}, environment={"DATABASE_URL": url})
+
+        # Without the membership it is no clone, and keeps what it makes.
+        deploy(clone, "CREATE TABLE early (id serial)")
+        self.execute(f"GRANT {first} TO {clone}")
+        self.assertIn("rotate the secret once more", deploy(first, ""))
+        self.assertIsInstance(deploy(clone, "COMMIT; CREATE TABLE late ()"), dict)
+        self.assertIsInstance(deploy(first, "DROP TABLE early, late; DROP FUNCTION claim"), dict)
 
     def test_a_script_from_windows_runs_and_does_not_wait_long_for_a_lock(self):
         table = f'"{self.schema}".own'

@@ -2,8 +2,11 @@
 
 use crate::support::{World, answer, error, migrate_function_at};
 use lambda_inbox_testkit::postgres::{Cluster, PgBouncer, is_left_out};
+use lambda_inbox_testkit::proxy::Proxy;
 use lambda_inbox_testkit::runtime::{Lines, Sink};
 use serde_json::json;
+use sqlx::{ConnectOptions, Connection, Executor, PgConnection};
+use std::time::Duration;
 
 #[tokio::test]
 async fn a_plain_invocation_answers_with_the_versions_before_and_after() {
@@ -101,4 +104,45 @@ async fn a_pooler_that_nobody_declared_is_refused_before_anything_runs() {
     let mut function = migrate_function_at(&pooler.url()).start().await.unwrap();
     let text = error(function.invoke(&json!({})).await);
     assert!(text.contains("goes through a pooler"), "{text}");
+}
+
+#[tokio::test]
+async fn it_waits_for_a_database_that_wakes_up() {
+    let world = World::empty().await;
+    let options = world.database.options();
+    let paused = Proxy::start(options.get_host(), options.get_port())
+        .await
+        .unwrap();
+    paused.black_hole(true);
+    let lines = Lines::default();
+    let function = migrate_function_at(paused.options(&options).to_url_lossy().as_str());
+    let function = function
+        .timeout(Duration::from_secs(60))
+        .stdout(Sink::Lines(lines.clone()));
+    let mut function = function.start().await.unwrap();
+    let wake = async {
+        lines.line_with("connecting again").await;
+        paused.black_hole(false);
+    };
+    let event = json!({});
+    let (invocation, ()) = tokio::join!(function.invoke(&event), wake);
+    assert_eq!(answer(invocation)["before"], 0);
+}
+
+/// As after a rotation with alternating users. The clone does not inherit CREATEROLE.
+#[tokio::test]
+async fn a_clone_acts_as_its_first_user_and_owns_nothing() {
+    let cluster = Cluster::start().await.unwrap();
+    let mut admin = PgConnection::connect_with(&cluster.options())
+        .await
+        .unwrap();
+    let users = "CREATE ROLE shop LOGIN CREATEROLE; GRANT CREATE ON DATABASE postgres TO shop; \
+                 CREATE ROLE shop_clone LOGIN PASSWORD 'second' IN ROLE shop";
+    admin.execute(users).await.unwrap();
+    let clone = cluster.options().username("shop_clone").password("second");
+    let function = migrate_function_at(clone.to_url_lossy().as_str());
+    let function = function.env("LAMBDA_INBOX_PRUNE_ROLE", "prune");
+    let mut function = function.start().await.unwrap();
+    answer(function.invoke(&json!({"layout": "time-ordered"})).await);
+    admin.execute("DROP ROLE shop_clone").await.unwrap();
 }

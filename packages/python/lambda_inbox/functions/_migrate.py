@@ -6,23 +6,28 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .._core.connection.open import Run, first_line
+from .._core.connection.open import Run
 from .._core.ground.log import json_log
 from .._core.ground.migration_script import schema_name
 from .._core.settings import _variable
 from ..migrate import _run_migrations
 from ._connection import connected, work_until
 from ._custom_resource import answer, is_custom_resource
+from ._own_script import run_own_script
 from ._roles import grant_consumer, roles_of
 from ._settings import warn_of_others
 
+# If a secret alternates users, the clone goes on as the first user, so that both can use what it creates.
+ACT_AS_FIRST_USER = """SELECT set_config('role', rolname, false) FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
+    WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin"""
 
-def migrate_handler(*, sql: str | None = None) -> Callable[[Any, Any], dict[str, Any] | None]:
+
+def migrate_handler(*, sql: str | None = None, sql_from_event: bool = True) -> Callable[[Any, Any], dict[str, Any] | None]:
     """Makes a handler that creates or upgrades the inbox's tables, and grants LAMBDA_INBOX_CONSUMER_ROLES what they need.
 
     `sql` is your own script. It runs after ours in one transaction at each deployment, so it must be repeatable. It waits 10 seconds
     for a lock, unless it sets `lock_timeout`. The event may carry a script too, as `ResourceProperties.Sql` or `{"sql": ...}`, which
-    runs last. So whoever may invoke the function can run SQL as the owner.
+    runs last. So whoever may invoke the function can run SQL as the owner. With `sql_from_event=False`, such an event is refused.
 
     A request of CloudFormation is always answered, and Delete changes nothing. Any other event returns `schema`, `before`, `after` and
     `roles`, or raises. On Citus, `warning` says if citus_two_phase.sql has yet to be run.
@@ -32,11 +37,11 @@ def migrate_handler(*, sql: str | None = None) -> Callable[[Any, Any], dict[str,
     def handler(event: Any, context: Any = None) -> dict[str, Any] | None:
         until = work_until(context)
         if not is_custom_resource(event):
-            return _migrate([sql, _field(event, "sql")], until)
+            return _migrate(sql, sql_from_event, _field(event, "sql"), until)
         result: dict[str, str] | Exception
         try:
             # A third of the time is kept for the answer, which goes over the network.
-            result = _serve(sql, event, until - (until - time.monotonic()) / 3)
+            result = _serve(sql, sql_from_event, event, until - (until - time.monotonic()) / 3)
         except Exception as error:  # noqa: BLE001 - CloudFormation must hear of each failure
             json_log("error", "the migration failed", {"reason": str(error)})
             result = error
@@ -46,18 +51,25 @@ def migrate_handler(*, sql: str | None = None) -> Callable[[Any, Any], dict[str,
     return handler
 
 
-def _serve(sql: str | None, request: dict[str, Any], until: float) -> dict[str, str]:
+def _serve(sql: str | None, sql_from_event: bool, request: dict[str, Any], until: float) -> dict[str, str]:
     """Returns the attributes that a stack can read with `Fn::GetAtt`."""
     # The data outlives the stack. To delete it, drop the schema.
     if request["RequestType"] == "Delete":
         return {}
     if request["RequestType"] not in ("Create", "Update"):
         raise RuntimeError("RequestType is none of Create, Update and Delete")
-    done = _migrate([sql, _field(request.get("ResourceProperties"), "Sql")], until)
+    done = _migrate(sql, sql_from_event, _field(request.get("ResourceProperties"), "Sql"), until)
     return {"Schema": done["schema"], "VersionBefore": str(done["before"]), "VersionAfter": str(done["after"])}
 
 
-def _migrate(scripts: list[Any], until: float) -> dict[str, Any]:
+def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until: float) -> dict[str, Any]:
+    if not isinstance(sql_from_event, bool):
+        raise TypeError("sql_from_event must be True or False")
+    if script_of_event and not sql_from_event:
+        raise RuntimeError(
+            "nothing was migrated, because this function runs no SQL from an event; move it to the option sql, or set sql_from_event=True"
+        )
+    scripts = [sql, script_of_event]
     if not all(script is None or isinstance(script, str) for script in scripts):
         raise TypeError("sql must be the text of a script")
     schema, roles = schema_name(), roles_of(_variable("CONSUMER_ROLES"))
@@ -65,11 +77,12 @@ def _migrate(scripts: list[Any], until: float) -> dict[str, Any]:
 
     def work(run: Run) -> dict[str, Any]:
         versions, warning = _run_migrations(run)
+        run(ACT_AS_FIRST_USER)
         for role in roles:
             grant_consumer(run, role)
         for script in scripts:
             if script and script.strip():
-                _run_own_script(run, script, until)
+                run_own_script(run, script, until)
         if warning and any(scripts):
             # The user's script may have done what the warning asks for.
             _, warning = _run_migrations(run)
@@ -81,22 +94,6 @@ def _migrate(scripts: list[Any], until: float) -> dict[str, Any]:
         return {**done, "warning": warning} if warning else done
 
     return connected(until, work)
-
-
-def _run_own_script(run: Run, script: str, until: float) -> None:
-    """The lock makes two runs wait for each other, because `CREATE TABLE IF NOT EXISTS` fails if both run it at once."""
-    try:
-        # The server must give up by itself. An ALTER TABLE that still waited after our answer would hold up each consumer.
-        run(f"BEGIN; SET LOCAL statement_timeout = {max(round(1000 * (until - time.monotonic())), 0) + 500}")
-        run("SELECT pg_advisory_xact_lock(hashtextextended('lambda-inbox own sql', 0))")
-        # While an ALTER TABLE waits for a lock, all consumers wait behind it.
-        run("SET LOCAL lock_timeout = '10s'")
-        # `run` would take a script that begins with SELECT for a single statement. Editors on Windows put a byte order mark first.
-        run("/**/" + script.removeprefix("\ufeff"))
-        run("COMMIT")
-    except Exception as error:  # noqa: BLE001 - each driver has its own errors
-        # The driver's error may quote the script, and that may hold a password.
-        raise RuntimeError(f"the inbox's tables are ready, but your own SQL failed: {first_line(error)}") from None
 
 
 def _field(fields: Any, name: str) -> Any:

@@ -1,0 +1,82 @@
+//! Runs the user's own script. An error names its line, and quotes none of its strings, which may be passwords.
+
+use lambda_runtime::Error;
+use sqlx::postgres::{PgDatabaseError, PgErrorPosition};
+use sqlx::{AssertSqlSafe, Executor, PgConnection, Row};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Consumers wait behind an ALTER TABLE that waits for its lock. This has no line break, so the script's lines keep their numbers.
+const BEFORE: &str = "SELECT pg_advisory_xact_lock(hashtextextended('lambda-inbox own sql', 0)); SET LOCAL lock_timeout = '10s';";
+
+/// The search for the line ends this long before our time does, so that the error itself is still reported.
+const RESERVE: Duration = Duration::from_secs(1);
+
+pub(crate) async fn run_own_script(
+    owner: &mut PgConnection,
+    script: &str,
+    until: Instant,
+) -> Result<(), Error> {
+    let script = script.trim_start_matches('\u{feff}');
+    // Several statements in one query are one transaction.
+    let sql = format!("{BEFORE}{script}");
+    let error: Box<PgDatabaseError> = match owner.execute(AssertSqlSafe(sql.clone())).await {
+        Ok(_) => return Ok(()),
+        Err(sqlx::Error::Database(error)) => error.downcast(),
+        Err(error) => return Err(error.into()),
+    };
+    let message = without_script(error.message());
+    let line = if let Some(PgErrorPosition::Original(position)) = error.position() {
+        let before = sql.chars().take(position.saturating_sub(1));
+        Some(1 + before.filter(|&it| it == '\n').count())
+    } else {
+        let found = timeout_at(until - RESERVE, find_line(owner, script, message)).await;
+        found.ok().flatten()
+    };
+    let place = line.map_or_else(String::new, |line| format!("line {line} of "));
+    Err(format!("{place}your own SQL failed: {message}").into())
+}
+
+/// Postgres quotes the token at a syntax error. That can be a string, or after an open quote the rest of the script.
+fn without_script(message: &str) -> &str {
+    let message = message.lines().next().unwrap_or_default();
+    match message.split_once(" at or near \"") {
+        Some((start, token)) if token.contains(['\'', '$', ' ']) => start,
+        Some(_) | None => message,
+    }
+}
+
+async fn find_line(owner: &mut PgConnection, script: &str, message: &str) -> Option<usize> {
+    let hex = |text: &str| String::from_iter(text.bytes().map(|it| format!("{it:02x}")));
+    let search = include_str!("failing_line.sql")
+        .replace("{message}", &hex(message))
+        .replace("{script}", &hex(script));
+    let sql = format!("ROLLBACK; {search} SELECT current_setting('inbox.line', true); ROLLBACK");
+    let rows = owner.fetch_all(AssertSqlSafe(sql)).await.ok()?;
+    rows.first()?.try_get::<&str, _>(0).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use lambda_inbox_testkit::postgres::TestDatabase;
+
+    #[tokio::test]
+    async fn an_error_names_its_line_and_leaves_nothing() {
+        let database = TestDatabase::create().await.unwrap();
+        let start =
+            "\u{feff}CREATE TABLE crate AS -- a; b\r\nSELECT '📦📦📦;é' AS label;\r\n/* c; */\r\n";
+        for (rest, message) in [
+            ("x;\r\n", "syntax error at or near \"x\""),
+            ("SELECT 'hunter2;\r\nSELECT", "unterminated quoted string"),
+            ("SELECT\r\n1 / 0 -- end", "division by zero"),
+        ] {
+            let mut owner = database.connect().await.unwrap();
+            let until = Instant::now() + Duration::from_secs(60);
+            let error = run_own_script(&mut owner, &format!("{start}{rest}"), until).await;
+            let expected = format!("line 4 of your own SQL failed: {message}");
+            assert_eq!(error.unwrap_err().to_string(), expected);
+            owner.execute("TABLE crate").await.unwrap_err();
+        }
+    }
+}
