@@ -119,10 +119,40 @@ BEGIN
 BEGIN
 DECLARE
     found_version bigint;
+    our_schema oid := to_regnamespace('"lambda_inbox"');
+    role_before text := current_setting('role');
 BEGIN
+-- A secret that alternates users names USER and USER_clone in turn. The clone is a member of USER, so both can use only
+-- what USER owns. A clone therefore gives USER what it owns, and migrates as USER.
+DECLARE
+    pair record;
+    owned regnamespace;
+BEGIN
+    SELECT roleid::regrole AS first, member::regrole AS clone, rolname AS first_name INTO pair
+    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
+    WHERE pg_get_userbyid(member) = rolname || '_clone' AND current_user IN (rolname, rolname || '_clone') AND rolcanlogin;
+    IF pair.first_name <> current_user THEN
+        -- Schemas go first, because the new owner of a function needs CREATE on its schema.
+        FOR owned IN SELECT oid FROM pg_namespace WHERE nspowner = pair.clone LOOP
+            EXECUTE format('ALTER SCHEMA %s OWNER TO %s', owned, pair.first);
+        END LOOP;
+        IF EXISTS (SELECT FROM pg_shdepend WHERE refobjid = pair.clone AND deptype = 'o') THEN
+            EXECUTE format('REASSIGN OWNED BY %s TO %s', pair.clone, pair.first);
+        END IF;
+        PERFORM set_config('role', pair.first_name, true);
+    ELSIF NOT pg_has_role(pair.clone, 'USAGE') AND EXISTS (
+        SELECT FROM pg_class WHERE relnamespace = our_schema AND relname = 'inbox' AND relowner = pair.clone
+    ) THEN
+        RAISE 'the tables belong to %: rotate the secret once more and deploy again, or migrate once as that user, whose '
+            'password is in the secret''s version AWSPREVIOUS', pair.clone;
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN
+    RAISE WARNING '% cannot give its objects to % (%), so the next rotation may stop the consumer', pair.clone, pair.first, SQLERRM;
+END;
 -- Not with IF NOT EXISTS, which needs CREATE on the database even if the schema exists.
-IF to_regnamespace('"lambda_inbox"') IS NULL THEN
+IF our_schema IS NULL THEN
     CREATE SCHEMA "lambda_inbox";
+    our_schema := to_regnamespace('"lambda_inbox"');
 END IF;
 IF to_regclass('"lambda_inbox".migration') IS NOT NULL THEN
     found_version := (SELECT max(version) FROM "lambda_inbox".migration);
@@ -131,12 +161,68 @@ found_version := greatest(0, found_version, (SELECT greatest(NULL, CASE WHEN NOT
 PERFORM set_config('inbox.found_version', found_version::text, true);
 -- A version from a later release stays: every migration leaves a schema that the release before can still use.
 IF found_version > 22 THEN
+    IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
 -- The sequence outlives its table.
 IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;
 END IF;
+DECLARE
+    our_functions name[] := '{check_consumer, check_prune, claim, claim_message, claim_set, failed_before, find_unsent, flush, flush_published, former_name, gauges_of_stopped_prune, has_committed, is_first_row_of_a_claim, is_group_waiting, judge_record, lane_of, last_commit, let_only_the_inbox_commit, lock_unsent, log_failure, look_up, look_up_set, may_delete_keys, may_prune_now, members_of, next_outbox_position, note_failure, note_prune, note_reader, note_record, note_sent, outbox_backlog, outbox_id, parked_backlog, place_published, prove, prune, prune_figures, prune_log, prune_turns, publish, publish_for, readable, refuse_other_commits, release_records, seconds_of, shared_names, source_of, stop_retry, stored_id, take_due, take_from, take_records, waiting_in, waiting_sources, why_unsendable}';
+    fingerprint CURSOR FOR
+-- A hash of all that the repeated migrations restore. It has no oid and no role, so a dump keeps it, and it locks no table.
+WITH relations AS (
+    SELECT * FROM pg_class WHERE relnamespace = our_schema AND relname ~ '^(inbox|outbox|migration)'
+        AND relname !~ '^inbox_(by_time|two_phase)'
+), functions AS (
+    SELECT * FROM pg_proc WHERE pronamespace = our_schema AND prokind = 'f' AND proname = ANY (our_functions)
+), columns AS (
+    SELECT relname, attrelid, attname, attnum, attacl FROM relations JOIN pg_attribute ON attrelid = relations.oid
+    WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped
+), deleters AS (
+    SELECT grantee FROM relations, aclexplode(relacl)
+    WHERE relname = 'inbox' AND privilege_type = 'DELETE' AND grantee NOT IN (0, relowner)
+), facts (fact) AS (
+    SELECT concat(pg_get_functiondef(oid), has_function_privilege('public', oid, 'EXECUTE'),
+        has_function_privilege('pg_write_all_data', oid, 'EXECUTE')) FROM functions
+    UNION ALL SELECT concat_ws(' ', relname, relkind, has_table_privilege('public', oid, 'SELECT')) FROM relations
+    UNION ALL SELECT concat_ws(' ', relname, attname) FROM columns
+    UNION ALL SELECT conname FROM pg_constraint WHERE conrelid IN (SELECT oid FROM relations) AND contype IN ('c', 'p')
+    UNION ALL SELECT concat_ws(' ', tgname, tgenabled) FROM pg_trigger
+    WHERE tgrelid IN (SELECT oid FROM relations) AND tgfoid IN (SELECT oid FROM functions)
+), needs (is_met) AS (
+    -- The time-ordered table and the roles come after the migration. So they are checked, and are not part of the hash.
+    SELECT relkind = 'p'
+        AND EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'inbox_by_time_commit' AND tgenabled = 'A')
+        AND ARRAY(SELECT contype FROM pg_constraint WHERE conrelid = c.oid
+            AND (contype = 'p' OR conname IN ('inbox_by_time_key_not_empty', 'inbox_by_time_status'))) = '{p}'
+    FROM pg_class AS c WHERE relnamespace = our_schema AND relname = 'inbox_by_time'
+    UNION ALL SELECT has_function_privilege(grantee, oid, 'EXECUTE') FROM deleters, functions WHERE proname IN ('prune', 'prune_log')
+    UNION ALL SELECT has_table_privilege(grantee, oid, 'SELECT') FROM deleters, relations
+    WHERE relname IN ('inbox_reader', 'outbox_position', 'inbox_parked_position_seq')
+    UNION ALL SELECT has_column_privilege(grantee, attrelid, attnum, 'SELECT') FROM deleters, columns
+    WHERE relname = 'inbox_parked' AND attname IN ('consumer', 'key', 'status', 'first_failed_at')
+    UNION ALL SELECT has_column_privilege(grantee, attrelid, other.attnum, 'UPDATE')
+    FROM columns AS status JOIN columns AS other USING (relname, attrelid), aclexplode(status.attacl)
+    WHERE relname = 'inbox_parked' AND status.attname = 'status' AND privilege_type = 'UPDATE' AND grantee <> 0
+        AND other.attname IN ('reason', 'running_until', 'last_commit', 'strikes', 'runs_alone', 'stops_retry')
+)
+SELECT encode(sha256(convert_to(string_agg(fact, ',' ORDER BY fact COLLATE "C"), 'UTF8')), 'hex') AS hash
+FROM facts WHERE true = ALL (SELECT is_met FROM needs);
+    noted_on text := '"lambda_inbox".let_only_the_inbox_commit(regclass)';
+    is_intact boolean;
+BEGIN
+FOR present IN fingerprint LOOP
+    is_intact := obj_description(to_regprocedure(noted_on), 'pg_proc') = 'catalogue 22 ' || present.hash;
+END LOOP;
+FOR object IN wrong_owners LOOP
+    is_intact := is_intact AND object.is_time_ordered;
+END LOOP;
+IF is_intact THEN
+    is_intact := (SELECT count(*) FROM "lambda_inbox".migration) = 22 AND EXISTS (SELECT FROM "lambda_inbox".outbox_salt);
+END IF;
+IF is_intact IS NOT TRUE THEN
 
 -- 1: inbox
 IF found_version < 1 THEN EXECUTE $file___________________________________________________________$
@@ -3425,6 +3511,12 @@ GRANT EXECUTE ON FUNCTION "lambda_inbox".source_of(text, bytea), "lambda_inbox".
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (22, 'own source') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
 
+FOR present IN fingerprint LOOP
+    EXECUTE format('COMMENT ON FUNCTION %s IS %L', noted_on, 'catalogue 22 ' || present.hash);
+END LOOP;
+END IF;
+END;
+IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
 -- On Citus, this notes what is missing of citus_two_phase.sql. It changes nothing.
 IF to_regclass('pg_dist_partition') IS NOT NULL THEN
     PERFORM set_config('inbox.citus_gaps', coalesce(string_agg(gap, '; ' ORDER BY gap COLLATE "C"), ''), true) FROM (
