@@ -24,35 +24,55 @@ BEGIN
         EXECUTE format('GRANT CONNECT ON DATABASE %I TO "lambda_inbox_consumer"', current_database());
     END IF;
 
-    GRANT USAGE ON SCHEMA lambda_inbox TO "lambda_inbox_consumer";
-    GRANT SELECT, INSERT ON lambda_inbox.inbox TO "lambda_inbox_consumer";
-    -- The trigger's condition. Everybody may run it, unless that has been revoked.
-    GRANT EXECUTE ON FUNCTION lambda_inbox.is_first_row_of_a_claim() TO "lambda_inbox_consumer";
-    -- For duplicates. The same holds for it.
-    IF to_regprocedure('lambda_inbox.flush()') IS NOT NULL THEN
-        GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_consumer";
-    END IF;
-    -- For functions in other languages.
-    GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
-        TO "lambda_inbox_consumer";
-    IF to_regprocedure('lambda_inbox.prove(text, boolean)') IS NOT NULL THEN
-        GRANT EXECUTE ON FUNCTION
-            lambda_inbox.claim_message(text, text, text, bytea, timestamptz, text, interval, interval, text, boolean),
-            lambda_inbox.prove(text, boolean), lambda_inbox.look_up(text, text, text, bytea),
-            lambda_inbox.log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)
-        TO "lambda_inbox_consumer";
-    END IF;
-    GRANT INSERT ON lambda_inbox.inbox_failure TO "lambda_inbox_consumer";
-    -- It adds messages, sends them, and notes that.
-    GRANT SELECT, INSERT, UPDATE (status, due_at, refusals, error, done_at) ON lambda_inbox.outbox
-        TO "lambda_inbox_consumer";
-    GRANT USAGE ON SEQUENCE lambda_inbox.outbox_position TO "lambda_inbox_consumer";
-    -- For sources other than SQS.
-    IF to_regclass('lambda_inbox.inbox_parked') IS NOT NULL THEN
-        GRANT SELECT, INSERT, UPDATE, DELETE ON lambda_inbox.inbox_parked TO "lambda_inbox_consumer";
-    END IF;
-    IF to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
-        GRANT SELECT, INSERT ON lambda_inbox.inbox_by_time TO "lambda_inbox_consumer";
+    -- A GRANT is DDL even if it changes nothing, so we look first. This list must have each right that is granted below.
+    IF NOT ARRAY[
+        'USAGE schema', 'USAGE outbox_position', 'SELECT inbox', 'SELECT outbox', 'SELECT inbox_parked', 'INSERT inbox',
+        'INSERT inbox_failure', 'INSERT outbox', 'INSERT inbox_parked', 'UPDATE outbox.status', 'UPDATE outbox.due_at',
+        'UPDATE outbox.refusals', 'UPDATE outbox.error', 'UPDATE outbox.done_at', 'UPDATE inbox_parked', 'DELETE inbox_parked',
+        'EXECUTE is_first_row_of_a_claim', 'EXECUTE flush', 'EXECUTE claim', 'EXECUTE has_committed', 'EXECUTE stored_id',
+        'EXECUTE claim_message', 'EXECUTE prove', 'EXECUTE look_up', 'EXECUTE log_failure'
+    ] || (CASE WHEN to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
+        ARRAY['SELECT inbox_by_time', 'INSERT inbox_by_time']
+    END) <@ ARRAY(
+        SELECT privilege_type || ' ' || name FROM (
+            SELECT oid, 'schema'::text, nspacl FROM pg_namespace
+            UNION ALL SELECT pronamespace, proname, proacl FROM pg_proc
+            UNION ALL SELECT relnamespace, relname, relacl FROM pg_class
+            UNION ALL SELECT relnamespace, relname || '.' || attname, attacl FROM pg_class JOIN pg_attribute ON attrelid = oid
+        ) AS objects (schema, name, acl), aclexplode(acl)
+        WHERE schema = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('lambda_inbox.inbox'))
+            AND pg_get_userbyid(grantee) = 'lambda_inbox_consumer'
+    ) THEN
+        GRANT USAGE ON SCHEMA lambda_inbox TO "lambda_inbox_consumer";
+        GRANT SELECT, INSERT ON lambda_inbox.inbox TO "lambda_inbox_consumer";
+        -- The trigger's condition. Everybody may run it, unless that has been revoked.
+        GRANT EXECUTE ON FUNCTION lambda_inbox.is_first_row_of_a_claim() TO "lambda_inbox_consumer";
+        -- For duplicates. The same holds for it.
+        IF to_regprocedure('lambda_inbox.flush()') IS NOT NULL THEN
+            GRANT EXECUTE ON FUNCTION lambda_inbox.flush() TO "lambda_inbox_consumer";
+        END IF;
+        -- For functions in other languages.
+        GRANT EXECUTE ON FUNCTION lambda_inbox.claim, lambda_inbox.has_committed, lambda_inbox.stored_id
+            TO "lambda_inbox_consumer";
+        IF to_regprocedure('lambda_inbox.prove(text, boolean)') IS NOT NULL THEN
+            GRANT EXECUTE ON FUNCTION
+                lambda_inbox.claim_message(text, text, text, bytea, timestamptz, text, interval, interval, text, boolean),
+                lambda_inbox.prove(text, boolean), lambda_inbox.look_up(text, text, text, bytea),
+                lambda_inbox.log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)
+            TO "lambda_inbox_consumer";
+        END IF;
+        GRANT INSERT ON lambda_inbox.inbox_failure TO "lambda_inbox_consumer";
+        -- It adds messages, sends them, and notes that.
+        GRANT SELECT, INSERT, UPDATE (status, due_at, refusals, error, done_at) ON lambda_inbox.outbox
+            TO "lambda_inbox_consumer";
+        GRANT USAGE ON SEQUENCE lambda_inbox.outbox_position TO "lambda_inbox_consumer";
+        -- For sources other than SQS.
+        IF to_regclass('lambda_inbox.inbox_parked') IS NOT NULL THEN
+            GRANT SELECT, INSERT, UPDATE, DELETE ON lambda_inbox.inbox_parked TO "lambda_inbox_consumer";
+        END IF;
+        IF to_regclass('lambda_inbox.inbox_by_time') IS NOT NULL THEN
+            GRANT SELECT, INSERT ON lambda_inbox.inbox_by_time TO "lambda_inbox_consumer";
+        END IF;
     END IF;
 
     -- PostgreSQL 14 lets everybody create tables in the schema public. We end that, as PostgreSQL 15 does, but only in a
