@@ -169,6 +169,10 @@ class Spans(unittest.TestCase):
         self.deliver(*copies)
         self.assertEqual([self.span_of(it)["attributes"]["lambda_inbox.outcome"] for it in copies], ["processed", "duplicate", "duplicate"])
 
+        self.database.connection.execute("DELETE FROM lambda_inbox.inbox; UPDATE lambda_inbox.outbox SET status = 'skipped'")
+        self.deliver(*records)
+        self.assertEqual(queue.drain(), [], "what a person has skipped stays so")
+
     @in_each(*PUBLISHERS)
     def test_no_span_of_a_driver_quotes_a_published_body_with_or_without_the_option(self):
         queue = emulator.Queue()

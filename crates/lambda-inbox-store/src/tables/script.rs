@@ -105,6 +105,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         "own source",
         include_str!("../../migrations/0022_own_source.sql"),
     ),
+    (
+        23,
+        "traceparent",
+        include_str!("../../migrations/0023_traceparent.sql"),
+    ),
 ];
 
 /// The version of the tables that this build makes.
@@ -120,7 +125,7 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
 /// repeats them in their order, so the latest definition of a function wins.
 /// A new migration that replaces a function belongs here.
 const REPEATED: &[i64] = &[
-    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
+    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
 ];
 
 /// What [`migrate`](crate::migrate()) runs, as a script for `psql`. It is one transaction, and right for tables of any version.
