@@ -186,11 +186,26 @@ class Verify(unittest.TestCase):
             self.assert_is("not_checked", "queue")
             self.assert_the_queue_is_empty()
 
-    def test_no_probe_is_sent_without_consent_or_with_several_mappings(self):
+    def test_nothing_is_invoked_without_consent(self):
+        self.deploy(handler="no_inbox")
+        self.verify(3, "--prune", self.prune_of("payments"), yes=())
+        self.assert_is("not_checked", "function", "prune", saying="--yes")
+        self.assertIn("roll back", self.said)
+
+    def test_a_password_in_the_functions_error_is_left_out(self):
+        self.deploy(handler="quotes_its_url")
+        self.verify(1)
+        self.assert_is("failed", "function", saying=r"no way to postgres://\w+:\*\*\*@")
+
+    def test_the_prune_of_another_database_with_the_same_consumer_does_not_pass(self):
         self.deploy()
-        self.verify(3, yes=())
-        self.assert_is("not_checked", "commit", saying="--yes")
-        self.assertIn("rolled back", self.said)
+        self.verify(0, "--prune", staging := self.prune_of("payments"))
+        self.deploy()
+        self.verify(0, "--prune", staging)
+        self.assert_is("not_checked", "prune", saying="one database")
+
+    def test_no_probe_is_sent_with_several_mappings(self):
+        self.deploy()
         self.map(self.function(f"{self.name}-other", "no_inbox", {}))
         self.verify(1)
         self.assert_is("not_checked", "commit", saying="several mappings")

@@ -1,8 +1,11 @@
 """Functions for test_verify.py. Each notes in the table `seen` what has reached the user's code."""
 
+import os
+
 from lambda_inbox import create_inbox
 from lambda_inbox.connect import connect
 from lambda_inbox.functions import prune_handler
+from psycopg.conninfo import conninfo_to_dict
 
 
 def note(what):
@@ -18,3 +21,8 @@ prune = prune_handler()
 
 def no_inbox(event, context):
     note(f"{len(event['Records'])} records")
+
+
+def quotes_its_url(event, context):
+    url = os.environ["DATABASE_URL"]
+    raise RuntimeError(f"no way to {url}, with {conninfo_to_dict(url)}")

@@ -34,7 +34,10 @@ pub(super) struct Answer {
 
 impl Consumer {
     /// The question has no records, so no release runs a handler for it.
-    pub(super) async fn confirm(target: &Target) -> Result<Self, Problem> {
+    pub(super) async fn confirm(
+        target: &Target,
+        consent: &Result<(), Problem>,
+    ) -> Result<Self, Problem> {
         if target.is_on_redis {
             return Err(Problem::not_checked(ON_REDIS));
         }
@@ -44,6 +47,7 @@ impl Consumer {
                 format!("{UPGRADE}\nThen deploy it with that variable."),
             ));
         }
+        consent.clone()?;
         let arn = target.arn.clone();
         let event = json!({ "lambdaInbox": "look-up", "Records": [] });
         // Managed Instances refuse to return the log, so we first ask without it.
@@ -63,7 +67,7 @@ impl Consumer {
             }
         }
         Err(Problem::failed(
-            "It does not confirm that it knows probes: it has no inbox, or an older release.",
+            "It does not confirm that it knows probes: it has no inbox or an older release, or your code splits the event.",
             UPGRADE,
         ))
     }
@@ -121,7 +125,8 @@ async fn ask(
         .flatten();
     let failures =
         Vec::from_iter(items.filter_map(|it| it["itemIdentifier"].as_str().map(str::to_owned)));
-    let listed = failures.iter().find_map(|it| answer_in(it));
+    let listed =
+        answer_in(&response.to_string()).or_else(|| failures.iter().find_map(|it| answer_in(it)));
     let answer = listed.or_else(|| invoked.log.lines().rev().find_map(answer_in));
     Ok(answer.map(|answer| Answer { failures, ..answer }))
 }

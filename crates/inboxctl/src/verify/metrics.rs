@@ -52,7 +52,9 @@ pub(super) async fn check(target: &Target, probed_at: SystemTime, wait: Duration
         wait
     };
     match until_found("waiting for the metric", wait, find).await? {
-        Some(()) => Ok(format!("CloudWatch has the probe's metric, {METRIC}.")),
+        Some(()) => Ok(format!(
+            "CloudWatch has a new value of {METRIC}, which counts probes."
+        )),
         None if target.is_emulated() => Err(Problem::not_checked(
             "An emulator makes no metrics from a log.",
         )),

@@ -65,7 +65,8 @@ impl Verify {
         let doctor = Doctor::of_deployed(functions.collect(), self.accept.clone());
         settings::check(&mut report, &doctor, &target, common).await;
 
-        let consumer = Consumer::confirm(&target).await;
+        let consent = self.ask(&target);
+        let consumer = Consumer::confirm(&target, &consent).await;
         report.add(
             "function",
             consumer
@@ -85,10 +86,14 @@ impl Verify {
             .map_or(target.is_on_dynamodb, Consumer::is_on_dynamodb)
         {
             let name = consumer.as_ref().map(|it| it.name.as_str());
-            report.add(
-                "prune",
-                prune::check(self.prune.as_deref(), name, committed_at.is_some()).await,
-            );
+            let pruned = match (&self.prune, consent) {
+                (None, _) => Err(Problem::not_checked("Name its function with --prune.")),
+                (_, Err(refused)) => Err(refused),
+                (Some(prune), Ok(())) => {
+                    prune::check(prune, &target, name, committed_at.is_some()).await
+                }
+            };
+            report.add("prune", pruned);
         }
         if let Some(time) = committed_at {
             report.add("metrics", metrics::check(&target, time, self.wait).await);
@@ -110,7 +115,7 @@ impl Verify {
         target: &Target,
         consumer: &Consumer,
     ) -> Option<SystemTime> {
-        if let Err(problem) = self.may_probe(target, consumer).await {
+        if let Err(problem) = consumer.takes_probes().and(target.has_one_reader().await) {
             report.add("commit", Err(problem));
             return None;
         }
@@ -127,21 +132,25 @@ impl Verify {
         Some(direct.made_at)
     }
 
-    async fn may_probe(&self, target: &Target, consumer: &Consumer) -> Result<(), Problem> {
-        consumer.takes_probes()?;
-        target.has_one_reader().await?;
-        report::agree(
-            &format!(
-                "One probe goes straight to {}, and one through the queue {}. Each leaves only its key.\n\
-                 A probe could still reach your own code: if the function is rolled back at this moment, if another program\n\
-                 reads the queue, or if your code looks at messages before the inbox does. Its body is no JSON.",
-                target.name,
-                target.queue_name()
-            ),
-            "Send the probes?",
-            self.yes,
-        )?;
-        // The question may have been open for long.
-        target.is_unchanged().await
+    /// No function is invoked before this.
+    fn ask(&self, target: &Target) -> Result<(), Problem> {
+        let (function, queue) = (&target.name, target.queue_name());
+        let probes = target.declares_probes.then(|| {
+            format!(
+                "{function} gets an event without records. If its inbox answers, it gets one probe directly,\n\
+                 and one through {queue}. Each leaves only its key. If the database refuses it, the alarm for outages fires.\n\
+                 Your own code can still get a probe: if you roll back at this moment, if another program reads the queue,\n\
+                 or if your code looks at the event before the inbox does."
+            )
+        });
+        let prune = self
+            .prune
+            .iter()
+            .map(|it| format!("{it} is invoked for a dry run."));
+        let risks = Vec::from_iter(probes.into_iter().chain(prune));
+        match risks.is_empty() {
+            true => Ok(()),
+            false => report::agree(&risks.join("\n"), "Go on?", self.yes),
+        }
     }
 }

@@ -58,7 +58,10 @@ impl<'a> Probe<'a> {
     pub(super) async fn is_reported(&self) -> Checked {
         let answer = self.consumer.ask("look-up", self.record()).await?;
         match answer.failures.contains(&self.random.to_string()) {
-            true => Ok("The response names a message that has not committed.".to_owned()),
+            true => Ok(
+                "The response names a message that has not committed. An outage was not tried."
+                    .to_owned(),
+            ),
             false => Err(Problem::failed(
                 "The response does not name a message that has not committed, so Lambda deletes failed messages.",
                 "Let the function return the inbox's response as it is.",
@@ -69,7 +72,7 @@ impl<'a> Probe<'a> {
     pub(super) async fn commits_through_the_queue(&self, wait: Duration) -> Checked {
         let target = self.target;
         target.delivers_probes()?;
-        target.is_unchanged().await?;
+        target.has_one_reader().await?;
         let queue = Queue::find(&target.queue_arn, &target.region)
             .await
             .map_err(of("sqs:GetQueueUrl"))?;
@@ -79,22 +82,33 @@ impl<'a> Probe<'a> {
             .maximum_batching_window_in_seconds
             .unwrap_or_default();
         let wait = wait.saturating_add(Duration::from_secs(window.unsigned_abs().into()));
-        let has_committed = async || match self.consumer.ask("look-up", self.record()).await {
-            Ok(answer) => Ok((answer.outcome == "duplicate").then_some(())),
-            // Lambda may be too busy with the queue to take our question.
-            Err(Problem::NotChecked(_)) => Ok(None),
-            Err(failed @ Problem::Failed { .. }) => Err(failed),
+        let look_up = async || {
+            self.consumer
+                .ask("look-up", self.record())
+                .await
+                .map(|it| it.outcome == "duplicate")
         };
-        let found = until_found("waiting for the probe", wait, has_committed).await?;
-        if found.is_some()
-            || self.consumer.ask("look-up", self.record()).await?.outcome == "duplicate"
-        {
-            return Ok(format!("A probe through {} has committed.", queue.name()));
-        }
-        let seen = format!(
-            "The probe has not committed within {}. Do not roll back to an older release while it waits. Its MessageId is {message_id}.",
-            format_duration(wait)
+        // One question may fail, or Lambda may be too busy with the queue to take it.
+        let find = async || Ok(matches!(look_up().await, Ok(true)).then_some(()));
+        let has_committed = match until_found("waiting for the probe", wait, find).await? {
+            Some(()) => Ok(true),
+            None => look_up().await,
+        };
+        let waits = format!(
+            "Do not roll back to an older release while the probe waits. Its MessageId is {message_id}."
         );
+        let seen = match has_committed {
+            Ok(true) => return Ok(format!("A probe through {} has committed.", queue.name())),
+            Ok(false) => format!(
+                "The probe has not committed within {}. {waits}",
+                format_duration(wait)
+            ),
+            Err(Problem::Failed { seen, .. } | Problem::NotChecked(seen)) => {
+                return Err(Problem::NotChecked(format!(
+                    "{waits} We cannot ask whether it has committed: {seen}"
+                )));
+            }
+        };
         let counts = queue.attributes().await.ok();
         if counts.is_none_or(|it| it.visible + it.hidden > 1 || (queue.is_fifo() && it.delayed > 0))
         {

@@ -2,16 +2,17 @@
 
 use super::consumer::SEE_THE_LOG;
 use super::report::{Checked, Problem};
+use super::target::Target;
 use crate::call::invoke;
 use serde_json::json;
 
 /// `has_a_key` if a probe has committed. A prune that finds no key then has a wrong name or a wrong database.
 pub(super) async fn check(
-    function: Option<&str>,
+    function: &str,
+    target: &Target,
     consumer: Option<&str>,
     has_a_key: bool,
 ) -> Checked {
-    let function = function.ok_or(Problem::not_checked("Name its function with --prune."))?;
     let answer = invoke(function, json!({ "dry_run": true }), None)
         .await?
         .answer;
@@ -43,9 +44,15 @@ pub(super) async fn check(
         .iter()
         .any(|it| it == consumer || it["consumer"] == consumer)
     {
-        Ok(format!(
-            "In a dry run, it has found the keys of {consumer}."
-        ))
+        // Staging and production have the same consumer name.
+        match target.shares_its_database_with(function).await? {
+            true => Ok(format!(
+                "In a dry run, it has found the keys of {consumer}."
+            )),
+            false => Err(Problem::not_checked(format!(
+                "It has found keys of {consumer}, but the variables of the two functions do not show that they use one database."
+            ))),
+        }
     } else if !has_a_key {
         open("the consumer may have no key yet")
     } else if answer["consumers"].is_array() && !answer["stopped"].is_null() {

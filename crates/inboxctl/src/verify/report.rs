@@ -95,6 +95,7 @@ impl Report {
             Err(Problem::Failed { seen, fix }) => (Status::Failed, seen, fix),
             Err(Problem::NotChecked(why)) => (Status::NotChecked, why, String::new()),
         };
+        let seen = without_passwords(&seen);
         let line = Line {
             check,
             status,
@@ -148,6 +149,16 @@ impl Report {
         }
         Ok(code.into())
     }
+}
+
+/// The error of a user's function may quote its settings.
+fn without_passwords(text: &str) -> String {
+    let pattern =
+        Regex::new(r#"(?i)(://[^\s:/]*:)\S*(@)|(password["']?\s*[=:]\s*)("[^"]*"|'[^']*'|\S+)"#);
+    pattern.map_or_else(
+        |_| String::new(),
+        |it| it.replace_all(text, "${1}${3}***${2}").into_owned(),
+    )
 }
 
 impl Line {

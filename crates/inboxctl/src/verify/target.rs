@@ -9,7 +9,8 @@ use aws_sdk_lambda::types::{
     EventSourceMappingConfiguration as Mapping, FunctionResponseType, LastUpdateStatus,
 };
 use lambda_inbox::address::name_of;
-use lambda_inbox_connect::{aws, table};
+use lambda_inbox_connect::{aws, read_url, table};
+use std::collections::HashMap;
 
 pub(super) struct Target {
     pub(super) region: String,
@@ -22,6 +23,7 @@ pub(super) struct Target {
     pub(super) declares_probes: bool,
     pub(super) is_on_dynamodb: bool,
     pub(super) is_on_redis: bool,
+    database: Option<[String; 4]>,
     /// Changes with each deployment.
     revision: [Option<String>; 3],
     is_being_deployed: bool,
@@ -48,9 +50,13 @@ impl Target {
         let variables = found
             .environment
             .and_then(|it| it.variables)
-            .into_iter()
-            .flatten();
-        let environment = Environment::new(variables.map(|(name, value)| (name, Some(value))));
+            .unwrap_or_default();
+        let database = database_in(&variables);
+        let environment = Environment::new(
+            variables
+                .into_iter()
+                .map(|(name, value)| (name, Some(value))),
+        );
         let probes = environment
             .get(table::PROBES.name)
             .value()
@@ -66,6 +72,7 @@ impl Target {
             is_on_redis: environment.names_redis(),
             revision: [found.version, found.code_sha256, found.last_modified],
             is_being_deployed: found.last_update_status == Some(LastUpdateStatus::InProgress),
+            database,
             region,
             arn,
             mapping,
@@ -107,7 +114,14 @@ impl Target {
                 "No probe is sent, because {why}"
             )))
         };
-        if self.is_being_deployed || !matches!(self.mapping.state(), Some("Enabled" | "Disabled")) {
+        // The user may have taken long to answer.
+        let now = Box::pin(Self::find(&self.arn, Some(&self.queue_arn))).await?;
+        let has_changed =
+            now.revision != self.revision || now.mapping.state() != self.mapping.state();
+        if has_changed
+            || now.is_being_deployed
+            || !matches!(self.mapping.state(), Some("Enabled" | "Disabled"))
+        {
             return refuse("the function or its mapping is being changed. Try again in a minute.");
         }
         let is_alias = |it: &&str| !it.starts_with('$') && it.parse::<u64>().is_err();
@@ -137,16 +151,21 @@ impl Target {
         Ok(())
     }
 
-    pub(super) async fn is_unchanged(&self) -> Result<(), Problem> {
-        let now = Box::pin(Self::find(&self.arn, Some(&self.queue_arn))).await?;
-        if (&now.arn, &now.revision, now.mapping.state())
-            != (&self.arn, &self.revision, self.mapping.state())
-        {
-            return Err(Problem::not_checked(
-                "No probe is sent, because the deployment has just changed. Try again.",
-            ));
-        }
-        now.has_one_reader().await
+    /// Whether the variables of another function name the same database and schema.
+    pub(super) async fn shares_its_database_with(&self, function: &str) -> Result<bool, Error> {
+        let request = self
+            .lambda
+            .get_function_configuration()
+            .function_name(function);
+        let found = request
+            .send()
+            .await
+            .map_err(of("lambda:GetFunctionConfiguration"))?;
+        let variables = found
+            .environment
+            .and_then(|it| it.variables)
+            .unwrap_or_default();
+        Ok(self.database.is_some() && self.database == database_in(&variables))
     }
 
     /// Whether a probe in the queue would reach the function now.
@@ -210,4 +229,28 @@ fn choose(
 
 fn queue_of(mapping: &Mapping) -> &str {
     mapping.event_source_arn().unwrap_or_default()
+}
+
+/// Server, port, name and schema. A secret stands for the server that it names.
+fn database_in(variables: &HashMap<String, String>) -> Option<[String; 4]> {
+    let get = |it: table::Setting| it.tidy(variables.get(it.name)?);
+    let schema = get(table::SCHEMA).unwrap_or("lambda_inbox".to_owned());
+    if let Some(url) = get(table::DATABASE_URL) {
+        let url = read_url(&url).ok()?.options;
+        let name = url.get_database().unwrap_or(url.get_username());
+        return Some([
+            url.get_host().to_owned(),
+            url.get_port().to_string(),
+            name.to_owned(),
+            schema,
+        ]);
+    }
+    let server = get(table::DB_HOST).or(get(table::DB_SECRET_ARN))?;
+    let port = get(table::DB_PORT).unwrap_or("5432".to_owned());
+    Some([
+        server,
+        port,
+        get(table::DB_NAME).unwrap_or_default(),
+        schema,
+    ])
 }

@@ -17,12 +17,10 @@ def question_of(event: object) -> object:
 
 
 def answer_verify(invocation: Invocation, messages: list[Message]) -> dict[str, Any]:
-    """The answer is one more item of the response's list, as in Rust. It is also printed, because a wrapper may replace the response."""
+    """The answer is also printed, because a wrapper may replace the response."""
     fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine, "outcome": "not_started"}
     if messages:
         verdict = judge(messages[0], invocation.form.judge_attempt)
         fields.update(outcome=verdict.outcome, reason=verdict.reason)
-    answer = json.dumps({"lambdaInbox": fields})
-    print(answer, flush=True)
-    failed = [message.record["messageId"] for message in messages if message.is_open]
-    return {"batchItemFailures": [{"itemIdentifier": id} for id in (*failed, answer)]}
+    print(json.dumps({"lambdaInbox": fields}), flush=True)
+    return {"batchItemFailures": [{"itemIdentifier": it.record["messageId"]} for it in messages if it.is_open], "lambdaInbox": fields}
