@@ -7,6 +7,7 @@
 use super::file::Written;
 use super::parts::{Alarm, Database, Function, Mapping, Queue, UnknownEvent};
 use super::stream::StreamMapping;
+use super::topic::Topic;
 
 /// Everything that the rules look at.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +23,7 @@ pub(crate) struct Deployment {
     /// Every queue of a template or a plan, also those that no function reads.
     pub(crate) queues: Vec<Queue>,
     pub(crate) alarms: Vec<Alarm>,
+    pub(crate) alarm_topics: Vec<Topic>,
     pub(crate) databases: Vec<Database>,
     /// The template, and the line of the first key that it has twice.
     pub(crate) key_twice: Option<(Written, usize)>,

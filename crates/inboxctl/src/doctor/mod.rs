@@ -30,6 +30,7 @@ mod shared_names;
 mod source;
 mod stream;
 mod terraform;
+mod topic;
 mod yaml;
 
 use crate::call::{Common, Error, has_database};

@@ -19,6 +19,7 @@ mod redis;
 mod streams;
 mod terraform;
 mod together;
+mod topics;
 
 use folder::{Folder, Said, assert_has, check};
 use serde_json::Value;

@@ -5,6 +5,7 @@ mod key_tables;
 mod mappings;
 mod queues;
 mod streams;
+mod topics;
 
 use super::deployment::Deployment;
 use super::key_table::KeyTable;
@@ -88,7 +89,9 @@ impl Account {
             self.found.mappings.extend(mappings);
             self.found.functions.push(function);
         }
-        self.alarms().await
+        self.alarms().await?;
+        self.alarm_topics().await;
+        Ok(())
     }
 
     async fn function(&mut self, name: &str) -> Result<Function, Error> {

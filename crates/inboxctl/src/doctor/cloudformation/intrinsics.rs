@@ -187,6 +187,7 @@ impl<'a> Template<'a> {
     fn resource(self, id: &str) -> Option<String> {
         let id = id.trim_end_matches(".Alias").trim_end_matches(".Version");
         match self.root["Resources"][id]["Type"].as_str()? {
+            "AWS::SNS::Topic" => Some(format!("arn:aws:sns:{}", text(&distinct(id, self.index))?)),
             "AWS::SQS::Queue" => Some(format!("https://sqs/{}", self.name(id, "QueueName"))),
             "AWS::Lambda::Function" | "AWS::Serverless::Function" => {
                 Some(self.name(id, "FunctionName"))
@@ -268,10 +269,13 @@ pub(super) fn function(entries: &Map<String, Value>) -> Option<(&str, &Value)> {
     is_function.then_some((name, argument))
 }
 
-/// `None` if one side is not known.
+/// `None` if it depends on what is not known.
 pub(super) fn equal(one: &Value, other: &Value) -> Option<bool> {
     if origin_of(one).or_else(|| origin_of(other)).is_some() && one != other {
-        return None;
+        // Whatever its rest is, an ARN differs from a word such as "none".
+        let is_arn = |it: &Value| it.as_str().is_some_and(|it| it.starts_with("arn:"));
+        let differs = |arn, word| is_arn(arn) && !is_arn(word) && origin_of(word).is_none();
+        return (differs(one, other) || differs(other, one)).then_some(false);
     }
     // The number 1 and the text "1" are equal. So are a bare yes, which YAML reads as true, and the text "yes".
     let is_flag = one.is_boolean() || other.is_boolean();

@@ -10,6 +10,7 @@ mod properties;
 mod resources;
 mod stacks;
 mod streams;
+mod topics;
 mod unknown;
 
 use super::deployment::Deployment;
@@ -82,6 +83,7 @@ fn deployment(quiet: Template<'_>) -> Deployment {
         unknown_events: quiet.unknown_events(),
         alarms: template.alarms(),
         // What is not known of the other resources does not matter.
+        alarm_topics: quiet.alarm_topics(),
         functions: quiet.functions(),
         queues: quiet.queues(),
         databases: quiet.databases(),

@@ -12,6 +12,7 @@ pub(crate) mod redis;
 mod retries;
 mod stream_keys;
 mod streams;
+mod topics;
 mod way;
 
 pub(crate) use connections::connections;
@@ -70,6 +71,7 @@ pub(crate) fn check(all: &[Deployment]) -> Report {
         findings.extend(key_twice(deployment));
         findings.extend(deployment.unknown_events.iter().map(unknown_event));
         findings.extend(alarms::silent(deployment, &dead));
+        findings.extend(deployment.alarm_topics.iter().flat_map(topics::closed));
         findings.extend(way::versions(deployment));
         dynamodb::tables(deployment, &mut report);
         keys::kept(deployment, all, &mut report);

@@ -5,6 +5,7 @@ mod key_tables;
 mod plan;
 mod references;
 mod streams;
+mod topics;
 
 use super::deployment::Deployment;
 use super::file::{File, entries, flag, items, number, text};
@@ -58,6 +59,7 @@ pub(super) fn deployment(file: &Arc<File>) -> Deployment {
         functions: all(FUNCTION).map(function).collect(),
         queues: all(QUEUE).map(source).collect(),
         alarms,
+        alarm_topics: topics::of_alarms(&plan),
         databases: databases.filter_map(database).collect(),
         not_checked,
         ..Deployment::default()

@@ -1,0 +1,22 @@
+//! An SNS topic that alarms notify.
+
+use super::file::Written;
+use serde_json::Value;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Topic {
+    pub(crate) written: Written,
+    pub(crate) name: String,
+    /// The id, alias or ARN of the key that encrypts it.
+    pub(crate) key: Option<String>,
+    /// Null unless that key is in a template.
+    pub(crate) key_policy: Value,
+    /// Each is JSON, or a string of JSON. A topic has one policy, but if a file sets several, any of them may win.
+    pub(crate) policies: Vec<Value>,
+}
+
+impl Topic {
+    pub(crate) fn has_key_of_aws(&self) -> bool {
+        self.key.iter().any(|it| it.ends_with("alias/aws/sns"))
+    }
+}
