@@ -11,6 +11,7 @@ const { after, test } = require('node:test');
 const { compileFunction } = require('node:vm');
 const cdk = require('aws-cdk-lib');
 const { Template } = require('aws-cdk-lib/assertions');
+const { AwsSolutionsChecks } = require('cdk-nag');
 const { DynamoDBInboxConsumer, InboxConsumer } = require('lambda-inbox/cdk');
 
 const { aws_dynamodb: dynamodb, aws_ec2: ec2, aws_iam: iam, aws_kinesis: kinesis, aws_kms: kms, aws_lambda: lambda } = cdk;
@@ -377,7 +378,7 @@ test('on DynamoDB, two queues of one function share a table that stays, and no o
   assert.deepEqual([DeletionPolicy, table.TimeToLiveSpecification], ['RetainExceptOnCreate', { AttributeName: 'expires_at', Enabled: true }]);
   assert.ok(table.PointInTimeRecoverySpecification.PointInTimeRecoveryEnabled);
   const always = of(inbox.node.findChild('ConsumerRights')).Properties.PolicyDocument.Statement.filter((it) => !it.Condition);
-  assert.deepEqual(JSON.stringify(always).match(/dynamodb:\w+/g), ['dynamodb:BatchGetItem']);
+  assert.deepEqual(JSON.stringify(always.map((it) => it.Action)).match(/dynamodb:\w+/g), ['dynamodb:BatchGetItem', 'dynamodb:ConditionCheckItem']);
   assert.deepEqual(['Outage', 'SharedName', 'PruneNotFinished'].filter((name) => inbox.alarms[name]), ['Outage', 'SharedName']);
 });
 
@@ -423,4 +424,99 @@ test('the lines of the guide synthesise without a finding', () => {
     return synthesise(add.apply(stack, Object.values(given))).codes;
   });
   assert.deepEqual(findings, [[], []]);
+});
+
+const forCloudWatch = ({ Statement }) => Statement.filter((it) => it.Principal.Service === 'cloudwatch.amazonaws.com').map((it) => [it.Action, it.Condition]);
+const FROM_OUR_ACCOUNT = { StringEquals: { 'aws:SourceAccount': env.account } };
+
+test('CloudWatch may publish to a topic that enforces TLS and has a key, also in another stack', () => {
+  for (const named of [(key) => key, (key) => key.addAlias('pager')]) {
+    const stack = newStack();
+    const shared = otherStack(stack, 'Shared');
+    const alarmTopic = new sns.Topic(shared, 'Pager', { enforceSSL: true, masterKey: named(new kms.Key(shared, 'Key')) });
+    consumeOnDynamoDB(stack, { alarmTopic });
+    assert.deepEqual(synthesise(consume(stack, { alarmTopic })).codes, []);
+    const { all } = synthesise(alarmTopic);
+    assert.deepEqual(forCloudWatch(all('AWS::SNS::TopicPolicy')[0].PolicyDocument), [['sns:Publish', FROM_OUR_ACCOUNT]]);
+    assert.deepEqual(forCloudWatch(all('AWS::KMS::Key')[0].KeyPolicy), [[['kms:Decrypt', 'kms:GenerateDataKey*'], FROM_OUR_ACCOUNT]]);
+  }
+});
+
+test('a topic keeps its default policy, and one that the app adds later lets CloudWatch in', () => {
+  const stack = newStack();
+  const topics = ['Plain', 'Later'].map((id) => new sns.Topic(stack, id));
+  const [inbox] = topics.map((alarmTopic) => consumeOnDynamoDB(stack, { alarmTopic }));
+  topics[1].grantPublish(new iam.ServicePrincipal('events.amazonaws.com'));
+  assert.deepEqual(synthesise(inbox).all('AWS::SNS::TopicPolicy').map((it) => forCloudWatch(it.PolicyDocument).length), [1]);
+});
+
+test("a topic's key that we cannot open is told", () => {
+  for (const [alias, code] of [['alias/aws/sns', 'alarm-topic-closed'], ['alias/team', 'not-checked']]) {
+    const stack = newStack();
+    const alarmTopic = new sns.Topic(stack, 'Pager', { masterKey: kms.Alias.fromAliasName(stack, 'Key', alias) });
+    assert.deepEqual(synthesise(consume(stack, { alarmTopic })).codes, [code]);
+  }
+});
+
+test('closed subnets without an endpoint for DynamoDB are told', () => {
+  for (const [service, codes] of [['S3', ['no-way-out']], ['DYNAMODB', []]]) {
+    const stack = newStack();
+    const vpc = new ec2.Vpc(stack, 'Vpc', { natGateways: 0 });
+    vpc.addGatewayEndpoint('Way', { service: ec2.GatewayVpcEndpointAwsService[service] });
+    assert.deepEqual(synthesise(consumeOnDynamoDB(stack, { function: newFunction(stack, { vpc }) })).codes, codes);
+  }
+});
+
+test('an endpoint that lets only the consumer in is told, and both fixes work', () => {
+  for (const [open, shares, codes] of [[false, false, ['no-way-out']], [true, false, []], [false, true, []]]) {
+    const stack = newStack();
+    const vpc = new ec2.Vpc(stack, 'Vpc');
+    const payments = newFunction(stack, { vpc });
+    vpc.addInterfaceEndpoint('Secrets', { service: ec2.InterfaceVpcEndpointAwsService.SECRETS_MANAGER, open }).connections.allowDefaultPortFrom(payments);
+    const securityGroups = shares ? payments.connections.securityGroups : undefined;
+    assert.deepEqual(synthesise(consume(stack, { function: payments, database: newInstance(stack, vpc), securityGroups })).codes, codes);
+  }
+});
+
+test('a new role that could not log in is told', () => {
+  for (const [iamAuthentication, codes] of [[undefined, ['no-iam-login']], [true, []]]) {
+    const stack = newStack();
+    const vpc = new ec2.Vpc(stack, 'Vpc');
+    const database = newInstance(stack, vpc, { iamAuthentication });
+    assert.deepEqual(synthesise(consume(stack, { function: newFunction(stack, { vpc }), database, databaseRoles: ['till'] })).codes, codes);
+  }
+});
+
+test("the migration's log outlives a rollback, and has no name that a second attempt would need", () => {
+  const inbox = consume(newStack());
+  const { DeletionPolicy, Properties } = synthesise(inbox).of(inbox.migrateFunction.logGroup);
+  assert.deepEqual([DeletionPolicy, Properties], ['Retain', { RetentionInDays: 30 }]);
+});
+
+test("each script is in its own function's code, and only one with tokens comes in the event", () => {
+  const stack = newStack({ bundles: true });
+  const inboxes = ['SELECT 1', 'SELECT 2', `SELECT '${cdk.Aws.STACK_NAME}'`].map((sql) => consume(stack, { sql }));
+  const { of } = synthesise(inboxes[0]);
+  const found = inboxes.map(({ migrateFunction, tables }) => {
+    const entry = fs.readFileSync(path.join(stack.node.root.outdir, migrateFunction.node.findChild('Code').assetPath, 'index.js'), 'utf8');
+    return [JSON.parse(/migrateHandler\((.*)\)/.exec(entry)[1]), 'Sql' in of(tables).Properties];
+  });
+  assert.deepEqual(found, [[{ sql: 'SELECT 1', sqlFromEvent: false }, false], [{ sql: 'SELECT 2', sqlFromEvent: false }, false], [{}, true]]);
+  assert.equal(new Set(inboxes.map(({ tables }) => of(tables).Properties.Build)).size, 3);
+});
+
+test("cdk-nag finds nothing in the constructs, and still checks the app's own resources", () => {
+  const stack = newStack();
+  const vpc = new ec2.Vpc(stack, 'Vpc');
+  const operateZip = path.join(scratch, 'nag-arm64.zip');
+  fs.writeFileSync(operateZip, 'zip');
+  const inboxes = [
+    consume(stack, { function: newFunction(stack, { vpc }), database: newInstance(stack, vpc), publishTo: [newQueue(stack)], operateZip }),
+    consume(stack, { consumer: 'clicks', stream: new kinesis.Stream(stack, 'Stream') }),
+    consumeOnDynamoDB(stack, { writeTo: [dynamodb.Table.fromTableName(stack, 'Accounts', 'accounts')] }),
+  ];
+  synthesise(inboxes[0]);
+  const findingsIn = (scope) => new AwsSolutionsChecks().validateScope(scope).violations;
+  assert.deepEqual(inboxes.flatMap(findingsIn).map((it) => JSON.stringify(it)), []);
+  assert.ok(findingsIn(stack).some(({ ruleName }) => ruleName === 'AwsSolutions-L1'));
 });

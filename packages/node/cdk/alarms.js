@@ -7,6 +7,7 @@ const { CfnAlarm } = require('aws-cdk-lib/aws-cloudwatch');
 const { alarms, defaults } = require('./alarms-and-rights.json');
 const { numberOf, unqualified, variablesOf } = require('./resource');
 const { DAY, visibilityTimeout } = require('./source');
+const { openToAlarms } = require('./topic');
 
 /** @import { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda' */
 /** @import { Construct } from 'constructs' */
@@ -29,6 +30,7 @@ function addAlarms(scope, props, source, { prune, mapping }) {
     mapping: mapping.eventSourceMappingId,
   };
   const actions = props.alarmTopic && [props.alarmTopic.topicArn];
+  if (props.alarmTopic) openToAlarms(scope, props.alarmTopic);
 
   /** @type {Record<string, CfnAlarm>} */
   const added = {};

@@ -16,24 +16,26 @@ const { createRequire } = builtin('node:module');
 const PACKAGE = path.dirname(__dirname);
 const DRIVERS = ['pg', 'postgres'];
 
-const ENTRY = `const { migrateHandler, pruneHandler } = require('lambda-inbox/functions');
+/** @param {object} options */
+const entryWith = (options) => `const { migrateHandler, pruneHandler } = require('lambda-inbox/functions');
 
-exports.migrate = migrateHandler();
+exports.migrate = migrateHandler(${JSON.stringify(options)});
 exports.prune = pruneHandler();
 `;
 
-/** @returns {Code} */
-function codeAsset() {
+/** @type {(migrateOptions: object) => Code} */
+function codeAsset(migrateOptions) {
+  const entry = entryWith(migrateOptions);
   const driver = findDriver();
   /** @param {string} output */
   const tryBundle = (output) => {
-    fs.writeFileSync(path.join(output, 'index.js'), ENTRY);
+    fs.writeFileSync(path.join(output, 'index.js'), entry);
     copyFolder(PACKAGE, path.join(output, 'node_modules/lambda-inbox'), ['cdk', 'cli', 'testing']);
     copyPackage(driver, output, []);
     return true;
   };
-  // CDK demands an image, and never starts it.
-  const bundling = { image: DockerImage.fromRegistry('unused'), local: { tryBundle } };
+  // CDK demands an image, and never starts it. It reuses a bundle whose options are equal, so `environment` tells two scripts apart.
+  const bundling = { image: DockerImage.fromRegistry('unused'), environment: { entry }, local: { tryBundle } };
   return Code.fromAsset(PACKAGE, { assetHashType: AssetHashType.OUTPUT, bundling });
 }
 

@@ -4,14 +4,15 @@
 
 const { isDeepStrictEqual } = require('node:util');
 const { Annotations } = require('aws-cdk-lib');
-const { CfnVPCEndpoint } = require('aws-cdk-lib/aws-ec2');
 const { CfnDBInstance } = require('aws-cdk-lib/aws-rds');
 const { isInAnotherAccount } = require('./alarms');
 const { defaults, rights } = require('./alarms-and-rights.json');
 const { mayBeTheSame, schemaOf } = require('./database');
+const { network, wayToDynamoDB } = require('./network-checks');
 const { known, numberOf, propertyOf, resourceOf, unqualified, variablesOf } = require('./resource');
 const { show } = require('./retention');
 const { queueRetention, visibilityTimeout } = require('./source');
+const { topicKey } = require('./topic');
 
 /** @import { Construct } from 'constructs' */
 
@@ -39,6 +40,7 @@ const CODES = /** @type {const} */ ([
   'consumer-assumed', 'database-assumed', 'retention-assumed', 'shared-name', 'other-schema', 'other-database', 'time-ordered',
   'rights-not-granted', 'database-unreachable', 'no-way-out', 'no-alarm-topic', 'metrics-dropped', 'queue-not-watched', 'dead-letters-not-watched',
   'visibility-too-short', 'visibility-short', 'no-dead-letter-queue', 'few-receives', 'deleted-before-dead-letter', 'polls-throttled', 'not-checked',
+  'alarm-topic-closed', 'no-iam-login',
 ]);
 
 /** AWS advises so many receives, and so many of the function's timeouts as the visibility timeout. */
@@ -63,12 +65,12 @@ function checkCommonProps(construct, props, allowed) {
 /** @type {(scope: Construct, deployment: OnPostgres) => void} */
 function check(scope, deployment) {
   deployments.set(scope, deployment);
-  scope.node.addValidation({ validate: () => report(scope, deployment, [names, sameName, sameTables, privateDatabase, network]) });
+  scope.node.addValidation({ validate: () => report(scope, deployment, [names, sameName, sameTables, privateDatabase, roleLogin, network]) });
 }
 
 /** @type {(scope: Construct, deployment: Deployment) => void} */
 function checkOnDynamoDB(scope, deployment) {
-  scope.node.addValidation({ validate: () => report(scope, deployment, [sameVariables]) });
+  scope.node.addValidation({ validate: () => report(scope, deployment, [sameVariables, wayToDynamoDB]) });
 }
 
 /**
@@ -76,7 +78,7 @@ function checkOnDynamoDB(scope, deployment) {
  * @type {<D extends Deployment>(scope: Construct, deployment: D, ofStore: ((deployment: D, scope: Construct) => Iterable<Finding>)[]) => string[]}
  */
 function report(scope, deployment, ofStore) {
-  const rules = [keys, ...ofStore, role, alarms, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
+  const rules = [keys, ...ofStore, role, alarms, topicKey, ...(deployment.source.queue ? [visibility, receives, throttling] : [])];
   /** @type {{ code?: string, error?: string, warning?: string, unknown?: string }[]} */
   const findings = rules.flatMap((rule) => [...rule(deployment, scope)]);
   const unknown = findings.flatMap((it) => it.unknown ?? []);
@@ -186,21 +188,14 @@ function* privateDatabase({ props, database }) {
 }
 
 /** @type {PostgresRule} */
-function* network({ props, database: { vpc, vpcConfig } }) {
-  if (!vpcConfig && !resourceOf(unqualified(props.function)) && !props.vpc) {
-    yield { unknown: 'whether the database can be reached from outside of a VPC (if not, set the prop vpc)' };
-  }
-  if (!vpcConfig) return;
-  if (!vpc || !resourceOf(vpc)) return yield { unknown: 'whether the subnets have a way to S3 and Secrets Manager, which the migration needs' };
-  // A function in a public subnet has no public address.
-  if (![...vpc.isolatedSubnets, ...vpc.publicSubnets].some(({ subnetId }) => vpcConfig.subnetIds.includes(subnetId))) return;
-  const endpoints = vpc.node.root.node.findAll().filter((it) => it instanceof CfnVPCEndpoint);
-  const served = JSON.stringify(endpoints.map((it) => it.stack.resolve(it.serviceName)));
-  const needed = new Set(['s3', 'secretsmanager', ...(props.publishTo ?? []).map((it) => ('queueArn' in it ? 'sqs' : 'sns'))]);
-  const missing = [...needed].filter((service) => !served.includes(`.${service}"`));
-  if (!missing.length) return;
-  const warning = `The subnets have no NAT gateway and no endpoint for ${missing.join(' and ')}, so migrating or sending would hang. Add the endpoints, or set vpcSubnets.`;
-  yield { code: 'no-way-out', warning };
+function* roleLogin({ props }) {
+  if (!props.databaseRoles?.length || 'secretArn' in props.database || !resourceOf(props.database)) return;
+  // An instance's value is lazy, because grantConnect() sets it.
+  if (['EnableIamDatabaseAuthentication', 'EnableIAMDatabaseAuthentication'].some((it) => props.database.stack.resolve(propertyOf(props.database, it)))) return;
+  const warning =
+    `A role that the migration creates logs in only by IAM, which ${props.database.node.path} does not allow. Give it iamAuthentication: true. ` +
+    "If the roles of databaseRoles exist and have passwords, set accept: ['no-iam-login'].";
+  yield { code: 'no-iam-login', warning };
 }
 
 /** @type {Rule} */

@@ -8,9 +8,10 @@ const { Construct } = require('constructs');
 const { addAlarms } = require('./alarms');
 const { checkCommonProps, checkOnDynamoDB } = require('./checks');
 const { addMapping } = require('./mapping');
+const { explainToNag } = require('./nag');
 const { resourceOf, unqualified, variablesOf } = require('./resource');
 const { retentionOf, show } = require('./retention');
-const { addConsumerRights, grantKeys, grantWriting } = require('./rights');
+const { addConsumerRights, grantEffects, grantKeys } = require('./rights');
 const { sourceOf } = require('./source');
 
 /** @import { DynamoDBInboxConsumerProps } from './index.js' */
@@ -49,9 +50,10 @@ class DynamoDBInboxConsumer extends Construct {
 
     const rights = addConsumerRights(this, props.function, source, []);
     grantKeys(rights, this.keyTable);
-    for (const table of props.writeTo ?? []) grantWriting(rights, table);
+    for (const table of props.writeTo ?? []) grantEffects(rights, table);
     this.mapping = addMapping(this, props, source, rights);
     this.alarms = addAlarms(this, props, source, { mapping: this.mapping });
+    explainToNag(this);
     checkOnDynamoDB(this, { props, source, retention, mapping: this.mapping, variables });
   }
 }

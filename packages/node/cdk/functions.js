@@ -42,7 +42,9 @@ function zipCode(zip) {
  * @param {Record<string, string | undefined>} variables Those without a value are left out.
  */
 function addFunction(scope, id, database, code, seconds, variables) {
-  const logGroup = new LogGroup(scope, `${id}Logs`, { retention: defaults.logRetentionDays, removalPolicy: RemovalPolicy.DESTROY });
+  // The rollback of a first deployment must leave the log that says why it failed. The next attempt's group gets another name.
+  const removalPolicy = id === 'Migrate' ? RemovalPolicy.RETAIN : RemovalPolicy.DESTROY;
+  const logGroup = new LogGroup(scope, `${id}Logs`, { retention: defaults.logRetentionDays, removalPolicy });
   const role = new iam.Role(scope, `${id}Role`, { assumedBy: new iam.ServicePrincipal('lambda.amazonaws.com') });
   grantRunning(role, logGroup, database);
   const environment = Object.entries({ ...database.variables, ...variables }).filter(([, value]) => value);

@@ -52,7 +52,8 @@ export interface InboxConsumerProps {
   readonly databaseRoles?: string[];
   /**
    * Your own script, which runs after our migrations. It runs again whenever it or they change, so it must be repeatable.
-   * It is in the stack's template, so put no password into it.
+   * It is in the function's code, so put no password into it. If it has tokens, it is in the template instead, and the function
+   * then runs the SQL of any event.
    */
   readonly sql?: string;
 
@@ -66,7 +67,7 @@ export interface InboxConsumerProps {
 
   /** The queues and topics that handlers publish to. A schedule then sends what is left in the outbox, every minute. */
   readonly publishTo?: Destination[];
-  /** Without it, the alarms only show in the console. */
+  /** Without it, the alarms only show in the console. If the app gives it a policy or a key, we let CloudWatch use them. */
   readonly alarmTopic?: ITopic;
   /** The path of `lambda-inbox-operate-arm64.zip` or `lambda-inbox-operate-x86_64.zip`. It adds the function that answers `inboxctl`. */
   readonly operateZip?: string;

@@ -2,7 +2,7 @@
 
 // `lambda-inbox/cdk`: all that a consumer needs around its function. See index.d.ts.
 
-const { CfnResource, Lazy, RemovalPolicy, Stack } = require('aws-cdk-lib');
+const { CfnResource, Lazy, RemovalPolicy, Stack, Token } = require('aws-cdk-lib');
 const { Construct } = require('constructs');
 const { checkConsumer } = require('../core/key/key');
 const { addAlarms } = require('./alarms');
@@ -13,6 +13,7 @@ const { databaseOf, waitFor } = require('./database');
 const { DynamoDBInboxConsumer } = require('./dynamodb');
 const { addFunction, addSchedule, nodeCode, zipCode } = require('./functions');
 const { addMapping } = require('./mapping');
+const { explainToNag } = require('./nag');
 const { propertyOf, resourceOf, unqualified } = require('./resource');
 const { retentionOf, show } = require('./retention');
 const { addConsumerRights, arnOf, grantOperating, grantSecret, grantSending } = require('./rights');
@@ -53,13 +54,18 @@ class InboxConsumer extends Construct {
     const database = databaseOf(this, props);
     this.#secret = database.secret;
     const retention = retentionOf(source, props);
-    const asset = codeAsset();
+    // Only CloudFormation knows the values of tokens, so a script that has some must come in its event.
+    const sqlFromEvent = Token.isUnresolved(props.sql);
+    const asset = codeAsset(sqlFromEvent ? {} : { sql: props.sql, sqlFromEvent });
     const { publishTo = [] } = props;
 
     this.migrateFunction = addFunction(this, 'Migrate', database, nodeCode(asset, 'migrate'), defaults.migrateTimeout, {
       LAMBDA_INBOX_CONSUMER_ROLES: props.databaseRoles?.join(','),
     });
-    this.tables = addTables(this, this.migrateFunction, database, { Roles: props.databaseRoles, Sql: props.sql });
+    this.tables = addTables(this, this.migrateFunction, database, {
+      Roles: props.databaseRoles,
+      Sql: sqlFromEvent ? props.sql : undefined,
+    });
 
     const rights = addConsumerRights(this, props.function, source, publishTo);
     this.mapping = addMapping(this, props, source, rights);
@@ -88,6 +94,7 @@ class InboxConsumer extends Construct {
     }
 
     this.alarms = addAlarms(this, props, source, { prune: this.pruneFunction, mapping: this.mapping });
+    explainToNag(this);
     check(this, { props, name: this.consumer, source, database, retention, mapping: this.mapping });
   }
 
@@ -118,7 +125,7 @@ function addTables(scope, migrate, database, properties) {
     properties: {
       ServiceToken: migrate.functionArn,
       ServiceTimeout: 2 * defaults.migrateTimeout,
-      // The key has the hash of the code, and so of the migrations.
+      // The key has the hash of the code, and so of the migrations and of a script without tokens.
       Build: propertyOf(migrate, 'Code').s3Key,
       Database: database.place,
       ...properties,

@@ -79,6 +79,7 @@ function addBucket(scope, rights) {
   const bucket = new s3.Bucket(scope, 'DiscardedRecords', {
     encryption: s3.BucketEncryption.S3_MANAGED,
     blockPublicAccess: s3.BlockPublicAccess.BLOCK_ALL,
+    enforceSSL: true,
     removalPolicy: RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,
   });
   grantDiscarding(rights, bucket);

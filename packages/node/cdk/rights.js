@@ -37,8 +37,14 @@ function grantKeys(policy, table) {
   grantWriting(policy, table, rights.writeKeys);
 }
 
-/** @type {(policy: iam.Policy, table: ITable, actions?: string[]) => void} */
-function grantWriting(policy, table, actions = rights.writeEffects) {
+/** @type {(policy: iam.Policy, table: ITable) => void} */
+function grantEffects(policy, table) {
+  allow(policy, rights.checkEffects, [table.tableArn]);
+  grantWriting(policy, table, rights.writeEffects);
+}
+
+/** @type {(policy: iam.Policy, table: ITable, actions: string[]) => void} */
+function grantWriting(policy, table, actions) {
   allow(policy, actions, [table.tableArn], IN_TRANSACTION);
   allowKey(policy, table.encryptionKey, ['kms:Decrypt']);
 }
@@ -106,4 +112,4 @@ function allow(grantee, actions, resources, conditions) {
   grantee.grantPrincipal.addToPrincipalPolicy(new iam.PolicyStatement({ actions, resources, conditions }));
 }
 
-module.exports = { addConsumerRights, arnOf, grantDiscarding, grantKeys, grantOperating, grantRunning, grantSecret, grantSending, grantWriting };
+module.exports = { addConsumerRights, arnOf, grantDiscarding, grantEffects, grantKeys, grantOperating, grantRunning, grantSecret, grantSending };
