@@ -1,8 +1,7 @@
 # A private RDS Postgres with its network: what must outlive the consumers that use it.
 #
-#   make deploy        see docs/guide/deploying.md
-#
-# Its outputs are the parameters of template.yaml, by their names. If you have a database, you do not need this stack.
+# If you have a database, you do not need this stack. lambda-inbox's docs/guide/first-deployment.md says how to deploy and delete it.
+# An account on AWS's free plan needs DatabaseClass=db.t4g.micro and DatabaseBackupDays=1.
 #
 # If deleting it fails because the network is in use, try again after half an hour: Lambda keeps its network interfaces for a while.
 AWSTemplateFormatVersion: "2010-09-09"
@@ -35,11 +34,18 @@ Parameters:
     Default: 20
     Description: Storage in GiB. When it is nearly full, it grows by itself, up to ten times this size or so.
     ConstraintDescription: must be from 20 to 6000 GiB
+  DatabaseBackupDays:
+    Type: Number
+    MinValue: 1
+    MaxValue: 35
+    Default: 7
+    Description: For how many days RDS keeps backups. An account on AWS's free plan takes only 1.
+    ConstraintDescription: must be from 1 to 35 days
   DatabaseMultiAz:
     Type: String
     AllowedValues: ["true", "false"]
     Default: "false"
-    Description: Whether a new database has a standby in another zone, for twice the price.
+    Description: Whether a new database and the endpoint of Secrets Manager are in a second zone too, for twice the price.
   DatabaseProxy:
     Type: String
     AllowedValues: ["true", "false"]
@@ -62,7 +68,7 @@ Parameters:
     Default: secret
     Description: >-
       How the master user of a new database logs in. With iam there is no password, and no endpoint of Secrets Manager to pay for
-      (about 7 dollars a month). Choose before the first deployment.
+      (about 7 dollars a month). Choose before the first deployment. The projects of init, the CDK construct and the Terraform module need secret.
   SqsEndpoint:
     Type: String
     AllowedValues: ["true", "false"]
@@ -166,7 +172,7 @@ Resources:
       CACertificateIdentifier: rds-ca-rsa2048-g1
       DBSubnetGroupName: !Ref DatabaseSubnets
       VPCSecurityGroups: [!Ref DatabaseSecurityGroup]
-      BackupRetentionPeriod: 7
+      BackupRetentionPeriod: !Ref DatabaseBackupDays
       CopyTagsToSnapshot: true
       AutoMinorVersionUpgrade: true
       EnableCloudwatchLogsExports: [postgresql]
@@ -297,7 +303,7 @@ Resources:
       VpcEndpointType: Gateway
       ServiceName: !Sub com.amazonaws.${AWS::Region}.s3
       RouteTableIds: [!Ref RouteTable]
-  # The migration reads its secret. One zone is enough for that, and costs half.
+  # Each function that logs in with the secret needs it for new connections. One zone costs half.
   SecretsManagerEndpoint:
     Type: AWS::EC2::VPCEndpoint
     Condition: CreateSecretsEndpoint
@@ -306,7 +312,7 @@ Resources:
       VpcEndpointType: Interface
       ServiceName: !Sub com.amazonaws.${AWS::Region}.secretsmanager
       PrivateDnsEnabled: true
-      SubnetIds: [!Ref SubnetA]
+      SubnetIds: !If [IsMultiAz, [!Ref SubnetA, !Ref SubnetB], [!Ref SubnetA]]
       SecurityGroupIds: [!Ref EndpointSecurityGroup]
   ConsumerSqsEndpoint:
     Type: AWS::EC2::VPCEndpoint
@@ -498,6 +504,12 @@ Outputs:
           # Only when it can serve: until there are targets and a way in and out, every invocation would fail.
           - !Select [0, [!GetAtt Proxy.Endpoint, !Ref ProxyTargets, !Ref ProxyToDatabase, !Ref DatabaseFromProxy]]
       - !GetAtt Database.Endpoint.Address
+  DatabaseHost:
+    Description: The host name of the database itself, for functions that log in with the secret. The proxy takes only logins by IAM.
+    Value: !GetAtt Database.Endpoint.Address
+  VpcId:
+    Description: The network of the database and the functions
+    Value: !If [CreateVpc, !Ref Vpc, !Ref VpcId]
   OwnerSecretArn:
     Description: The secret with the password of the user that owns the tables, or that user's own ARN if it logs in by IAM
     Value: !If

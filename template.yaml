@@ -931,8 +931,9 @@ Resources:
       Pooled: !If [HasProxy, !Ref FunctionTimeout, "off"]
   MigrateLogs:
     Type: AWS::Logs::LogGroup
-    DeletionPolicy: Delete
-    UpdateReplacePolicy: Delete
+    # A rollback must leave the log that says why the migration failed. The next attempt's group gets another name.
+    DeletionPolicy: Retain
+    UpdateReplacePolicy: Retain
     Properties:
       RetentionInDays: 30
   MigrateRole:
@@ -1053,8 +1054,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        A message can never be processed. The consumer's log names it with its reason; it becomes a dead letter. See
-        docs/guide/operating.md.
+        A message can never be processed. The consumer's log names it with its reason. See docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.poison
       Dimensions: *Consumer
@@ -1193,8 +1193,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         Lambda takes a chain of messages for a loop, and does not invoke the consumer for it. That happens after about 16 invocations.
-        They become dead letters, and so may good messages of their batch. To find those of the loop, receive the letters with
-        --attribute-names AWSTraceHeader, and look for a high count after Lineage=. A redrive lets the count begin anew. If the chain is
+        Good messages of the same batch may fail too. Those of the loop have a high count after Lineage= in their trace header. If the chain is
         intended, run aws lambda put-function-recursion-config --function-name CONSUMER --recursive-loop Allow, and set RecursiveLoop
         in the template too. Nothing stops an endless loop then. See docs/guide/operating.md.
       Namespace: AWS/Lambda

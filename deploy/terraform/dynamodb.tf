@@ -13,6 +13,7 @@ locals {
   dynamodb_statements = concat(
     [for it in local.key_tables : { Effect = "Allow", Action = local.rights.readKeys, Resource = it.arn }],
     [for it in local.key_tables : { Effect = "Allow", Action = local.rights.writeKeys, Resource = it.arn, Condition = local.in_transaction }],
+    [for arn in var.write_to : { Effect = "Allow", Action = local.rights.checkEffects, Resource = arn }],
     [for arn in var.write_to : { Effect = "Allow", Action = local.rights.writeEffects, Resource = arn, Condition = local.in_transaction }],
   )
 }

@@ -56,6 +56,17 @@ class Case(unittest.TestCase):
         self.assert_an_unsent_message_is_noticed(project, prune_function)
         variables = aws("lambda").get_function_configuration(FunctionName=consumer_of(source_arn))["Environment"]["Variables"]
         self.assertEqual(variables.get("LAMBDA_INBOX_OVERTAKE"), None if ":sqs:" in source_arn else "off")
+        if project.language == "typescript" and ":sqs:" in source_arn:
+            self.assert_an_error_names_its_line(project, consumer_of(source_arn))
+
+    def assert_an_error_names_its_line(self, project: Project, consumer: str):
+        """The database refuses the handler's INSERT."""
+        lines = (project.folder / "src/handler.ts").read_text().splitlines()
+        (number,) = (number for number, line in enumerate(lines, 1) if "INSERT INTO payment" in line)
+        project.database.query("ALTER TABLE payment ADD CHECK (id <> 'refused')")
+        source = {"eventSource": "aws:sqs", "eventSourceARN": "arn:aws:sqs:eu-central-1:000000000000:payments"}
+        self.invoke(consumer, {"Records": [source | {"messageId": "m-1", "body": payment("refused"), "attributes": {}}]})
+        self.wait_for(consumer, "An error with its line", lambda: f"src/handler.ts:{number}:" in logs(consumer))
 
     def assert_books_once(self, project: Project, source_arn: str):
         """The payment p-1 is delivered twice, and p-2 after it."""

@@ -40,8 +40,7 @@ class Roads(Case):
         project.fit_to_the_emulator()
         reader.follow(build)
 
-        copy_the_template, create_the_database, *deploy_and_send, search_the_log = steps_of("first-deployment.md")
-        reader.follow(copy_the_template)
+        create_the_database, *deploy_and_send, search_the_log = steps_of("first-deployment.md")
         self.replace_rds(project)
         with FIRST_DEPLOYMENT:
             reader.follow(create_the_database)
@@ -61,7 +60,7 @@ class Roads(Case):
         """The emulator starts no Postgres. So database.yaml becomes a stack whose outputs name the test's own."""
         database, file = project.database, project.folder / "database.yaml"
         outputs = {
-            "Database": database.host,
+            "DatabaseHost": database.host,
             "OwnerSecretArn": database.secret_arn,
             "SubnetIds": "subnet-00000001,subnet-00000002",
             "SecurityGroupId": "sg-00000001",

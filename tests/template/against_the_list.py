@@ -105,9 +105,12 @@ def of_rights(found, source, also):
     yield from (f"nobody may {action}" for action in sorted(needed - granted))
     yield from (f"{action} is not in the list" for action in sorted(granted - needed - harmless))
     yield from (f"{arn} is not in the list" for arn in managed if not any(name in arn for name in MANAGED))
+    always = {action for it in allowed if "Condition" not in it for action in listed(it["Action"])}
+    yield from (f"{it} is allowed only under a condition" for it in RIGHTS["checkEffects"] if it in needed - always)
+    writes = set(RIGHTS["writeEffects"]) - set(RIGHTS["checkEffects"])
     for statement in allowed:
         if statement.get("Condition") != IN_TRANSACTION:
-            yield from (f"{it} is allowed outside of a transaction" for it in listed(statement["Action"]) if it in RIGHTS["writeEffects"])
+            yield from (f"{it} is allowed outside of a transaction" for it in listed(statement["Action"]) if it in writes)
         if "*" in listed(statement["Resource"]) and "Condition" not in statement:
             yield from (f"{it} is allowed on everything" for it in listed(statement["Action"]) if not it.startswith("ec2:"))
 

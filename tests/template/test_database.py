@@ -37,14 +37,25 @@ class Database(unittest.TestCase, Refusing):
 
     @on_every_database
     def test_its_outputs_are_parameters_of_the_consumers_stack(self, parameters, found):
-        """So one command hands them on."""
+        """So one command hands them on. Two are for the projects of `init`, and SAM ignores a value that its template does not take."""
         made = outputs(parameters, DATABASE)
+        self.assertEqual((made.pop("DatabaseHost"), made.pop("VpcId")), ("Database.Endpoint.Address", parameters.get("VpcId", "Vpc")))
         self.assertLessEqual(set(made), set(source(CONSUMER)["Parameters"]))
         proxy = ",Proxy.Endpoint" if "DatabaseProxy" in parameters else ""
         self.assertEqual(made["Database"], f"Database.Endpoint.Address{proxy}")
         reaches_sqs = {"SqsEndpoint", "InternetAccess"} & set(parameters)
         expected = None if "VpcId" in parameters else "true" if reaches_sqs else "false"
         self.assertEqual(made.get("ReachesSqs"), expected)
+
+    def test_it_takes_the_values_of_the_free_plan(self):
+        free = {"DatabaseClass": "db.t4g.micro", "DatabaseBackupDays": "1"}
+        self.assertEqual(refusals(free, DATABASE), [])
+        days = [int(resources(it, DATABASE)["Database"]["Properties"]["BackupRetentionPeriod"]) for it in (free, {})]
+        self.assertEqual(days, [1, 7])
+
+    def test_with_a_standby_the_secret_can_be_read_in_both_zones(self):
+        endpoint = resources({"DatabaseMultiAz": "true"}, DATABASE)["SecretsManagerEndpoint"]
+        self.assertEqual(endpoint["Properties"]["SubnetIds"], ["SubnetA", "SubnetB"])
 
     @on_every_database
     def test_nothing_comes_in_from_an_address(self, parameters, found):

@@ -13,7 +13,7 @@ from against_the_list import differences
 from expanded import ROOT, refusals, resources
 from samcli.yamlhelper import yaml_parse
 from support import BROKER, CLUSTER, OUTGOING, of_type, variables
-from the_list import PARAMETERS, files
+from the_list import PARAMETERS, files, stack
 
 LANGUAGES = ("typescript", "python", "rust")
 GIVEN = {"AlarmTopicArn": "topic", "SourceArn": "arn:aws:kafka:eu-central-1:111122223333:cluster/shop/1", "DatabaseSecretArn": "secret"}
@@ -51,10 +51,21 @@ class Init(unittest.TestCase):
             with self.subTest(source):
                 self.assertEqual(differences(deployed(folder), source), [])
 
+    def test_a_project_has_the_databases_template(self):
+        self.assertEqual((self.projects["sqs"] / "database.yaml").read_text(), (ROOT / "database.yaml").read_text())
+
+    def test_the_migrations_log_outlives_a_rollback_and_has_no_name_that_a_second_attempt_would_need(self):
+        for group in deployed(self.projects["sqs"])["Logs"], stack("sqs")["MigrateLogs"]:
+            self.assertEqual((group["DeletionPolicy"], group["Properties"]), ("Retain", {"RetentionInDays": 30}))
+
+    def test_the_alarms_of_a_stream_speak_of_no_dead_letters(self):
+        self.assertNotIn("letter", (self.projects["kinesis"] / "alarms.yaml").read_text())
+
     def test_the_store_dynamodb_gets_its_part_of_the_list_and_a_table_that_stays(self):
         folder = self.projects["sqs"].with_name("on-dynamodb")
         init = ["node", ROOT / "packages/node/cli/main.js", "init", folder, "--store", "dynamodb", "--from", ROOT]
         subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
+        self.assertFalse((folder / "database.yaml").exists())
         found = deployed(folder)
         self.assertEqual(differences(found, "sqs", store="dynamodb"), [])
         self.assertEqual(("SharedNameAlarm" in found, "OutboxAlarm" in found), (True, False))

@@ -150,6 +150,7 @@ def rights():
         # template.yaml has no inbox on DynamoDB.
         "readKeys": ["dynamodb:BatchGetItem"],
         "writeKeys": ["dynamodb:PutItem"],
+        "checkEffects": ["dynamodb:ConditionCheckItem"],
         "writeEffects": ["dynamodb:ConditionCheckItem", "dynamodb:DeleteItem", "dynamodb:PutItem", "dynamodb:UpdateItem"],
     }
 
