@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 22.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 23.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. The files in migrations/ explain each
 -- column and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -1456,7 +1456,8 @@ BEGIN
     -- The handled message's key was forgotten or pruned, and the row of its first run is still there.
     IF EXISTS (
         SELECT FROM "lambda_inbox".outbox AS o
-        WHERE o.id = id AND (o.group_id, o.body, o.attributes) IS NOT DISTINCT FROM (group_id, body, attributes)
+        WHERE o.id = id
+            AND (o.group_id, o.body, o.attributes - 'traceparent') IS NOT DISTINCT FROM (group_id, body, attributes - 'traceparent')
     ) THEN
         -- A row that a person has skipped stays so. A row that waits is not locked, because a sender may hold it.
         UPDATE "lambda_inbox".outbox AS o SET status = 'waiting', due_at = now(), refusals = 0, error = NULL, done_at = NULL
