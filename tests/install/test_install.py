@@ -1,6 +1,6 @@
 """Types the README's quickstart into a shell, in an empty folder, with each install line of the guide.
 
-The repository is a bare clone of the last commit. Only cargo's target folder is shared with the checkout, to compile less."""
+The repository is a clone of the last commit. Only cargo's target folder is shared with the checkout, to compile less."""
 
 import json
 import os
@@ -16,6 +16,7 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 VERSION = subprocess.check_output([ROOT / "scripts/dev/version"], text=True).strip()
 README = (ROOT / "README.md").read_text()
 GUIDE = (ROOT / "docs/guide/installing.md").read_text()
+ADDRESS = re.search("export INBOX_REPO=.*", README)[0]
 COMMANDS = {"Node": "npx lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
 SAMPLES = {"Node": "index.js", "Python": "index.py", "Rust": "src/main.rs"}
 SHOWN_IN = {"Node": "packages/node/README.md", "Python": "packages/python/README.md", "Rust": "README.md"}
@@ -26,7 +27,8 @@ BALANCE = "import os, psycopg; print('balance', *psycopg.connect(os.environ['DAT
 
 def quickstart(language):
     label = "TypeScript" if language == "Node" else language
-    return re.search(rf"\*\*{label}\*\*\n\n```bash\n(.*?)```", README, re.DOTALL)[1]
+    # The test has its own empty folder.
+    return re.search(rf'### {label}\n.*?```bash\ncd "\$\(mktemp -d\)"\n(.*?)```', README, re.DOTALL)[1]
 
 
 def install_lines(what):
@@ -40,7 +42,7 @@ class Install(unittest.TestCase):
     def setUpClass(cls):
         cls.folder = Path(tempfile.mkdtemp())
         cls.addClassCleanup(shutil.rmtree, cls.folder)
-        subprocess.run(["git", "clone", "--quiet", "--bare", ROOT, cls.folder / "repository.git"], check=True)
+        subprocess.run(["git", "clone", "--quiet", ROOT, cls.folder / "clone"], check=True)
         subprocess.run([ROOT / "scripts/dev/test-packages", "--install"], check=True)
         cls.dist = cls.folder / "dist"
         subprocess.run([ROOT / "scripts/dev/dist", "--dev", "--output", cls.dist], check=True, stdout=subprocess.DEVNULL)
@@ -53,6 +55,9 @@ class Install(unittest.TestCase):
         project = Path(tempfile.mkdtemp(prefix="project", dir=self.folder))
         shutil.copytree(self.dist, project / "vendor", copy_function=os.link)
         script = f"""
+            cd ../clone
+            {ADDRESS}
+            cd '{project}'
             trap '{COMMANDS[language]} sandbox --stop' EXIT
             {typed}
             {IMPORTS.get(language, "")}
@@ -62,7 +67,6 @@ class Install(unittest.TestCase):
             '{PYTHON}' -c "{BALANCE}"
         """
         variables = {name: value for name, value in os.environ.items() if name != "DATABASE_URL"} | {
-            "INBOX_REPO": (self.folder / "repository.git").as_uri(),
             "CARGO_TARGET_DIR": str(TARGET),
             "CARGO_INSTALL_ROOT": str(project),
             "PATH": f"{project}/bin:{os.environ['PATH']}",

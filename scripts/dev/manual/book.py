@@ -6,7 +6,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from .pages import BLOCK, README, files, parts
+from .pages import BLOCK, CONTENTS, README, files, parts
 
 THEME = Path(__file__).parent / "theme"
 # A block of code is matched too, so that we take nothing in it for a link.
@@ -34,8 +34,8 @@ def build() -> None:
 def summary() -> str:
     """The table of contents. It must have every page, because mdBook leaves out the others."""
     listed = parts()
-    others = sorted(set(files("*.md")).difference([README], *listed.values()))
-    lines = ["# Summary", f"[lambda-inbox]({README})"]
+    others = sorted(set(files("*.md")).difference([README, CONTENTS], *listed.values()))
+    lines = ["# Summary", f"[lambda-inbox]({README})", f"[The manual]({CONTENTS})"]
     for title, pages in (listed | {"Beside the code": others}).items():
         lines += [f"\n# {title}\n", *map(entry, pages)]
     return "\n".join(lines)

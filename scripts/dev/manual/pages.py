@@ -1,10 +1,12 @@
 """Which pages there are, and what is on them."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
 
 README = Path("README.md")
+CONTENTS = Path("docs/README.md")
 GUIDE = Path("docs/guide")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 BLOCK = re.compile(r"^ *```(?P<language>\w*).*\n(?P<code>(?:.*\n)*?) *```$", re.MULTILINE)
@@ -21,6 +23,6 @@ def prose(page: Path) -> str:
 
 
 def parts() -> dict[str, list[Path]]:
-    """The README's tables of pages, by the heading of their first column."""
-    tables = re.findall(r"^\| (.*?) \|.*\n((?:\|.*\n)+)", README.read_text().partition("\n## Documentation\n")[2], re.MULTILINE)
-    return {title: [Path(name) for name in re.findall(r"^\| \[[^]]*\]\(([^)#]*)\) \|", rows, re.MULTILINE)] for title, rows in tables}
+    """The manual's pages, by the title of their part."""
+    sections = (section.partition("\n") for section in CONTENTS.read_text().split("\n## ")[1:])
+    return {title: [Path(os.path.normpath(CONTENTS.parent / link)) for link in LINK.findall(text)] for title, _, text in sections}

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .pages import GUIDE, LINK, files, parts, prose
+from .pages import CONTENTS, GUIDE, LINK, files, parts, prose
 
 PAGES_AND_PICTURES = (".md", ".png", ".svg")
 
@@ -25,8 +25,8 @@ def wrong_links(page: Path) -> Iterator[str]:
 
 
 def unlisted_pages() -> Iterator[str]:
-    for page in sorted(set(files("docs/*.md")).difference(*parts().values())):
-        yield f"README.md: its tables lack {page}"
+    for page in sorted(set(files("docs/*.md")).difference([CONTENTS], *parts().values())):
+        yield f"{CONTENTS}: its list lacks {page}"
 
 
 def unlisted_examples() -> Iterator[str]:
