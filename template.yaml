@@ -1619,10 +1619,6 @@ Outputs:
   OperateFunctionName:
     Description: Answers inboxctl; with ReachesSqs it also sends the outbox, and dead letters back
     Value: !Ref OperateFunction
-  VerifyCommand:
-    Condition: IsSqs
-    Description: Proves this deployment with a test message
-    Value: !Sub inboxctl verify ${ConsumerFunction} --prune ${PruneFunction} --function ${OperateFunction}
   SchemaVersion:
     Description: Of the tables
     Value: !GetAtt Tables.VersionAfter

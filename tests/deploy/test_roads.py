@@ -9,7 +9,7 @@ from harness import ROOT, Case, aws, consumer_of, is_empty, outputs_of
 from project import IS_ARM, TARGET, Project, repository
 from reader import Reader, steps_of
 
-PAGES = {"typescript": "first-function-typescript.md", "python": "first-function-python.md", "rust": "your-first-consumer.md"}
+PAGES = {"typescript": "first-function-typescript.md", "python": "first-function-python.md", "rust": "first-function-rust.md"}
 # The first deployment in an account also creates SAM's bucket, and a second one would fail meanwhile.
 FIRST_DEPLOYMENT = threading.Lock()
 

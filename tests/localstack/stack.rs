@@ -153,8 +153,8 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
     let report = inboxctl(&["doctor", &consumer, &prune, "--function", &operate]).await;
     assert_eq!(report, json!({ "findings": [], "not_checked": [] }));
 
-    let command = text("VerifyCommand") + " --yes";
-    let verified = inboxctl(&Vec::from_iter(command.split(' ').skip(1))).await;
+    let command = format!("verify {consumer} --prune {prune} --function {operate} --yes");
+    let verified = inboxctl(&Vec::from_iter(command.split(' '))).await;
     let checks = verified["checks"].as_array().unwrap().iter();
     let open = checks
         .filter(|it| it["status"] != "passed")

@@ -58,7 +58,7 @@ table! {
         DB_POOLED = "LAMBDA_INBOX_DB_POOLED", Word("on, off or tracking"), default: "off";
         /// The Postgres schema that holds the inbox's tables.
         SCHEMA = "LAMBDA_INBOX_SCHEMA", Text("a name"), default: "lambda_inbox";
-        /// The [table of keys](pruning.md#the-time-ordered-layout).
+        /// The [table of keys](rust.md#the-time-ordered-layout).
         LAYOUT = "LAMBDA_INBOX_LAYOUT", Word("keyed or time-ordered"), default: "keyed";
     }
     "Consumers" {

@@ -7,6 +7,7 @@ mod deployed;
 mod event_file;
 mod support;
 // Where it is used most.
+#[allow(dead_code, reason = "these tests need only a part of it")]
 #[path = "../../../crates/lambda-inbox-connect/tests/connecting/emulator.rs"]
 mod emulator;
 mod kill;

@@ -17,7 +17,7 @@ const CORES: [&str; 2] = [
 ];
 const FLUSHES: [&str; 2] = [
     "Most of a message's time is the wait for the disk, or for a standby.",
-    "# Use a bulk handler or an SQL statement, or read \"One flush\" in the guide \"Handlers\"\n\
+    "# Use a bulk handler or an SQL statement, or read \"One flush\" in the guide \"Rust\"\n\
      # and then set LAMBDA_INBOX_ONE_FLUSH=on.",
 ];
 const READS: [&str; 2] = [

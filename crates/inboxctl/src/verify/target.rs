@@ -9,6 +9,7 @@ use aws_sdk_lambda::types::{
     EventSourceMappingConfiguration as Mapping, FunctionResponseType, LastUpdateStatus,
 };
 use lambda_inbox::address::name_of;
+use lambda_inbox_connect::setting::Setting;
 use lambda_inbox_connect::{aws, read_url, table};
 use std::collections::HashMap;
 
@@ -233,7 +234,7 @@ fn queue_of(mapping: &Mapping) -> &str {
 
 /// Server, port, name and schema. A secret stands for the server that it names.
 fn database_in(variables: &HashMap<String, String>) -> Option<[String; 4]> {
-    let get = |it: table::Setting| it.tidy(variables.get(it.name)?);
+    let get = |it: Setting| it.tidy(variables.get(it.name)?);
     let schema = get(table::SCHEMA).unwrap_or("lambda_inbox".to_owned());
     if let Some(url) = get(table::DATABASE_URL) {
         let url = read_url(&url).ok()?.options;
