@@ -1,16 +1,22 @@
 -- Finds the line of an error for which Postgres gives no position. It runs the user's script again, one statement at a
--- time, until one fails with the same message. Nothing in here can commit. The caller fills in script and message as hex,
--- reads the setting inbox.line, and rolls back.
+-- time, until one fails with the same message. The caller fills in script and message as hex, and the SQLSTATE.
+-- Then it reads the setting inbox.line, and rolls back.
 BEGIN;
 SET LOCAL statement_timeout = '3s';
 DO $$
 DECLARE
     message text := convert_from(decode('{message}', 'hex'), 'UTF8');
+    script text := convert_from(decode('{script}0a', 'hex'), 'UTF8');
     done text := '';
     statement text := '';
     piece text;
 BEGIN
-    FOREACH piece IN ARRAY string_to_array(convert_from(decode('{script}0a', 'hex'), 'UTF8'), ';') LOOP
+    -- Only an error of the data or the schema comes again. After a timeout we would run statements that the script never reached.
+    -- And no rollback takes back what these functions do.
+    IF '{sqlstate}' !~ '^(0A|22|23|2B|3F|42|P0)' OR script ~* 'setval|dblink|aws_lambda|aws_s3' THEN
+        RETURN;
+    END IF;
+    FOREACH piece IN ARRAY string_to_array(script, ';') LOOP
         statement := statement || piece || ';';
         BEGIN
             SET LOCAL lock_timeout = '100ms';

@@ -16,8 +16,13 @@ use std::pin::Pin;
 use tokio::time::{Instant, timeout_at};
 
 /// If a secret alternates users, the clone goes on as the first user, so that both can use what it creates.
-const ACT_AS_FIRST_USER: &str = "SELECT set_config('role', rolname, false) FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid \
-     WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin";
+/// If it could not hand its objects over, it stays itself.
+const ACT_AS_FIRST_USER: &str = "SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
+        WHERE datname = current_database() AND refobjid = member AND deptype = 'o' AND classid <> 'pg_default_acl'::regclass)
+      THEN left(set_config('role', rolname, false), 0)
+      ELSE format('the next rotation may stop the consumer: run REASSIGN OWNED BY %I TO %I', current_user, rolname) END AS warning
+    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
+    WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin";
 
 /// The function's answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -188,7 +193,12 @@ async fn create(
 ) -> Result<MigrateAnswer, FunctionError> {
     let schema = &settings.schema;
     let migrated = lambda_inbox_store::migrate(connection, schema).await?;
-    within(until, connection.execute(ACT_AS_FIRST_USER)).await?;
+    for row in within(until, connection.fetch_all(ACT_AS_FIRST_USER)).await? {
+        let warning: &str = sqlx::Row::try_get(&row, 0).unwrap_or_default();
+        if !warning.is_empty() {
+            tracing::warn!("{warning}");
+        }
+    }
     let mut answer = MigrateAnswer {
         schema: schema.name().to_owned(),
         before: migrated.before,

@@ -30,7 +30,11 @@ pub(crate) async fn run_own_script(
         let before = sql.chars().take(position.saturating_sub(1));
         Some(1 + before.filter(|&it| it == '\n').count())
     } else {
-        let found = timeout_at(until - RESERVE, find_line(owner, script, message)).await;
+        let found = timeout_at(
+            until - RESERVE,
+            find_line(owner, script, message, error.code()),
+        )
+        .await;
         found.ok().flatten()
     };
     let place = line.map_or_else(String::new, |line| format!("line {line} of "));
@@ -46,10 +50,16 @@ fn without_script(message: &str) -> &str {
     }
 }
 
-async fn find_line(owner: &mut PgConnection, script: &str, message: &str) -> Option<usize> {
+async fn find_line(
+    owner: &mut PgConnection,
+    script: &str,
+    message: &str,
+    sqlstate: &str,
+) -> Option<usize> {
     let hex = |text: &str| String::from_iter(text.bytes().map(|it| format!("{it:02x}")));
     let search = include_str!("failing_line.sql")
         .replace("{message}", &hex(message))
+        .replace("{sqlstate}", sqlstate)
         .replace("{script}", &hex(script));
     let sql = format!("ROLLBACK; {search} SELECT current_setting('inbox.line', true); ROLLBACK");
     let rows = owner.fetch_all(AssertSqlSafe(sql)).await.ok()?;

@@ -82,3 +82,5 @@ BEGIN
             nullif(trace, ''), place);
     END IF;
 END $$;
+
+INSERT INTO lambda_inbox.migration (version, description) VALUES (23, 'traceparent') ON CONFLICT DO NOTHING;

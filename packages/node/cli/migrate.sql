@@ -136,7 +136,10 @@ BEGIN
         FOR owned IN SELECT oid FROM pg_namespace WHERE nspowner = pair.clone LOOP
             EXECUTE format('ALTER SCHEMA %s OWNER TO %s', owned, pair.first);
         END LOOP;
-        IF EXISTS (SELECT FROM pg_shdepend WHERE refobjid = pair.clone AND deptype = 'o') THEN
+        IF EXISTS (
+            SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
+            WHERE datname = current_database() AND refobjid = pair.clone AND deptype = 'o'
+        ) THEN
             EXECUTE format('REASSIGN OWNED BY %s TO %s', pair.clone, pair.first);
         END IF;
         PERFORM set_config('role', pair.first_name, true);
@@ -3597,6 +3600,8 @@ BEGIN
             nullif(trace, ''), place);
     END IF;
 END $_______________________________________________________________$;
+
+INSERT INTO "lambda_inbox".migration (version, description) VALUES (23, 'traceparent') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;
 
 FOR present IN fingerprint LOOP

@@ -14,9 +14,16 @@ const { checkOptions, warnOfOthers } = require('./settings');
 
 /** @import { MigrateOptions } from './index.js' */
 
-/** If a secret alternates users, the clone goes on as the first user, so that both can use what it creates. */
-const ACT_AS_FIRST_USER = `SELECT set_config('role', rolname, false) FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
-  WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin`;
+/**
+ * If a secret alternates users, the clone goes on as the first user, so that both can use what it creates.
+ * If it could not hand its objects over, it stays itself.
+ */
+const ACT_AS_FIRST_USER = `SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
+        WHERE datname = current_database() AND refobjid = member AND deptype = 'o' AND classid <> 'pg_default_acl'::regclass)
+      THEN left(set_config('role', rolname, false), 0)
+      ELSE format('the next rotation may stop the consumer: run REASSIGN OWNED BY %I TO %I', current_user, rolname) END AS warning
+    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
+    WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin`;
 
 /**
  * See index.d.ts. The handler reads the variables, because a function that fails to load cannot answer CloudFormation.
@@ -68,7 +75,7 @@ async function migrate(options, sqlOfEvent, until) {
   return connected(until, async (run) => {
     const migrated = await runMigrations(run);
     const { before, after } = migrated;
-    await run(ACT_AS_FIRST_USER);
+    for (const row of await run(ACT_AS_FIRST_USER)) if (row.warning) jsonLog()('warn', row.warning);
     for (const role of roles) await grantConsumer(run, role);
     for (const script of scripts) if (script.trim()) await runOwnScript(run, script, until);
     // The user's script may have done what the warning asks for.

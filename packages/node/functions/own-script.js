@@ -35,17 +35,17 @@ async function runOwnScript(run, file, until) {
     const message = error.message.split(/\r?\n/)[0].replace(/ at or near ".*['$ ].*/, '');
     const line = error.position
       ? 1 + [...script].slice(0, error.position - 1).filter((it) => it === '\n').length
-      : await within(until - RESERVE_MS - Date.now(), findLine(run, script, message)).catch(() => null);
+      : await within(until - RESERVE_MS - Date.now(), findLine(run, script, message, String(error.code))).catch(() => null);
     // The driver's error may hold the whole script, and that may hold a password.
     // eslint-disable-next-line preserve-caught-error
     throw new Error(`the inbox's tables are ready, but ${line ? `line ${line} of ` : ''}your own SQL failed: ${message}`);
   }
 }
 
-/** @type {(run: Run, script: string, message: string) => Promise<string | null>} */
-async function findLine(run, script, message) {
+/** @type {(run: Run, script: string, message: string, sqlstate: string) => Promise<string | null>} */
+async function findLine(run, script, message, sqlstate) {
   const hex = (/** @type {string} */ text) => Buffer.from(text).toString('hex');
-  await run(`ROLLBACK; ${SEARCH.replace('{message}', hex(message)).replace('{script}', hex(script))}`);
+  await run(`ROLLBACK; ${SEARCH.replace('{message}', hex(message)).replace('{sqlstate}', sqlstate).replace('{script}', hex(script))}`);
   const [{ line }] = await run("SELECT current_setting('inbox.line', true) AS line");
   await run('ROLLBACK');
   return line;

@@ -167,6 +167,13 @@ class Functions:
             self.assertEqual(error, f"the inbox's tables are ready, but line 4 of your own SQL failed: {message}")
             self.assertFalse(self.has_table("crate"))
 
+    def test_the_search_for_a_line_runs_nothing_that_the_script_has_not_reached(self):
+        counter = f"counter_{uuid.uuid4().hex}"
+        self.execute(f"CREATE SEQUENCE {counter}")
+        script = f"SET LOCAL statement_timeout = '50ms'; SELECT pg_sleep(1); SELECT nextval('{counter}')"
+        self.assertIn("statement timeout", self.invoke("migrate", {"sql": script}))
+        self.assertEqual(self.database.connection.execute(f"SELECT is_called FROM {counter}").fetchone(), (False,))
+
     def test_sql_in_an_event_can_be_refused(self):
         server, options = self.cloud_formation(), {"sql_from_event": False}
         self.assertIn("runs no SQL from an event", self.migrate({"sql": "SELECT"}, options=options))
@@ -205,6 +212,11 @@ class Functions:
         self.assertIn("rotate the secret once more", deploy(first, ""))
         self.assertIsInstance(deploy(clone, "COMMIT; CREATE TABLE late ()"), dict)
         self.assertIsInstance(deploy(first, "DROP TABLE early, late; DROP FUNCTION claim"), dict)
+
+        # The first user may own no function in this schema, so the clone must keep its objects and its rights.
+        self.execute(f"CREATE SCHEMA {first}; GRANT ALL ON SCHEMA {first} TO {clone}")
+        self.execute(f"CREATE FUNCTION {first}.f() RETURNS int RETURN 1; ALTER FUNCTION {first}.f OWNER TO {clone}")
+        self.assertIsInstance(deploy(clone, f"DROP FUNCTION {first}.f"), dict)
 
     def test_a_script_from_windows_runs_and_does_not_wait_long_for_a_lock(self):
         table = f'"{self.schema}".own'
@@ -269,6 +281,7 @@ class Functions:
         self.assertEqual(self.keys(), ["orders 90 days 1", "payments 28 days 11 hours 1"])
         self.assertEqual(round(answer.pop("oldest_seconds") / 3600), 28 * 24 + 11)
         outbox = {"sent": 0, "parked": 0, "oldest_seconds": 0}
+        self.assertEqual(answer.pop("consumers_with_keys"), ["payments"])
         self.assertEqual(answer, {"rows": 2500, "finished": True, "stopped": None, "dry_run": False, "warnings": [], "outbox": outbox})
         metrics = self.metrics()
         self.assertEqual((metrics["prune.rows"], metrics["prune.finished"], round(metrics["prune.oldest_key"] / 3600)), (2500, 1, 683))

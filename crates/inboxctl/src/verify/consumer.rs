@@ -44,7 +44,7 @@ impl Consumer {
         if !target.declares_probes {
             return Err(Problem::failed(
                 "It lacks the variable LAMBDA_INBOX_PROBES=on, so it may have no inbox, or an older release. It was not invoked.",
-                format!("{UPGRADE}\nThen deploy it with that variable."),
+                "If it gives each whole event to one inbox of lambda-inbox 0.1.4 or later, deploy it with that variable.",
             ));
         }
         consent.clone()?;
@@ -112,9 +112,14 @@ async fn ask(
     let (what, fix) = match event["Records"][0].is_null() {
         true => (
             "an event without records",
-            format!("{UPGRADE}\n{SEE_THE_LOG}"),
+            format!("The function must start, and give such an event to an inbox.\n{SEE_THE_LOG}"),
         ),
-        false => ("the probe", SEE_THE_LOG.to_owned()),
+        false => (
+            "the probe",
+            format!(
+                "{SEE_THE_LOG}\nIf your code reads bodies before the inbox, it must accept one that is no JSON."
+            ),
+        ),
     };
     let invoked = invoke(function, event, log).await?;
     let failed = |text| Problem::failed(format!("The function has failed on {what}: {text}"), fix);

@@ -49,11 +49,11 @@ pub(crate) struct Verify {
 
 const HELP: &str = "A probe is a test message that commits only its key. The inbox never gives it to your handler. The function needs the variable LAMBDA_INBOX_PROBES=on, and must confirm that it knows probes.
 
-With --function, the doctor also examines the database. --json leaves out account ids.
+If --function names the function operate, the doctor also examines the database. --json leaves out account ids.
 
 Examples:
-  inboxctl verify payments --prune payments-prune
-  inboxctl verify payments:live --alarm --yes --json >report.json
+  inboxctl verify payments-function --prune payments-prune
+  inboxctl verify payments-function:live --alarm --yes --json >report.json
 
 Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe could not be checked";
 
@@ -132,13 +132,13 @@ impl Verify {
         Some(direct.made_at)
     }
 
-    /// No function is invoked before this.
+    /// Neither the consumer nor the prune is invoked before this.
     fn ask(&self, target: &Target) -> Result<(), Problem> {
         let (function, queue) = (&target.name, target.queue_name());
         let probes = target.declares_probes.then(|| {
             format!(
                 "{function} gets an event without records. If its inbox answers, it gets one probe directly,\n\
-                 and one through {queue}. Each leaves only its key. If the database refuses it, the alarm for outages fires.\n\
+                 and one through the queue {queue}. Each leaves only its key. If the database refuses it, the alarm for outages fires.\n\
                  Your own code can still get a probe: if you roll back at this moment, if another program reads the queue,\n\
                  or if your code looks at the event before the inbox does."
             )

@@ -58,10 +58,9 @@ impl<'a> Probe<'a> {
     pub(super) async fn is_reported(&self) -> Checked {
         let answer = self.consumer.ask("look-up", self.record()).await?;
         match answer.failures.contains(&self.random.to_string()) {
-            true => Ok(
-                "The response names a message that has not committed. An outage was not tried."
-                    .to_owned(),
-            ),
+            true => {
+                Ok("Failed messages are reported to Lambda. An outage was not tried.".to_owned())
+            }
             false => Err(Problem::failed(
                 "The response does not name a message that has not committed, so Lambda deletes failed messages.",
                 "Let the function return the inbox's response as it is.",

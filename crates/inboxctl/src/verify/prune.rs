@@ -50,7 +50,7 @@ pub(super) async fn check(
                 "In a dry run, it has found the keys of {consumer}."
             )),
             false => Err(Problem::not_checked(format!(
-                "It has found keys of {consumer}, but the variables of the two functions do not show that they use one database."
+                "It has found keys of {consumer}, but the variables of the two functions do not show that they use one database. That is expected if only one uses a proxy."
             ))),
         }
     } else if !has_a_key {

@@ -154,7 +154,7 @@ impl Report {
 /// The error of a user's function may quote its settings.
 fn without_passwords(text: &str) -> String {
     let pattern =
-        Regex::new(r#"(?i)(://[^\s:/]*:)\S*(@)|(password["']?\s*[=:]\s*)("[^"]*"|'[^']*'|\S+)"#);
+        Regex::new(r#"(?i)(://[^\s:/]*:)\S*(@)|(password\\*["']?\s*[=:]\s*)("[^"]*"|'[^']*'|\S+)"#);
     pattern.map_or_else(
         |_| String::new(),
         |it| it.replace_all(text, "${1}${3}***${2}").into_owned(),

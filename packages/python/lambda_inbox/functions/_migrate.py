@@ -18,7 +18,12 @@ from ._roles import grant_consumer, roles_of
 from ._settings import warn_of_others
 
 # If a secret alternates users, the clone goes on as the first user, so that both can use what it creates.
-ACT_AS_FIRST_USER = """SELECT set_config('role', rolname, false) FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
+# If it could not hand its objects over, it stays itself.
+ACT_AS_FIRST_USER = """SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
+        WHERE datname = current_database() AND refobjid = member AND deptype = 'o' AND classid <> 'pg_default_acl'::regclass)
+      THEN left(set_config('role', rolname, false), 0)
+      ELSE format('the next rotation may stop the consumer: run REASSIGN OWNED BY %I TO %I', current_user, rolname) END AS warning
+    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = roleid
     WHERE pg_get_userbyid(member) = current_user AND rolname || '_clone' = current_user AND rolcanlogin"""
 
 
@@ -77,7 +82,9 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
 
     def work(run: Run) -> dict[str, Any]:
         versions, warning = _run_migrations(run)
-        run(ACT_AS_FIRST_USER)
+        for row in run(ACT_AS_FIRST_USER):
+            if row["warning"]:
+                json_log("warn", row["warning"])
         for role in roles:
             grant_consumer(run, role)
         for script in scripts:

@@ -8,6 +8,7 @@ import time
 from contextlib import suppress
 
 from .._core.connection.open import Run, first_line
+from .._core.ground.errors import sqlstate
 
 # The seconds that the search for a line may need. With less time, we report the error without its line.
 SEARCH_MAX = 4
@@ -44,7 +45,7 @@ def _find_line(run: Run, script: str, error: Exception, message: str, until: flo
         return 0
     # It is a copy of failing_line.sql of the crate lambda-inbox-functions.
     search = (pkgutil.get_data("lambda_inbox.functions", "failing-line.sql") or b"").decode()
-    run("ROLLBACK; " + search.format(message=message.encode().hex(), script=script.encode().hex()))
+    run("ROLLBACK; " + search.format(message=message.encode().hex(), script=script.encode().hex(), sqlstate=sqlstate(error)))
     [row] = run("SELECT current_setting('inbox.line', true) AS line")
     run("ROLLBACK")
     return int(row["line"] or 0)
