@@ -344,7 +344,7 @@ class Deploying(unittest.TestCase):
             name for name, it in source()["Parameters"].items() if it.get("NoEcho") and it.get("Default") == ""
         ]
         self.assertEqual(unanswerable, ["DatabaseUrl"])
-        for path in ("template.yaml", "README.md", "docs/guide/deploying.md"):
+        for path in ("template.yaml", "README.md", "docs/guide/deploying.md", "deploy/README.md"):
             self.assertEqual(re.findall(r"sam deploy[^\n`]*--guided", (ROOT / path).read_text()), [], path)
 
     def test_a_deployment_needs_no_arguments(self):
@@ -363,7 +363,7 @@ class Deploying(unittest.TestCase):
 
     def test_another_templates_folder_has_no_configuration(self):
         """SAM looks for it beside the template, also where --config-file is relative."""
-        guide = (ROOT / "docs/guide/deploying.md").read_text()
+        guide = (ROOT / "deploy/README.md").read_text()
         commands = re.findall(r"sam deploy[^\n`]*--template[^\n`]*", guide)
         self.assertTrue(commands)
         for command in commands:
