@@ -55,7 +55,7 @@ class EachProgram(Case):
     def test_the_bundle_has_todays_templates(self):
         subprocess.run([ROOT / "scripts/dev/bundle-init", "--check"], check=True)
 
-    def test_all_write_the_same_bytes_and_end_with_three_commands(self):
+    def test_all_write_the_same_bytes_and_name_the_next_commands(self):
         dist = str(self.dist())
         for language, tool, source, store, place in [
             ("typescript", "sam", "kafka", "postgres", f"{URL}#0a1b"),
@@ -73,6 +73,8 @@ class EachProgram(Case):
                     results.append((ran.stdout, contents(folder)))
                 self.assertEqual(results[1:], 2 * results[:1])
                 printed, files = results[0]
+                printed, last_step, _ = printed.partition("\nThen prove the deployment with `inboxctl verify`.")
+                self.assertEqual(bool(last_step), source in ("sqs", "fifo"))
                 self.assertRegex(printed, r'(?s)^Wrote the consumer "my-payments".*deploy it:\n(  \S[^\n]*\n){3}$')
                 self.assertEqual([path for path, text in files.items() if text and (b"@@" in text or b"%%" in text)], [])
                 self.assertEqual(any(path.startswith("vendor/") for path in files), place == dist)

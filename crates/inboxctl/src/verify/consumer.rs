@@ -25,6 +25,8 @@ pub(super) struct Consumer {
 pub(super) struct Answer {
     consumer: String,
     engine: String,
+    /// A question without a probe needs none.
+    #[serde(default)]
     pub(super) outcome: String,
     pub(super) reason: Option<String>,
     /// The ids that Lambda would leave in the queue.

@@ -13,8 +13,8 @@ const { responseOf } = require('./response');
  */
 function answerVerify({ consumer, form }, messages) {
   const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
-  const verdict = judged[0]?.verdict ?? { outcome: 'not_started' };
-  const answer = { lambdaInbox: { consumer, engine: form.engine, outcome: verdict.outcome, reason: withoutStack(verdict) } };
+  const verdict = judged[0]?.verdict;
+  const answer = { lambdaInbox: { consumer, engine: form.engine, outcome: verdict?.outcome, reason: verdict && withoutStack(verdict) } };
   process.stdout.write(`${JSON.stringify(answer)}\n`);
   return Object.assign(responseOf(judged), answer);
 }

@@ -18,7 +18,7 @@ def question_of(event: object) -> object:
 
 def answer_verify(invocation: Invocation, messages: list[Message]) -> dict[str, Any]:
     """The answer is also printed, because a wrapper may replace the response."""
-    fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine, "outcome": "not_started"}
+    fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine}
     if messages:
         verdict = judge(messages[0], invocation.form.judge_attempt)
         fields.update(outcome=verdict.outcome, reason=verdict.reason)
