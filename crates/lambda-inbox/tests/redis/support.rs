@@ -7,6 +7,7 @@ use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::proxy::Proxy;
 use lambda_inbox_testkit::redis::Redis;
 use serde_json::Value;
+use std::hash::{BuildHasher, RandomState};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -140,9 +141,13 @@ impl World {
     }
 }
 
+/// The port is below those that the system hands out, so no connection of another test takes it before Redis does.
 pub(crate) fn free_port() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port().to_string()
+    let random = RandomState::new();
+    (0..100)
+        .map(|attempt| (10_000 + random.hash_one(attempt) % 10_000).to_string())
+        .find(|port| TcpListener::bind(format!("127.0.0.1:{port}")).is_ok())
+        .unwrap()
 }
 
 pub(crate) fn key(id: &str) -> String {
