@@ -7,7 +7,7 @@ ARGS ?=
 
 .PHONY: help demo test test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
 
-demo: ## A thousand payments through crashes and duplicates, each booked once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
+demo: ## A thousand payments through crashes and duplicates, each processed once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
 ifeq (,$(findstring dynamodb,$(ARGS)))
 	@cargo build -p payments --bins --examples
@@ -69,7 +69,7 @@ dist: ## All that a user installs, with checksums, in target/dist (needs npm; AR
 localstack: ## The examples on a LocalStack of your own, until Ctrl-C (no Docker; LOCALSTACK_PORT=4566 chooses the port)
 	@env -u DATABASE_URL scripts/with-postgres scripts/dev/localstack up
 
-deploy: ## The template's two stacks, into your AWS account; never tried on AWS itself (ARGS="SourceQueue=fifo"; see docs/guide/deploying.md)
+deploy: ## The template's two stacks, into your AWS account; never tried on AWS itself (ARGS="SourceQueue=fifo"; see deploy/README.md)
 	@scripts/deploy $(ARGS)
 
 package: ## Release builds as zips for `sam deploy`, checked against the template (ARGS="--arch arm64")

@@ -1,6 +1,6 @@
 # A consumer with its inbox in Postgres: functions, roles, alarms, dashboard, and a new queue or the source that you have.
 #
-#   make deploy        see docs/guide/deploying.md
+#   make deploy        see deploy/README.md
 #
 # For a project of your own, `init --tool sam` writes a much shorter template; see docs/guide/deploy-with-sam.md. After you change an
 # alarm, a right or a default here, run `make generate`.

@@ -80,7 +80,7 @@ pub(crate) enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// Send dead letters back, without booking any twice
+    /// Send dead letters back, without processing any twice
     #[command(after_help = redis::help(redrive::HELP, redis::REDRIVE))]
     Redrive {
         #[command(flatten)]

@@ -36,7 +36,7 @@ pub struct Overrides {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "clap", arg(long, value_name = "[CONSUMER=]TIME"))]
     source_retention: Option<String>,
-    /// Prune even if messages may still come back. They would be booked twice.
+    /// Prune even if messages may still come back. They would be processed twice.
     #[cfg_attr(
         feature = "clap",
         arg(long, num_args = 0, default_missing_value = "true")

@@ -16,13 +16,13 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub(crate) const HELP: &str = "Letters go back under their first MessageId, so nothing is booked twice. Those that had been booked are deleted. A letter stays if it is older than the keys' retention, as the prune has declared it or else as LAMBDA_INBOX_RETENTION says. If a --skip matches no letter of the queue, nothing is moved. But if SQS does not show all letters, a well-formed MessageId is accepted.
+pub(crate) const HELP: &str = "Letters go back under their first MessageId, so nothing is processed twice. Those that had been processed are deleted. A letter stays if it is older than the keys' retention, as the prune has declared it or else as LAMBDA_INBOX_RETENTION says. If a --skip matches no letter of the queue, nothing is moved. But if SQS does not show all letters, a well-formed MessageId is accepted.
 
-For letters from an outbox, --key is message-id. --key other sends back a letter with ten attributes, which can then be booked twice if its key is the MessageId. On a FIFO queue, only --skip and --only let a letter pass an earlier one of its group.
+For letters from an outbox, --key is message-id. --key other sends back a letter with ten attributes, which can then be processed twice if its key is the MessageId. On a FIFO queue, only --skip and --only let a letter pass an earlier one of its group.
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE.
 
-To see that a letter was booked afterwards, give its key to `inboxctl explain`. The ids that --dry-run prints are MessageIds. If your key is from the body, they will not be found: ask for the key, such as the order's id.
+To see that a letter was processed afterwards, give its key to `inboxctl explain`. The ids that --dry-run prints are MessageIds. If your key is from the body, they will not be found: ask for the key, such as the order's id.
 
 Example:
   inboxctl redrive --from arn:aws:sqs:eu-central-1:111122223333:orders-dead \\

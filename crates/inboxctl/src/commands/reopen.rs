@@ -6,7 +6,7 @@ use crate::print;
 use lambda_inbox_functions::Reopen;
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "The day's keys are gone, so a message of that day that had been booked is booked TWICE if it comes again. First compare the dead letters with your own tables, and delete those that were booked. Then redrive the others. If the prune runs before the first of them is booked, reopen the day again.
+pub(crate) const HELP: &str = "The day's keys are gone, so a message of that day that had been processed is processed TWICE if it comes again. First compare the dead letters with your own tables, and delete those that were processed. Then redrive the others. If the prune runs before the first of them is processed, reopen the day again.
 
 Example:
   inboxctl reopen 2026-03-31";

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The prune runs every day. A key may be as old as its retention and this.
 const PRUNE_LATE: f64 = 2.0 * 86_400.0;
-/// Partitions are made for a week ahead, by the daily prune.
+/// Partitions are made for a week ahead, by the prune.
 const DAYS_MIN: i64 = 3;
 /// As long as this, vacuum cannot clean up behind the inbox.
 const TRANSACTION_MAX: f64 = 3_600.0;

@@ -1,4 +1,4 @@
-//! Finds settings that lose messages, book them twice or hold them up.
+//! Finds settings that lose messages, process them twice or hold them up.
 
 mod aws;
 mod cache;
@@ -79,7 +79,7 @@ enum Format {
     Github,
 }
 
-const HELP: &str = "It finds settings that lose messages, book them twice or hold them up, and says how to mend them. It changes nothing.
+const HELP: &str = "It finds settings that lose messages, process them twice or hold them up, and says how to fix them. It changes nothing.
 
 It follows exports, imports and nested stacks among the given files. If a name is known only in part, it takes the one candidate that fits; --parameter settles that, also for AWS::Region, AWS::AccountId and AWS::StackName. Standard input has no lines for a pull request, so write a plan to a file.
 

@@ -77,7 +77,7 @@ pub struct Choice {
         arg(long, requires = "consumer", conflicts_with = "ids")
     )]
     pub all: bool,
-    /// For a retry: also if the prune may have deleted a record's key. If a copy of it was booked meanwhile, it is booked twice.
+    /// For a retry: also if the prune may have deleted a record's key. If a copy of it was processed meanwhile, it takes effect twice.
     #[cfg_attr(feature = "clap", arg(long))]
     pub older_than_keys: bool,
     /// Only look.

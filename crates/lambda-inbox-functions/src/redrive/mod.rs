@@ -45,7 +45,7 @@ const KEY_HELP: &str = "What the consumer's key is: message-id, other (what the 
 pub enum KeyKind {
     /// By the MessageId, the default of a standard queue.
     MessageId,
-    /// By something else that the message carries. It stays the same, so the consumer recognises what it has booked.
+    /// By something else that the message carries. It stays the same, so the consumer recognises what it has processed.
     Other,
     /// By the deduplication id. SQS replaces it on the way to the dead-letter queue, so such letters cannot go back.
     DeduplicationId,

@@ -19,7 +19,7 @@ const FETCHES_MAX: usize = 8;
 
 /// Each copy of such a message has another send time, so a time-ordered table would book each one.
 const NO_TIME_IN_THE_ID: &str = "the attribute inbox-id holds no send time, which the time-ordered layout needs: take the \
-     keyed layout, or let the sender publish with a fresh id (see \"A time-ordered receiver\" in the guide \"The outbox\")";
+     keyed layout, or let the sender publish with a fresh id (see \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
 
 /// Gives each record its key, or a refusal. Waits only for bodies that are stored in S3.
 pub(crate) async fn find_keys(records: &mut [Record], settings: &Settings, deadline: &Deadline) {
