@@ -176,6 +176,7 @@ class MigrationTools(unittest.TestCase):
 
     def test_a_command_of_inboxctl_is_named_as_such(self):
         for way in "node", "python":
-            ran = command(way, "redrive", "--dry-run")
-            self.assertEqual(ran.returncode, 2)
-            self.assertIn("run `inboxctl redrive`", ran.stderr)
+            for name, argument in ("redrive", "--dry-run"), ("verify", "payments"):
+                ran = command(way, name, argument)
+                self.assertEqual(ran.returncode, 2)
+                self.assertIn(f"run `inboxctl {name}`", ran.stderr)

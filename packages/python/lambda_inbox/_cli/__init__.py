@@ -19,7 +19,7 @@ PROGRAM = "python -m lambda_inbox"
 VERSION = "0.1.4"
 
 # The commands that only inboxctl has.
-OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "parked", "redrive", "relay", "reopen", "status", "ui"]
+OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "parked", "redrive", "relay", "reopen", "status", "ui", "verify"]
 
 
 def main() -> int:
