@@ -56,10 +56,10 @@ Parameters:
       )(,keys=[1-9][0-9]*d)?)$"
     Description: >-
       The ARN of your queue, with a comma and that of its dead-letter queue; or standard or fifo for a new one. For Kinesis, DynamoDB,
-      Kafka and Amazon MQ see docs/guide/deploying.md, "Another source".
+      Kafka and Amazon MQ see deploy/README.md, "Another source".
     ConstraintDescription: >-
       must be standard, fifo, or the ARNs of one or two queues, with a comma and no space; or another source with its options in the
-      order of docs/guide/deploying.md, "Another source", such as STREAM_ARN,retention=7d or CLUSTER_ARN,topic=payments,retention=14d;
+      order of deploy/README.md, "Another source", such as STREAM_ARN,retention=7d or CLUSTER_ARN,topic=payments,retention=14d;
       a Kafka of your own also needs secret or network
   FunctionTimeout:
     Type: String
@@ -92,7 +92,7 @@ Parameters:
     Description: >-
       Pollers in Lambda's provisioned mode, at most; 0 for the usual mode. MaximumConcurrency does not apply. For SQS, each runs up to
       ten invocations, and two are always billed. Kafka takes 2000 at most, each runs up to five invocations, and a whole event poller
-      unit is always billed. To switch it off again, see docs/guide/deploying.md.
+      unit is always billed. To switch it off again, see deploy/README.md.
     ConstraintDescription: must be 0, or from 2 to 10000; for Kafka, 2000 at most
   Architecture:
     Type: String

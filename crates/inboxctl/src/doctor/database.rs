@@ -222,7 +222,7 @@ fn partitions(database: &DatabaseFacts) -> Option<Finding> {
             1 => "There are partitions for today only.".to_owned(),
             _ => format!("There are partitions for {days} days, today included."),
         },
-        why: "Without a partition for its day a message cannot be booked. The daily prune makes them a week ahead, so it does not run."
+        why: "Without a partition for its day a message cannot be processed. The prune makes them a week ahead, so it does not run."
             .to_owned(),
         fix: PRUNE.to_owned(),
     })

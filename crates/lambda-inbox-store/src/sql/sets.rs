@@ -7,7 +7,7 @@ use crate::schema::{Profile, Table};
 /// How the keys of a set are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Insert {
-    /// Fails if one key is there. Nothing has to be matched afterwards. `docs/performance.md` says what it saves.
+    /// Fails if one key is there. Nothing has to be matched afterwards. `tests/benches/README.md` says what it costs.
     Plain,
     /// Leaves out the keys that are there, and tells which.
     OnConflict,

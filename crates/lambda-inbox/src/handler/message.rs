@@ -182,7 +182,7 @@ impl<T> Message<T> {
     }
 
     /// How much time the handler has left at most; `None` for a message of [`for_test`](Message::for_test). It is stopped earlier if other
-    /// messages of the batch wait: see "A message that takes too long" in the guide.
+    /// messages of the batch wait: see "When time runs out" in the guide.
     pub fn remaining_time(&self) -> Option<Duration> {
         Some(
             self.handler_deadline?

@@ -4,7 +4,7 @@ use crate::support::World;
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 
 const FIXED: &str = "sqlx no longer loses writes after a cancelled nested commit. Require that release in Cargo.toml. Then \
-    remove this file, `is_committing` in tests/hostile, and the warnings about it in README.md, docs/guide/rust.md, \
+    remove this file, `is_committing` in tests/hostile, and the warnings about it in docs/guide/rust.md, \
     docs/proof.md, the rustdoc of Handler and the store's connection/depth.rs";
 
 /// sqlx names a savepoint after its depth, and a rollback leaves it in place. A cancelled commit releases the newer

@@ -47,7 +47,7 @@ def once_on_redis(
     message's key, and is the same in Rust and Node. If it raises, the message comes back. It may be an `async def`, and must finish
     all its work before it returns. Messages run one after the other, and each is marked before the next starts.
 
-    A message starts only if it is likely to finish; the guide "Time" has the rule. A handler that takes too long is stopped, and keeps its
+    A message starts only if it is likely to finish; docs/guide/time.md has the rule. A handler that takes too long is stopped, and keeps its
     claim until the function's timeout. A thread or task that it has started goes on, perhaps beside the next delivery. If Redis cannot be
     used and no message is done, on Lambda the process ends, so that the next one has new connections.
 
