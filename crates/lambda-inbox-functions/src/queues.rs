@@ -18,7 +18,7 @@ pub enum DeadLetters {
 /// A queue as a setting or a command names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Address {
-    /// SQS gets it as it is, in the function's own region.
+    /// SQS gets it as it is.
     Url(String),
     Arn(address::Address),
 }

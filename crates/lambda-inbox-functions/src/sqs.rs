@@ -6,7 +6,7 @@ use crate::retention_check::Lifetime;
 use crate::settings::FunctionSettings;
 use aws_sdk_sqs::error::SdkError;
 use aws_sdk_sqs::operation::get_queue_url::GetQueueUrlError;
-use lambda_inbox::address::{host_and_path, name_of};
+use lambda_inbox::address::{host_and_path, name_of, region_of};
 use lambda_inbox::sqs::{Attributes, Queue, SERVICE};
 use lambda_inbox_connect::aws::endpoint_from_env;
 use lambda_inbox_connect::table;
@@ -25,11 +25,20 @@ impl Address {
     pub(crate) async fn find(&self) -> Result<Queue, SdkError<GetQueueUrlError>> {
         match self {
             Self::Url(url) => {
-                Queue::find(url, &var(table::AWS_REGION.name).unwrap_or_default()).await
+                let region = region_of(url).map(str::to_owned);
+                let region = region.or_else(own_region).unwrap_or_default();
+                Queue::find(url, &region).await
             }
             Self::Arn(arn) => Queue::find(&arn.arn(), &arn.region).await,
         }
     }
+}
+
+/// For an emulator's URL, which may name no region.
+fn own_region() -> Option<String> {
+    [table::AWS_REGION.name, table::AWS_DEFAULT_REGION.name]
+        .into_iter()
+        .find_map(|name| var(name).ok().filter(|region| !region.is_empty()))
 }
 
 pub(crate) fn refused(queue: &str, reason: String) -> FunctionError {

@@ -1,6 +1,6 @@
 //! The redrive and an SQS whose counts lag or that refuses single entries, which no emulator does.
 
-use crate::support::{World, with_aws};
+use crate::support::{World, with_aws, with_variables};
 use serde_json::{Value, json};
 use wiremock::matchers::header;
 use wiremock::{Mock, MockServer, ResponseTemplate};
@@ -55,6 +55,34 @@ async fn hidden_letters_are_unseen_and_deleted_ones_that_sqs_still_counts_are_no
         let answer = redrive(&sqs(visible, hidden).await, &world, queue, flag);
         let said = json!([answer["sent"], answer["unseen"], answer["finished"]]);
         assert_eq!(said, json!([1, unseen, finished]), "{queue} {answer}");
+    }
+}
+
+#[tokio::test]
+async fn without_aws_region_the_region_is_from_the_url_or_the_default() {
+    let world = World::migrated().await;
+    for (host, region) in [
+        ("sqs.ap-south-1.localhost", "ap-south-1"),
+        ("127.0.0.1", "eu-north-1"),
+    ] {
+        let sqs = sqs("1", "0").await;
+        let queues = format!("--from http://{host}/1/dead --to http://{host}/1/orders");
+        let line = format!("redrive {queues} --consumer shop --key message-id --json --yes");
+        let variables = [
+            ("DATABASE_URL", &*world.database.url()),
+            ("AWS_ENDPOINT_URL", &sqs.uri()),
+            ("AWS_REGION", ""),
+            ("AWS_DEFAULT_REGION", "eu-north-1"),
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+        ];
+        let answer = with_variables(&line.split(' ').collect::<Vec<_>>(), &variables).json();
+        assert_eq!(answer["sent"], 1, "{answer}");
+        for request in sqs.received_requests().await.unwrap() {
+            let signature = request.headers["authorization"].to_str().unwrap();
+            assert!(signature.contains(region), "{signature}");
+        }
     }
 }
 
