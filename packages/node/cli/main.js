@@ -41,7 +41,21 @@ The sandbox fetches PostgreSQL if it finds none. POSTGRES_BIN names the folder o
 Exit codes: 0 done, 1 the source would deliver a message again, 2 wrong arguments, 3 it failed`;
 
 /** The commands that only inboxctl has. */
-const OF_INBOXCTL = ['doctor', 'explain', 'failures', 'forget', 'key', 'outbox', 'parked', 'redrive', 'relay', 'reopen', 'status', 'ui', 'verify'];
+const OF_INBOXCTL = [
+  'doctor',
+  'explain',
+  'failures',
+  'forget',
+  'key',
+  'outbox',
+  'parked',
+  'redrive',
+  'relay',
+  'reopen',
+  'status',
+  'ui',
+  'verify',
+];
 
 /** @type {(command: string, args: string[]) => Promise<number>} */
 async function run(command, args) {

@@ -69,7 +69,7 @@ fn differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
     } else {
         seen.push("There is no such table.".to_owned());
         fixes.push(
-            "-- Restore it from a backup, or create it as the files of the migrations do."
+            "-- Restore it from a backup, as \"The table of keys is gone\" in docs/guide/repairs.md does."
                 .to_owned(),
         );
     }

@@ -41,7 +41,7 @@ pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target,
         report.add("doctor", Err(Problem::NotChecked(line)));
     }
     if common.function.is_none() && !target.is_on_dynamodb {
-        let why = "The database's own settings. If you have deployed the function operate, name it with --function.";
+        let why = "The database's own settings. To check them, run `inboxctl doctor` with DATABASE_URL, or name the function operate with --function.";
         report.add("doctor", Err(Problem::not_checked(why)));
     }
 }

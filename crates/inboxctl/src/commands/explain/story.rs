@@ -177,7 +177,9 @@ fn conclusions(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> Ve
     match &answer.queue {
         Some(queues) => lines.push(queued(queues, found.keys.is_empty())),
         None if found.keys.is_empty() && !is_elsewhere => {
-            lines.push("With --queue, it is looked for among the dead letters too.".to_owned());
+            lines.push(
+                "To search its dead letters too, give the consumer's queue as --queue.".to_owned(),
+            );
         }
         None => {}
     }
