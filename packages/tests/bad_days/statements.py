@@ -9,7 +9,6 @@ from bad_days.stage import batch, row
 from support import PgBouncer
 from support.create_inbox import message
 from support.events import kinesis
-from support.wire import Wire
 
 # https://docs.aws.amazon.com/AmazonRDS/latest/UserGuide/rds-proxy-pinning.html, for PostgreSQL. The proxy does not look into functions.
 PINS = [
@@ -34,17 +33,16 @@ def has_connect(function):
 class Statements:
     @row("round trips")
     def test_ten_messages_take_at_most_22_round_trips(self, function):
-        # The pools of earlier tests still use the function's wire, and asyncpg's connect again by themselves.
-        wire = Wire(function.database.url)
-        self.addClassCleanup(wire.stop)
-        self.addCleanup(wire.cut)
-        function.warm_up(pool=1, url=wire.url)
+        if function.name == "python asyncpg":
+            # The pools of earlier tests would connect again by themselves, through the same wire.
+            function.restart()
+        function.warm_up(pool=1)
         counted = []
         # A driver prepares a statement once, and a pause of the machine costs a look-up. So the best batch counts.
         for _ in range(3):
-            wire.trips.clear()
+            function.wire.trips.clear()
             self.assert_back(function, batch(10), [])
-            counted.append([trip[:90] for trip in wire.trips])
+            counted.append([trip[:90] for trip in function.wire.trips])
         self.assertEqual(function.column("SELECT count(*) FROM effect"), [30])
         self.assertIn(min(map(len, counted)) - 2 * (function.name in ON_PSYCOPG2), range(10, 23), counted[-1])
 
