@@ -164,6 +164,8 @@ class OnRedis(WithRedis):
                 if kill_at and scripts >= kill_at:
                     first.process.kill()
                     return "cut"
+                # Node writes each claim by itself. An answer to the first would start its handler before we see the third.
+                return "hold" if scripts < 3 else None
 
             first = self.start(package, self.keep(Proxy(self.server, decide)).url)
             second = self.start(package)
