@@ -167,6 +167,10 @@ IF found_version > 23 THEN
     IF current_setting('role') <> role_before THEN PERFORM set_config('role', role_before, true); END IF;
     RETURN;
 END IF;
+IF found_version > 0 AND to_regclass('"lambda_inbox".inbox') IS NULL THEN
+    RAISE undefined_table USING MESSAGE = 'the table "lambda_inbox".inbox is missing, and an empty one would let messages be processed twice: '
+        || 'follow "The table of keys is gone" in docs/guide/repairs.md';
+END IF;
 -- The sequence outlives its table.
 IF found_version >= 4 AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass('"lambda_inbox".outbox') AND attname = 'refusals') THEN
     DROP SEQUENCE IF EXISTS "lambda_inbox".outbox_position;

@@ -55,6 +55,16 @@ class Migrate(unittest.TestCase):
                     self.says(migrate(next_way, database.url), f"were up to date: version {LATEST}.")
             self.assertEqual(len(shapes), 1)
 
+    def test_a_table_of_keys_that_is_gone_is_not_made_anew_and_the_error_names_the_repair(self):
+        for damage in "DROP TABLE lambda_inbox.inbox", "ALTER TABLE lambda_inbox.inbox RENAME TO inbox_old":
+            database = Database()
+            self.addCleanup(database.drop)
+            database.connection.execute(damage)
+            for way in WAYS:
+                with self.subTest(way, damage=damage):
+                    self.says(migrate(way, database.url), '"The table of keys is gone" in docs/guide/repairs.md', code=3)
+                    self.assertIsNone(database.one("SELECT to_regclass('lambda_inbox.inbox')"))
+
     def test_all_print_the_same_script_for_any_schema(self):
         for schema in "", "A$$b$1", "lambda_inbox_2":
             printed = {command(way, "migrate", "--print", LAMBDA_INBOX_SCHEMA=schema).stdout for way in ("pg", "psycopg", "inboxctl")}
