@@ -33,6 +33,7 @@ const HELP = `Usage: npx lambda-inbox COMMAND
   invoke FILE           run your function with the event in FILE, and print each outcome
     --handler NAME      the function, as Lambda names it (default: index.handler)
   sandbox               write a sample function here, start a throwaway Postgres, and print its URL
+    --no-sample         write no files, for a project that has its own function
     --stop              stop this folder's Postgres, and delete its data
   -V, --version         print the version
 
@@ -88,16 +89,18 @@ async function run(command, args) {
     const { values, positionals } = parseArgs({ args, options: { handler: { type: 'string' } }, allowPositionals: true });
     return positionals.length === 1 ? invoke(positionals[0], values.handler ?? 'index.handler') : usage('invoke takes one file');
   }
-  if (command === 'sandbox') return sandbox(parseArgs({ args, options: { stop: { type: 'boolean' } } }).values.stop);
+  if (command === 'sandbox') return sandbox(args);
   return usage(command ? `there is no command "${command}"` : 'name a command');
 }
 
-/** @type {(stop?: boolean) => number} */
-function sandbox(stop) {
+/** @type {(args: string[]) => number} */
+function sandbox(args) {
+  const { values } = parseArgs({ args, options: { stop: { type: 'boolean' }, 'no-sample': { type: 'boolean' } } });
   const [script, sample] = ['sandbox.sh', 'sample.js'].map((name) => readFileSync(`${__dirname}/${name}`, 'utf8'));
   const isModule = existsSync('package.json') && /"type"\s*:\s*"module"/.test(readFileSync('package.json', 'utf8'));
-  const args = ['-c', script, 'npx lambda-inbox sandbox', stop ? 'stop' : 'start', isModule ? 'index.cjs' : 'index.js', sample];
-  const { error, status } = spawnSync('bash', args, { stdio: 'inherit' });
+  const files = values['no-sample'] ? [] : [isModule ? 'index.cjs' : 'index.js', sample];
+  const words = ['-c', script, 'npx lambda-inbox sandbox', values.stop ? 'stop' : 'start', ...files];
+  const { error, status } = spawnSync('bash', words, { stdio: 'inherit' });
   if (error) throw new Error('the sandbox needs bash (on Windows, use WSL)');
   return status === 0 ? 0 : 3;
 }

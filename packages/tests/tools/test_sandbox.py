@@ -68,6 +68,18 @@ class EachLanguage:
         self.assertIn("the reason", ran.stderr)
 
 
+class WithoutSample(unittest.TestCase):
+    def test_each_command_gives_a_server_and_writes_no_file(self):
+        folder = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, folder)
+        self.addCleanup(command, "inboxctl", "sandbox", "--stop", cwd=folder)
+        for way in "pg", "psycopg", "inboxctl":
+            ran = command(way, "sandbox", "--no-sample", cwd=folder)
+            self.assertEqual((ran.returncode, list(folder.iterdir())), (0, []), ran.stderr)
+            with psycopg.connect(ran.stdout.strip()) as connection:
+                self.assertEqual(connection.execute("SELECT current_user").fetchone(), ("postgres",))
+
+
 class Node(EachLanguage, unittest.TestCase):
     driver, sample = "pg", "index.js"
     released = """

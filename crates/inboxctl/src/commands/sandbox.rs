@@ -6,6 +6,13 @@ use clap::Args;
 use std::process::{Command, ExitCode, Stdio};
 
 const SCRIPT: &str = include_str!("../../sandbox/sandbox.sh");
+/// The name and the text of each file.
+const SAMPLE: &[&str] = &[
+    "Cargo.toml",
+    include_str!("../../sandbox/manifest.toml"),
+    "src/main.rs",
+    include_str!("../../sandbox/main.rs"),
+];
 
 /// Write a sample function here, start a throwaway Postgres, and print its URL
 #[derive(Debug, Args)]
@@ -17,6 +24,9 @@ Examples:
   inboxctl sandbox --stop"
 )]
 pub(crate) struct Sandbox {
+    /// Write no files, for a project that has its own function
+    #[arg(long)]
+    no_sample: bool,
     /// Stop this folder's Postgres, and delete its data
     #[arg(long)]
     stop: bool,
@@ -27,8 +37,7 @@ impl Sandbox {
         let output = Command::new("bash")
             .args(["-c", SCRIPT, "inboxctl sandbox"])
             .arg(if self.stop { "stop" } else { "start" })
-            .args(["Cargo.toml", include_str!("../../sandbox/manifest.toml")])
-            .args(["src/main.rs", include_str!("../../sandbox/main.rs")])
+            .args(if self.no_sample { &[] } else { SAMPLE })
             .stdout(if common.json {
                 Stdio::piped()
             } else {

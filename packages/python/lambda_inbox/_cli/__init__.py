@@ -39,7 +39,7 @@ def main() -> int:
         if arguments.command == "prune":
             return prune(arguments)
         if arguments.command == "sandbox":
-            return _sandbox(arguments.stop)
+            return _sandbox(arguments)
         if arguments.print_citus:
             _write(citus_script())
         elif arguments.print_statement:
@@ -97,6 +97,7 @@ def _parser() -> argparse.ArgumentParser:
         "--handler", metavar="NAME", default="index.handler", help="the function, as Lambda names it (default: %(default)s)"
     )
     one = command("sandbox", "write a sample function here, start a throwaway Postgres, and print its URL")
+    one.add_argument("--no-sample", action="store_true", help="write no files, for a project that has its own function")
     one.add_argument("--stop", action="store_true", help="stop this folder's Postgres, and delete its data")
     return parser
 
@@ -112,9 +113,10 @@ def _migrate() -> str:
     return f"The tables in {schema_name()} {result}.\n"
 
 
-def _sandbox(stop: bool) -> int:
+def _sandbox(arguments: argparse.Namespace) -> int:
     if not shutil.which("bash"):
         raise RuntimeError("the sandbox needs bash (on Windows, use WSL)")
     text, sample = (Path(__file__).with_name(name).read_text("utf-8") for name in ("sandbox.sh", "sample.py"))
-    failed = subprocess.call(["bash", "-c", text, f"{PROGRAM} sandbox", "stop" if stop else "start", "index.py", sample])
+    files = [] if arguments.no_sample else ["index.py", sample]
+    failed = subprocess.call(["bash", "-c", text, f"{PROGRAM} sandbox", "stop" if arguments.stop else "start", *files])
     return 3 if failed else 0
