@@ -64,6 +64,7 @@ class Migrate(unittest.TestCase):
                 with self.subTest(way, damage=damage):
                     self.says(migrate(way, database.url), '"The table of keys is gone" in docs/guide/repairs.md', code=3)
                     self.assertIsNone(database.one("SELECT to_regclass('lambda_inbox.inbox')"))
+            self.assertRegex(command("inboxctl", "doctor", DATABASE_URL=database.url).stdout, r"error +lambda_inbox.inbox +table-differs")
 
     def test_all_print_the_same_script_for_any_schema(self):
         for schema in "", "A$$b$1", "lambda_inbox_2":

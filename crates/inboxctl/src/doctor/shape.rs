@@ -23,6 +23,15 @@ pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
             findings.push(wrong_owner(unexpected, missing, &database.schema));
             continue;
         }
+        if table == "inbox" && database.tables.iter().all(|it| it.table != *table) {
+            findings.push(Finding {
+                severity: Severity::Error,
+                why: "Its consumers process no message. With an empty table they could process messages twice, so pause them first."
+                    .to_owned(),
+                ..differs(&difference, database)
+            });
+            continue;
+        }
         let is_slower = table == "inbox" && unexpected.iter().any(|part| part == SLOWER_KEY);
         if is_slower {
             unexpected.retain(|part| part != SLOWER_KEY);
