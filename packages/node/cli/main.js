@@ -33,7 +33,7 @@ const HELP = `Usage: npx lambda-inbox COMMAND
   invoke FILE           run your function with the event in FILE, and print each outcome
     --handler NAME      the function, as Lambda names it (default: index.handler)
   sandbox               write a sample function here, start a throwaway Postgres, and print its URL
-    --no-sample         write no files, for a project that has its own function
+    --no-sample         write no file and create no table, for a project of your own
     --stop              stop this folder's Postgres, and delete its data
   -V, --version         print the version
 

@@ -69,7 +69,7 @@ class EachLanguage:
 
 
 class WithoutSample(unittest.TestCase):
-    def test_each_command_gives_a_server_and_writes_no_file(self):
+    def test_each_command_gives_an_empty_database_and_writes_no_file(self):
         folder = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, folder)
         self.addCleanup(command, "inboxctl", "sandbox", "--stop", cwd=folder)
@@ -77,7 +77,7 @@ class WithoutSample(unittest.TestCase):
             ran = command(way, "sandbox", "--no-sample", cwd=folder)
             self.assertEqual((ran.returncode, list(folder.iterdir())), (0, []), ran.stderr)
             with psycopg.connect(ran.stdout.strip()) as connection:
-                self.assertEqual(connection.execute("SELECT current_user").fetchone(), ("postgres",))
+                self.assertEqual(connection.execute("SELECT relname FROM pg_stat_user_tables").fetchall(), [])
 
 
 class Node(EachLanguage, unittest.TestCase):

@@ -24,7 +24,7 @@ Examples:
   inboxctl sandbox --stop"
 )]
 pub(crate) struct Sandbox {
-    /// Write no files, for a project that has its own function
+    /// Write no file and create no table, for a project of your own
     #[arg(long)]
     no_sample: bool,
     /// Stop this folder's Postgres, and delete its data

@@ -97,7 +97,7 @@ def _parser() -> argparse.ArgumentParser:
         "--handler", metavar="NAME", default="index.handler", help="the function, as Lambda names it (default: %(default)s)"
     )
     one = command("sandbox", "write a sample function here, start a throwaway Postgres, and print its URL")
-    one.add_argument("--no-sample", action="store_true", help="write no files, for a project that has its own function")
+    one.add_argument("--no-sample", action="store_true", help="write no file and create no table, for a project of your own")
     one.add_argument("--stop", action="store_true", help="stop this folder's Postgres, and delete its data")
     return parser
 

@@ -9,7 +9,7 @@
 set -euo pipefail
 
 EVENT='{"Records": [{"messageId": "m-1", "body": "{\"account\": 7, \"amount\": 10}"}]}'
-TABLES='CREATE TABLE account (id bigint PRIMARY KEY, balance bigint NOT NULL); INSERT INTO account VALUES (7, 100)'
+tables='CREATE TABLE account (id bigint PRIMARY KEY, balance bigint NOT NULL); INSERT INTO account VALUES (7, 100)'
 # Not below TMPDIR, which the server's user may not be allowed into.
 home=/tmp/lambda-inbox-sandbox-$UID-$(pwd -P | cksum | cut -d ' ' -f 1)
 data=$home/server/data
@@ -87,7 +87,7 @@ start() {
     [ $UID != 0 ] || chown -R nobody "$home/server"
     {
         as_server "$home/bin/initdb" -D "$data" -U postgres -A scram-sha-256 --pwfile="$home/server/password" -E UTF8 \
-            --no-sync </dev/null && as_server "$home/bin/postgres" --single -D "$data" postgres <<<"$TABLES"
+            --no-sync </dev/null && as_server "$home/bin/postgres" --single -D "$data" postgres <<<"$tables"
     } >>"$home/log" 2>&1 || fail "PostgreSQL could not create a database in $home"
     # A port may be taken.
     for _ in 1 2 3 4 5; do
@@ -133,7 +133,7 @@ elif [ "$1" = stop ]; then
 else
     command=$0 account=
     if [ $# = 1 ]; then
-        command="$0 --no-sample"
+        command="$0 --no-sample" tables=
     elif ! is_project; then
         write "${@:2}" event.json "$EVENT"$'\n'
         account=', and account 7 holds 100'
