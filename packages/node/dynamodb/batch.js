@@ -3,6 +3,7 @@
 // One invocation on DynamoDB: read the keys, run the handler of each new message, and send its writes with its key.
 
 const { crypto } = require('../core/ground/builtin');
+const { clock } = require('../core/ground/clock');
 const { agrees } = require('../core/key/fingerprint');
 const { begin, noteMismatch } = require('../core/batch/invocation');
 const { Lanes } = require('../core/batch/lanes');
@@ -104,7 +105,7 @@ class Batch {
     const sound = messages.filter(({ state }) => state.canRun);
     const ids = [...new Set(sound.map((it) => this.idOf(it)))];
     const turn = { until: this.invocation.ends - RESERVE_MS };
-    while (ids.length && Date.now() < turn.until) {
+    while (ids.length && clock.now() < turn.until) {
       const answer = await this.table.read(ids.splice(0, KEYS_MAX), turn, (item) => this.remember(item));
       if (answer.kind !== 'done') throw this.outage(`reading the table ${this.table.name}: ${answer.reason}; ${READ_FIXES[answer.kind]}`);
     }
@@ -115,7 +116,7 @@ class Batch {
   async attempt(message, limit) {
     if (this.skipIfStored(message)) return { stage: 'known' };
     /** @type {Turn} */
-    const turn = { until: Date.now() + limit };
+    const turn = { until: clock.now() + limit };
     /** @type {Attempt} */
     const attempt = await this.commit(message, turn).catch((error) => {
       return { stage: 'claimed', error: error || new Error('it was rejected without a reason'), wasStopped: error instanceof Stopped };
@@ -160,18 +161,18 @@ class Batch {
   async writesOf(message, turn) {
     // Handlers that fill in one shared object must not start before the last one's writes are copied.
     if (this.invocation.settings.concurrency > 1) await new Promise((resolve) => setImmediate(resolve));
-    const began = Date.now();
+    const began = clock.now();
     /** @param {string} text */
     const reportLate = (text) => {
       this.invocation.log('error', text, { message_id: message.record.messageId });
       count(this.invocation.consumer, ['handler_warnings']);
     };
     const work = message.isIgnored ? [] : finalWrites(() => this.handle(message), reportLate);
-    if (!(await endsWithin(turn.until - Date.now(), work)) || Date.now() > this.invocation.ends - RESERVE_MS) {
-      throw new Stopped(`the handler was stopped after ${Date.now() - began} ms`);
+    if (!(await endsWithin(turn.until - clock.now(), work)) || clock.now() > this.invocation.ends - RESERVE_MS) {
+      throw new Stopped(`the handler was stopped after ${clock.now() - began} ms`);
     }
     // No timer stops a handler that blocks the thread. Its writes get one request.
-    turn.until = Math.max(turn.until, Date.now());
+    turn.until = Math.max(turn.until, clock.now());
     const writes = await work;
     if (this.invocation.context?.lambdaInbox?.failsBeforeCommit) throw new Error('the test has made it fail before its writes were sent');
     return writes;

@@ -2,6 +2,7 @@
 
 // The table of keys: its items, our two requests, and when they are repeated.
 
+const { clock } = require('../core/ground/clock');
 const { printable } = require('../core/ground/errors');
 const { Late, within } = require('../core/ground/deadline');
 const { answerOf } = require('./answer');
@@ -96,7 +97,7 @@ async function insist(turn, writes, send) {
     const request = new AbortController();
     try {
       const sent = sendOnce(() => send({ abortSignal: request.signal }));
-      if (await within(Math.min(turn.answerMs, turn.until + OVERTIME_MS - Date.now()), sent)) return answer;
+      if (await within(Math.min(turn.answerMs, turn.until + OVERTIME_MS - clock.now()), sent)) return answer;
     } catch (/** @type {any} */ error) {
       if (error instanceof Late) {
         request.abort();
@@ -116,9 +117,9 @@ async function insist(turn, writes, send) {
  */
 async function pause(tries, { until }) {
   const ms = Math.random() * Math.min(10 * 2 ** tries, 500);
-  if (Date.now() + ms >= until) return false;
+  if (clock.now() + ms >= until) return false;
   await new Promise((resolve) => setTimeout(resolve, ms));
-  return Date.now() < until;
+  return clock.now() < until;
 }
 
 /**

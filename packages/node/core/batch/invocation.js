@@ -2,6 +2,7 @@
 
 // One invocation, and `Form`: the seam behind which createInbox and exactlyOnce differ. No shared code asks which of them runs.
 
+const { clock } = require('../ground/clock');
 const { causeOfMismatch } = require('../key/key');
 const { OUTSIDE_OF_LAMBDA_MS } = require('../record/messages');
 const { isBeforeClaim } = require('../record/state');
@@ -78,7 +79,7 @@ const spansOf = (settings) => (settings.tracer ? new (require('./spans').Spans)(
 function begin(settings, context, form) {
   const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
   const spans = spansOf(settings);
-  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: Date.now() + time, progress: {}, form, spans };
+  return { consumer: settings.consumer, settings, log: settings.log, context, time, ends: clock.now() + time, progress: {}, form, spans };
 }
 
 /**

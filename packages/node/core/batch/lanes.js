@@ -4,6 +4,7 @@
 
 const { isOpen, placeOf, receivesOf } = require('../record/messages');
 const { atOnce, isPatient, lanesOf, turnOf } = require('./turns');
+const { clock } = require('../ground/clock');
 const { endsWithin } = require('../ground/deadline');
 
 /** @import { Invocation, Next, Worker } from './invocation.js' */
@@ -116,8 +117,8 @@ class Lanes {
   /** @type {(worker: Worker, message: Message, limit: number, peek: () => Message | undefined) => Promise<void>} */
   async #attempt(worker, message, limit, peek) {
     const { progress, spans } = this.invocation;
-    const began = Date.now();
-    const longestWithThis = () => Math.max(progress.longestSuccess ?? 0, Date.now() - began);
+    const began = clock.now();
+    const longestWithThis = () => Math.max(progress.longestSuccess ?? 0, clock.now() - began);
     /** @type {Next} */
     const next = () => {
       const following = peek();
@@ -154,7 +155,7 @@ class Lanes {
     const { time, ends, progress } = this.invocation;
     // If we cannot give a handler up, it starts only if it can finish, and it gets all the time, as if nobody waited.
     const { waiting, isPatient } = this.guard?.isUnsafe ? { waiting: 0, isPatient: true } : this;
-    const [elapsed, workers] = [time - (ends - Date.now()), this.firstLanes.length];
+    const [elapsed, workers] = [time - (ends - clock.now()), this.firstLanes.length];
     return turnOf({ ...progress, longestSuccess, time, elapsed, workers, waiting, isPatient, receives: receivesOf(message) });
   }
 }

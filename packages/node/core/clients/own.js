@@ -2,6 +2,7 @@
 
 // The queries and transactions that belong to no handler. A connection that does not answer in time is closed, or the pool would lack it for ever.
 
+const { clock } = require('../ground/clock');
 const { first } = require('../ground/sql');
 const { Late, within } = require('../ground/deadline');
 const { hasState } = require('../ground/errors');
@@ -47,13 +48,13 @@ async function inATransaction(client, work, ms) {
       await run('COMMIT');
     });
   }
-  const ends = Date.now() + ms;
+  const ends = clock.now() + ms;
   /** @param {unknown} tx */
   const timely = async (tx) => {
     try {
-      if (Date.now() >= ends) throw new Error('the pool gave no connection in time');
+      if (clock.now() >= ends) throw new Error('the pool gave no connection in time');
       await within(
-        ends - Date.now(),
+        ends - clock.now(),
         work(async (sql) => first(await client.query(sql, tx))),
       );
     } catch (error) {
@@ -66,15 +67,15 @@ async function inATransaction(client, work, ms) {
 
 /** @type {(driver: Driver, ms: number, work: (connection: Connection) => Promise<unknown>) => Promise<unknown>} */
 function onAConnection(driver, ms, work) {
-  const ends = Date.now() + ms;
+  const ends = clock.now() + ms;
   /** @param {Connection} connection */
   const use = async (connection) => {
-    if (Date.now() >= ends) {
+    if (clock.now() >= ends) {
       connection.release();
       throw new Error('the pool gave no connection in time');
     }
     try {
-      const result = await within(ends - Date.now(), work(connection));
+      const result = await within(ends - clock.now(), work(connection));
       connection.release();
       return result;
     } catch (error) {

@@ -2,6 +2,7 @@
 
 // Calls SQS and SNS through the user's clients of AWS's SDK, and stops waiting at a deadline.
 
+const { clock } = require('./clock');
 const { Late, within } = require('./deadline');
 
 /** @import { Address } from './address.js' */
@@ -26,7 +27,7 @@ const NO_WAY = "AWS does not answer; does the function's network have an endpoin
  * @type {(ends?: number, reserve?: number) => number}
  */
 function deadline(ends = Infinity, reserve = 0) {
-  return Math.min(Date.now() + WAIT_MAX_MS, ends - RESPONSE_MS - reserve);
+  return Math.min(clock.now() + WAIT_MAX_MS, ends - RESPONSE_MS - reserve);
 }
 
 /**
@@ -34,9 +35,9 @@ function deadline(ends = Infinity, reserve = 0) {
  * @type {(client: any, address: Address, operation: string, input: object, until: number) => Promise<any>}
  */
 async function call(client, address, operation, input, until) {
-  const left = Math.floor(until - Date.now());
+  const left = Math.floor(until - clock.now());
   if (left <= 0) throw new Error('the time was up');
-  const abortSignal = AbortSignal.timeout(left);
+  const abortSignal = clock.timeoutSignal(left);
   try {
     // The signal ends a request, but not the SDK's search for credentials, nor its pauses between attempts.
     return await within(left, request(client, address, operation, input, { abortSignal }));

@@ -1,6 +1,7 @@
 'use strict';
 
 const { builtin } = require('./builtin');
+const { clock } = require('./clock');
 
 /** The time was up. What we waited for goes on. */
 class Late extends Error {}
@@ -14,8 +15,8 @@ class Late extends Error {}
  */
 function within(ms, work) {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Late(`the database did not answer within ${Math.round(ms)} ms`)), Math.max(ms, 0));
-    Promise.resolve(work).then(resolve, reject).finally(() => clearTimeout(timer));
+    const cancelTimer = clock.setTimer(Math.max(ms, 0), () => reject(new Late(`the database did not answer within ${Math.round(ms)} ms`)));
+    Promise.resolve(work).then(resolve, reject).finally(cancelTimer);
   });
 }
 

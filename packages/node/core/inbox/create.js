@@ -7,6 +7,7 @@ const { clientOf, watch } = require('../clients/index');
 const { checkLevel } = require('../clients/isolation');
 const { inATransaction, isDriver, query } = require('../clients/own');
 const { apart, unwatched } = require('../clients/run');
+const { clock } = require('../ground/clock');
 const { Late, nextTurn } = require('../ground/deadline');
 const { isReadOnly, reason } = require('../ground/errors');
 const { here } = require('../ground/place');
@@ -120,7 +121,7 @@ function invocationOf(settings, context, client, handler) {
         // What is proven stays done.
         settings.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
       }),
-    query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - Date.now()) / 2)),
+    query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - clock.now()) / 2)),
     giveUp(error) {
       // We cannot replace an adapter's connections, which may be silent, lead to a reader, or belong to stopped handlers.
       if ((!isDriver(client) || handler.needsAdapter) && (error instanceof Late || isReadOnly(error))) endProcess(invocation, error);

@@ -4,6 +4,7 @@
 // with its connection, and the rows are sent again with the same ids.
 
 const { deadline } = require('../ground/aws');
+const { clock } = require('../ground/clock');
 const { withoutStatement } = require('./publish');
 const { send } = require('./send');
 const { schema } = require('../ground/sql');
@@ -26,10 +27,10 @@ const NOTE_MS = 300;
 async function relay(sender, published, ends) {
   const until = deadline(ends, NOTE_MS);
   // A request that is cut off counts as failed, and its group pauses. So none begins in the last tenth of the time.
-  const beginUntil = until - (until - Date.now()) / 10;
+  const beginUntil = until - (until - clock.now()) / 10;
   const uncommitted = [];
   for (let start = 0; start < published.length; ) {
-    if (Date.now() >= beginUntil) throw new Error('the time was up');
+    if (clock.now() >= beginUntil) throw new Error('the time was up');
     const some = published.slice(start, start + ROWS_MAX);
     const wanted = { ids: some.map(({ rowId }) => rowId), transactions: [...new Set(some.map(({ transactionId }) => transactionId))] };
     let page = { hasMore: false, open: /** @type {string[]} */ ([]) };
@@ -37,7 +38,7 @@ async function relay(sender, published, ends) {
     const work = async (run) => {
       page = await sendRows(sender, run, wanted, beginUntil, until);
     };
-    await sender.transaction(work, until + NOTE_MS - Date.now()).catch((error) => {
+    await sender.transaction(work, until + NOTE_MS - clock.now()).catch((error) => {
       throw withoutStatement('the outbox cannot be used', error);
     });
     if (page.hasMore) continue;
@@ -58,13 +59,13 @@ async function relay(sender, published, ends) {
  * @returns {Promise<{ answers: Answer[], hasMore: boolean, open: string[] }>}
  */
 async function sendRows({ clients, log }, run, { ids, transactions }, beginUntil, until) {
-  const left = Math.max(0, Math.round(until + NOTE_MS - Date.now()));
+  const left = Math.max(0, Math.round(until + NOTE_MS - clock.now()));
   // The first character keeps a client's plugin from parsing the JSON.
   const sql = `SELECT '=' || ${schema()}.lock_unsent('{${ids}}', '{${transactions}}', '${left} ms')`;
   const { groups, has_more: hasMore, open } = JSON.parse(String(await run(sql)).slice(1));
   const answers = await sendInOrder(clients, groups, beginUntil, until);
   await note(run, answers, log);
-  const wasCutOff = Date.now() >= beginUntil && answers.length < groups.flat().length;
+  const wasCutOff = clock.now() >= beginUntil && answers.length < groups.flat().length;
   return { answers, hasMore: hasMore || wasCutOff, open };
 }
 
@@ -75,7 +76,7 @@ async function sendRows({ clients, log }, run, { ids, transactions }, beginUntil
  */
 async function sendInOrder(clients, groups, beginUntil, until) {
   const all = [];
-  while (groups.length && Date.now() < beginUntil) {
+  while (groups.length && clock.now() < beginUntil) {
     const answers = await send(clients, groups.map(([row]) => row), until);
     const sent = new Set(answers.filter(({ result }) => result === 'sent').map(({ row }) => row));
     groups = groups.filter((rows) => rows.length > 1 && sent.has(rows[0])).map((rows) => rows.slice(1));

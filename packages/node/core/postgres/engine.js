@@ -6,6 +6,7 @@ const { Lanes } = require('../batch/lanes');
 const { count, report, warnOfNil } = require('../batch/report');
 const { responseOf } = require('../batch/response');
 const { hold } = require('../batch/turns');
+const { clock } = require('../ground/clock');
 const { isReadOnly, printable } = require('../ground/errors');
 const { pauseFailed } = require('../pause/retry');
 const { RESERVE_MS, isOpen, mayStillCommit, placeOf, read } = require('../record/messages');
@@ -102,7 +103,7 @@ class Engine {
    * @param {string | undefined} source
    */
   async #runDue(parking, source) {
-    while (Date.now() < this.invocation.ends - RESERVE_MS) {
+    while (clock.now() < this.invocation.ends - RESERVE_MS) {
       const due = await parking.takeDue(source);
       if (!due.length) return;
       await this.#skipKnown(due);

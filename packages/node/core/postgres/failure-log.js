@@ -3,6 +3,7 @@
 // Writes why messages have failed into the table inbox_failure.
 
 const { withoutStack } = require('../batch/report');
+const { clock } = require('../ground/clock');
 const { within } = require('../ground/deadline');
 const { reason, sqlstate, withFix } = require('../ground/errors');
 const { bytes, literal, schema } = require('../ground/sql');
@@ -31,7 +32,7 @@ async function writeFailureLog({ consumer, form: { query, rollBack }, log, ends 
   const sql = `SELECT array_to_string(ARRAY[${calls}], '')`;
   // If `query` has left a transaction open, the next question would fail in it.
   const write = async () => Promise.resolve(query(sql)).finally(rollBack);
-  await within(Math.min(FAILURE_LOG_MS, (ends - Date.now()) / 2), write()).catch((error) => {
+  await within(Math.min(FAILURE_LOG_MS, (ends - clock.now()) / 2), write()).catch((error) => {
     log('warn', 'the failure log was not written', {
       count: calls.length,
       reason: reason(withFix(error, FAILURE_LOG_FIX), 0).replace(sql, '...'),

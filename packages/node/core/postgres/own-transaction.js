@@ -3,6 +3,7 @@
 // Runs a handler of exactlyOnce for one message: gives it `claim`, and stops waiting if it takes too long.
 
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
+const { clock } = require('../ground/clock');
 const { idempotencyKey } = require('../key/key');
 const { RESERVE_MS } = require('../record/messages');
 const { Duplicate, withFix } = require('../ground/errors');
@@ -25,7 +26,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
   /** @type {Attempt} */
   const attempt = { stage: 'unclaimed' };
   const { record } = message;
-  const turnEnds = Date.now() + limit;
+  const turnEnds = clock.now() + limit;
   const outside = new AsyncResource('lambda-inbox');
   let isRefused = false;
   const refuseIfCrowded = () => {
@@ -41,7 +42,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
     }
     refuseIfCrowded();
     // The server ends the transaction a little later than we stop waiting. Until then it keeps its locks.
-    const leftMs = (guard.isUnsafe ? invocation.ends : turnEnds) + RESERVE_MS - Date.now();
+    const leftMs = (guard.isUnsafe ? invocation.ends : turnEnds) + RESERVE_MS - clock.now();
     // Its record may be parked by now, and its group may have gone on.
     if (message.item && attempt.wasStopped) throw new Error('this handler was stopped, so it cannot claim its record any more');
     attempt.stage = 'claiming';
@@ -78,12 +79,12 @@ async function runHandler(invocation, guard, message, handler, limit) {
     enumerable: true,
     get: () => idempotencyKey(consumer, /** @type {Key} */ (message.key)),
   });
-  let timer;
+  let cancelTimer = () => {};
   const late = new Promise((_, reject) => {
-    timer = setTimeout(() => {
+    cancelTimer = clock.setTimer(limit, () => {
       attempt.wasStopped = true;
       reject(new Error(`it was stopped after ${Math.round(limit)} ms`));
-    }, limit);
+    });
   });
   const handle = async () => {
     await (message.isIgnored ? claim.nothing() : handler(record, claim));
@@ -95,7 +96,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
   } catch (error) {
     attempt.error = error ?? new Error('it was rejected without a reason');
   }
-  clearTimeout(timer);
+  cancelTimer();
   if (isRefused) [attempt.obstacle, attempt.error] = [{ kind: 'unserved' }, undefined];
   await guard.makeWay(invocation.ends, attempt);
   // Some handlers end their transaction only if all goes well, and the next one gets their connection.

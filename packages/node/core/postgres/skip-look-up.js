@@ -2,6 +2,7 @@
 
 // Saves a busy function the round trip that looks a batch's keys up. Each claim finds a duplicate anyway, as it does after a race.
 
+const { clock } = require('../ground/clock');
 const { receivesOf } = require('../record/messages');
 const { hasTriedToCommit } = require('../record/state');
 
@@ -16,7 +17,7 @@ class Streak {
 
   /** Returns whether it is probably as new as the last. The streak is broken until `endBatch`. @param {Message[]} messages */
   beginBatch(messages) {
-    const isRecent = Date.now() - this.#lastEnded < PAUSE_MAX_MS;
+    const isRecent = clock.now() - this.#lastEnded < PAUSE_MAX_MS;
     this.#lastEnded = -Infinity;
     // In a group, a claim that gets no answer would hold up all messages behind it.
     return isRecent && messages.every((it) => !it.item && it.group === undefined && it.state.canRun && receivesOf(it) === 1);
@@ -25,7 +26,7 @@ class Streak {
   /** @param {Message[]} messages */
   endBatch(messages) {
     const wereNew = messages.every(({ state }) => state.isDone && hasTriedToCommit(state.attempt) && !state.error);
-    if (messages.length && wereNew) this.#lastEnded = Date.now();
+    if (messages.length && wereNew) this.#lastEnded = clock.now();
   }
 }
 

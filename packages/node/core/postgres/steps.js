@@ -5,6 +5,7 @@
 const { Run } = require('../clients/run');
 const { RESERVE_MS } = require('../record/messages');
 const { actionOf } = require('../outcome/actions');
+const { clock } = require('../ground/clock');
 const { Duplicate, reason, withFix } = require('../ground/errors');
 const { claimMessageSql } = require('./claim-sql');
 const { schema } = require('../ground/sql');
@@ -132,7 +133,7 @@ class Steps {
     try {
       await within(limit, work).catch(async (error) => {
         if (!(error instanceof Late)) throw error;
-        if (hasTriedToCommit(attempt)) return within(this.invocation.ends - RESERVE_MS / 2 - Date.now(), work);
+        if (hasTriedToCommit(attempt)) return within(this.invocation.ends - RESERVE_MS / 2 - clock.now(), work);
         const what = isPastClaim(attempt) ? 'the handler was stopped' : 'the database or its pool gave no connection and claim';
         const wait = [...(this.#run?.waits ?? [])].at(-1);
         const text = `${what} after ${Math.round(limit)} ms${wait ? `; ${wait.cause}` : ''}`;

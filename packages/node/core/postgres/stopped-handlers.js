@@ -5,6 +5,7 @@
 
 const { RESERVE_MS } = require('../record/messages');
 const { isBeforeClaim } = require('../record/state');
+const { clock } = require('../ground/clock');
 const { hasState, printable } = require('../ground/errors');
 const { first } = require('../ground/sql');
 const { endsWithin, within } = require('../ground/deadline');
@@ -69,7 +70,7 @@ class Guard {
 
   /** @type {(sql: string, ends: number) => Promise<unknown>} */
   async query(sql, ends) {
-    return this.notice(await within(Math.max(ends - RESERVE_MS / 2 - Date.now(), RESERVE_MS / 2), this.#query(sql)));
+    return this.notice(await within(Math.max(ends - RESERVE_MS / 2 - clock.now(), RESERVE_MS / 2), this.#query(sql)));
   }
 
   /** Recognises version 3 of postgres.js by a result. Version 4 has these properties on the prototype. @param {unknown} result */
@@ -157,7 +158,7 @@ class Guard {
       if (!stopped?.isApart) await stopped?.ended;
       if (this.isShared) await Promise.all(this.#running.map(([, { ended }]) => ended));
     };
-    if ((await endsWithin(ends - RESERVE_MS / 2 - Date.now(), wait())) || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
+    if ((await endsWithin(ends - RESERVE_MS / 2 - clock.now(), wait())) || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
     const ids = this.#running.map(([, { messageId }]) => printable(messageId));
     this.#log('error', `${STUCK}. Still running: ${ids.join(', ')}`);
     process.exit(1);

@@ -5,6 +5,7 @@
 
 const { NotLent } = require('../clients/driver');
 const { isDriver } = require('../clients/own');
+const { clock } = require('../ground/clock');
 const { reason } = require('../ground/errors');
 const { actionOf } = require('../outcome/actions');
 const { driverWorker } = require('./driver-worker');
@@ -41,12 +42,12 @@ function workerOf(client, invocation, handler) {
   return {
     close: held?.close,
     async attempt(message, limit, next) {
-      const ends = Date.now() + limit;
+      const ends = clock.now() + limit;
       let attempt = await once(message, limit, next);
       for (const pause of CONFLICT_PAUSES_MS) {
-        if (!hasConflict(attempt) || Date.now() + 2 * pause >= ends) break;
+        if (!hasConflict(attempt) || clock.now() + 2 * pause >= ends) break;
         await new Promise((resolve) => setTimeout(resolve, pause));
-        const again = await once(message, ends - Date.now(), next);
+        const again = await once(message, ends - clock.now(), next);
         // The COMMIT had worked, and the next message's claim behind it had failed.
         if (attempt.stage === 'committing' && again.stage === 'known') break;
         invocation.log('info', 'it has run again after a conflict', {

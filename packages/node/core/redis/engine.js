@@ -3,6 +3,7 @@
 // Runs the messages of a batch on Redis. Each claims, runs and marks by itself, so a silent node of a cluster holds up only its own keys.
 
 const { randomUUID } = require('../ground/builtin').crypto;
+const { clock } = require('../ground/clock');
 const { agrees } = require('../key/fingerprint');
 const { reason } = require('../ground/errors');
 const { causeOfMismatch, idempotencyKey } = require('../key/key');
@@ -67,7 +68,7 @@ class RedisBatch {
     this.settings = settings;
     this.messages = messages;
     this.time = time;
-    this.ends = Date.now() + time;
+    this.ends = clock.now() + time;
     this.places = new Places(atOnce(messages, settings.concurrency));
     this.isPatient = isPatient('redis', messages);
   }
@@ -163,7 +164,7 @@ class RedisBatch {
 
   /** @type {(message: Message, claim: Claim) => Promise<void>} */
   async #handle(message, claim) {
-    const began = Date.now();
+    const began = clock.now();
     try {
       const result = message.isIgnored ? Promise.resolve() : this.settings.handler(message.record, claim.idempotencyKey);
       if (typeof result?.then !== 'function') {
@@ -172,7 +173,7 @@ class RedisBatch {
         return;
       }
       await result;
-      if (!message.isIgnored) this.#progress.longestSuccess = Math.max(this.#progress.longestSuccess ?? 0, Date.now() - began);
+      if (!message.isIgnored) this.#progress.longestSuccess = Math.max(this.#progress.longestSuccess ?? 0, clock.now() - began);
     } catch (error) {
       claim.error = error || new Error('it was rejected without a reason');
     }
@@ -182,12 +183,12 @@ class RedisBatch {
   /** Marks a message whose handler has succeeded, and otherwise frees its key. @type {(message: Message, claim: Claim) => Promise<void>} */
   async #mark(message, claim) {
     if (claim.state === 'abandoned') return;
-    const hasExpired = Date.now() > this.ends;
+    const hasExpired = clock.now() > this.ends;
     if (claim.error) {
       if (!hasExpired) await this.#ask(claim, '');
       claim.state = 'released';
     } else {
-      const [mark, ends] = [`done:${claim.fingerprint}`, hasExpired ? Date.now() + LATE_MARK_MS : this.ends];
+      const [mark, ends] = [`done:${claim.fingerprint}`, hasExpired ? clock.now() + LATE_MARK_MS : this.ends];
       const answer = await this.#ask(claim, mark, ends);
       learn(claim, answer, 'done', 'unconfirmed');
       // The effect has happened, so a late mark replaces the claim of a later delivery.
@@ -221,7 +222,7 @@ class RedisBatch {
   /** @param {Message} message */
   #turn(message) {
     const { time, isPatient, places } = this;
-    const elapsed = time - (this.ends - Date.now());
+    const elapsed = time - (this.ends - clock.now());
     return turnOf({
       ...this.#progress,
       time,
@@ -234,7 +235,7 @@ class RedisBatch {
   }
 
   #left() {
-    return this.ends - RESERVE_MS - Date.now();
+    return this.ends - RESERVE_MS - clock.now();
   }
 }
 

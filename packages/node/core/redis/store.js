@@ -3,6 +3,7 @@
 // What the inbox keeps in Redis, and how we ask for it. Keys, values and the script are the same in Rust and Python.
 
 const { RESERVE_MS } = require('../record/messages');
+const { clock } = require('../ground/clock');
 const { endsWithin } = require('../ground/deadline');
 
 /** @import { RedisClient } from '../../index.js' */
@@ -24,11 +25,11 @@ const [ANSWER_MS, INSIST_MS, PAUSE_MS] = [5000, 30_000, 200];
  * @type {(client: RedisClient, step: string[], kept: number, ends: number) => Promise<{ answer?: string, problem?: string }>}
  */
 async function ask(client, [name, token, value], kept, ends) {
-  const until = Math.min(Date.now() + INSIST_MS, ends - RESERVE_MS / 2);
+  const until = Math.min(clock.now() + INSIST_MS, ends - RESERVE_MS / 2);
   let [answer, problem] = [/** @type {string | undefined} */ (undefined), 'no answer came in time'];
   const send = async () => {
     try {
-      const values = [token, value, String(value === token ? Math.max(Math.ceil(ends - Date.now()), 1) : kept)];
+      const values = [token, value, String(value === token ? Math.max(Math.ceil(ends - clock.now()), 1) : kept)];
       // Only ioredis and iovalkey have defineCommand.
       const rest = 'defineCommand' in client ? [1, name, ...values] : [{ keys: [name], arguments: values }];
       answer = String(await client.eval(STEP, ...rest));
@@ -40,9 +41,9 @@ async function ask(client, [name, token, value], kept, ends) {
     }
   };
   for (let tries = 1; ; tries++) {
-    await endsWithin(Math.min(ANSWER_MS, Math.max((ends - Date.now()) / 3, 50)), send());
+    await endsWithin(Math.min(ANSWER_MS, Math.max((ends - clock.now()) / 3, 50)), send());
     if (answer !== undefined) return { answer };
-    if (Date.now() >= until || (tries > 1 && !value.startsWith('done:'))) return { problem };
+    if (clock.now() >= until || (tries > 1 && !value.startsWith('done:'))) return { problem };
     if (tries > 1) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
 }

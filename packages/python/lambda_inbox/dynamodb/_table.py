@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from .._core.ground import clock
 from .._core.ground.aws import call_all
 from .._core.ground.driver import is_a
 from .._core.ground.errors import printable
@@ -30,13 +31,13 @@ class Turn:
     """What the requests for one message share. No repeat starts after `until`."""
 
     def __init__(self, seconds: float, is_async: bool):
-        self.until, self.is_in_doubt = time.monotonic() + seconds, False
+        self.until, self.is_in_doubt = clock.now() + seconds, False
         self._is_async, self._patience = is_async, ANSWER
 
     async def insist(self, send: Callable[[], Any], writes: list[Any], is_whole: Callable[[Any], bool] = lambda _: True) -> Answer:
         """Sends until the answer is final, and returns the last one. `is_whole` says whether a response leaves nothing to ask for."""
         for sends in range(1, SENDS_MAX + 1):
-            (response,) = await call_all([once(send)], min(time.monotonic() + self._patience, self.until + OVERTIME), self._is_async)
+            (response,) = await call_all([once(send)], min(clock.now() + self._patience, self.until + OVERTIME), self._is_async)
             if isinstance(response, Exception):
                 answer = answer_of(response, writes)
                 self._patience *= 2 if isinstance(response, TimeoutError) else 1
@@ -51,13 +52,13 @@ class Turn:
     async def pause(self, tries: int) -> bool:
         """Waits for a random time that grows with the tries. Returns whether a repeat may start."""
         seconds = random.uniform(0, min(0.01 * 2**tries, 0.5))
-        if time.monotonic() + seconds >= self.until:
+        if clock.now() + seconds >= self.until:
             return False
         if self._is_async:
             await sys.modules["asyncio"].sleep(seconds)
         else:
             time.sleep(seconds)  # noqa: ASYNC251 - no event loop runs
-        return time.monotonic() < self.until
+        return clock.now() < self.until
 
 
 class Table:

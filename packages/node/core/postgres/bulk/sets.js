@@ -9,6 +9,7 @@ const { Lanes } = require('../../batch/lanes');
 const { RESERVE_MS, isOpen, receivesOf } = require('../../record/messages');
 const { State, hasTriedToCommit, hindered, isPastClaim } = require('../../record/state');
 const { isBusy } = require('../../outcome/verdict');
+const { clock } = require('../../ground/clock');
 const { reason } = require('../../ground/errors');
 const { TURNS_MAX, mostReceives } = require('../../batch/turns');
 const { SomeFailed } = require('./handler');
@@ -117,7 +118,7 @@ class Sets {
     const { consumer, time, ends, progress, spans } = this.invocation;
     const { members } = part;
     const claimSql = claimOf(consumer, members, part.waitMs);
-    const left = ends - RESERVE_MS - Date.now();
+    const left = ends - RESERVE_MS - clock.now();
     if (members.length === 1) members[0].claimSql = claimSql;
     if (members.length < 2 || this.#isOutage || left < time / TURNS_MAX) return [];
     // Half of the time stays for its parts, and for the others.

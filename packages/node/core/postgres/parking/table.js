@@ -10,6 +10,7 @@ const { isOpen, placeOf, readItem } = require('../../record/messages');
 const { State } = require('../../record/state');
 const { insist } = require('../look-up');
 const { patience } = require('../../settings');
+const { clock } = require('../../ground/clock');
 const { reason, sqlstate, withFix } = require('../../ground/errors');
 const { bytes, first, literal, schema } = require('../../ground/sql');
 const { untraced } = require('../../ground/trace-context');
@@ -108,7 +109,7 @@ class Parking {
     const hasNotedAny = this.#batch.some(({ parking }) => parking?.row && parking.isNoted);
     this.#isRepeat ??= this.#batch.length > 0 && this.#neighbours() !== 'processed' && !hasNotedAny;
     this.runsDue = true;
-    const left = Math.ceil((ends - Date.now()) / 1000);
+    const left = Math.ceil((ends - clock.now()) / 1000);
     // More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
     const seconds = left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS ? TIMEOUT_MAX_SECONDS : left;
     const values = `${literal(this.consumer)}, ${seconds}, ${this.#isRepeat}, ${this.patience}`;

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import logging
 import os
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, NoReturn, Optional, Protocol
 
+from ..ground import clock
 from ..ground.errors import Outage, first_line
 from ..ground.log import Log
 from ..key.key import cause_of_mismatch
@@ -93,7 +93,7 @@ class Invocation:
         remaining = getattr(context, "get_remaining_time_in_millis", None)
         # How long it may take, in seconds.
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA
-        self.ends = time.monotonic() + self.total
+        self.ends = clock.now() + self.total
         # The response acknowledges those of them that are not open. Another source than SQS has them here only once none is open.
         self.answers_for: list[Message] = []
         self.has_counted_outage = False
@@ -105,7 +105,7 @@ class Invocation:
     @property
     def left(self) -> float:
         """What remains of the handlers' time, in seconds."""
-        return self.ends - RESERVE - time.monotonic()
+        return self.ends - RESERVE - clock.now()
 
     @property
     def acknowledges(self) -> bool:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from functools import partial
 from typing import Protocol
 
+from ..ground import clock
 from ..record.messages import Message
 from ..record.state import Attempt
 from .invocation import Invocation, Worker
@@ -86,7 +86,7 @@ class Lanes:
             await worker.close()
 
     async def _run_first(self, worker: Worker, lane: deque[Message], limit: float) -> None:
-        message, began = lane.popleft(), time.monotonic()
+        message, began = lane.popleft(), clock.now()
         self._waiting.remove(message)
         if message.state.can_run:
             self._turns.has_any_started |= not message.is_ignored
@@ -140,7 +140,7 @@ class Lanes:
 
     def _note_success(self, message: Message, began: float) -> None:
         if not message.is_ignored:
-            self._turns.note_success(time.monotonic() - began)
+            self._turns.note_success(clock.now() - began)
 
     async def _conclude(self, message: Message) -> None:
         if message.state.is_done:

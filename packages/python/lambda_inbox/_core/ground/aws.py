@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import inspect
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache
 from typing import Any
 
+from . import clock
 from .address import Address
 
 # How many entries SQS and SNS take in one request.
@@ -43,7 +43,7 @@ def client_of(service: str, region: str) -> Any:
 
 def deadline(ends: float | None, reserve: float = 0) -> float:
     """Until when we wait for AWS. The function's time is up at `ends`, and `reserve` is for what follows the calls."""
-    latest = time.monotonic() + WAIT_MAX
+    latest = clock.now() + WAIT_MAX
     return latest if ends is None else min(latest, ends - RESPONSE - reserve)
 
 
@@ -59,7 +59,7 @@ async def call_all(calls: Sequence[Callable[[], Any]], until: float, is_async: b
 
     def work() -> None:
         with suppress(IndexError):
-            while time.monotonic() < until:
+            while clock.now() < until:
                 place, call = waiting.popleft()
                 answers[place] = _answer(call)
         _threads.release()
@@ -69,7 +69,7 @@ async def call_all(calls: Sequence[Callable[[], Any]], until: float, is_async: b
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join(until - time.monotonic())
+            clock.wait_for_thread(thread, until - clock.now())
 
     if is_async:
         import asyncio
@@ -97,7 +97,7 @@ async def _awaited(answer: Any, until: float) -> Any:
     import asyncio
 
     try:
-        return await asyncio.wait_for(answer, until - time.monotonic())
+        return await clock.wait_for(answer, until - clock.now())
     except asyncio.TimeoutError:
         return TimeoutError(NO_WAY)
     except Exception as error:  # noqa: BLE001 - the caller reads it

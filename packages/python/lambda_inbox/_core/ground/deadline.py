@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import signal
 import threading
-import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any
+
+from . import clock
 
 # The time for work to end after it was stopped, in seconds. Then a signal stops it again, because its cleanup may block too.
 GRACE = 0.25
@@ -23,7 +24,7 @@ class Stopped(KeyboardInterrupt):
 
 class Deadline:
     def __init__(self, seconds: float, is_async: bool, cleanup: float = GRACE):
-        self._began, self._is_async, self._cleanup = time.monotonic(), is_async, cleanup
+        self._began, self._is_async, self._cleanup = clock.now(), is_async, cleanup
         self.until = self._began + max(seconds, LEAST)
         self._stops: list[Stopped] = []
 
@@ -37,7 +38,7 @@ class Deadline:
         if not self._stops:
             self.until = max(self.until, until)
         if not self._is_async and _can_signal():
-            signal.setitimer(signal.ITIMER_REAL, GRACE if self._stops else max(self.until - time.monotonic(), 0.001), GRACE)
+            clock.set_alarm(GRACE if self._stops else max(self.until - clock.now(), 0.001), GRACE)
 
     async def run(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Raises a TimeoutError if the work was stopped. A task that ignores this may still run then."""
@@ -58,7 +59,7 @@ class Deadline:
         return TimeoutError(f"it was stopped after {self.until - self._began:.1f} s")
 
     async def _under_a_timer(self, work: Coroutine[Any, Any, Any]) -> Any:
-        with _stopped_after(max(self.until - time.monotonic(), 0.001), repeats_in=work, cleanup=self._cleanup) as self._stops:
+        with _stopped_after(max(self.until - clock.now(), 0.001), repeats_in=work, cleanup=self._cleanup) as self._stops:
             return await work
 
     async def _in_a_task(self, work: Coroutine[Any, Any, Any]) -> Any:
@@ -66,15 +67,15 @@ class Deadline:
 
         task = asyncio.ensure_future(work)
         try:
-            while not task.done() and (left := self.until - time.monotonic()) > 0:
-                await asyncio.wait([task], timeout=left)
+            while not task.done() and (left := self.until - clock.now()) > 0:
+                await clock.wait_for_tasks([task], left)
         finally:
             if task.cancel():
                 self._stops.append(Stopped())
                 # Otherwise asyncio would log its error, which may quote a body.
                 task.add_done_callback(lambda it: it.cancelled() or it.exception())
         if not task.done():
-            await asyncio.wait([task], timeout=self._cleanup)
+            await clock.wait_for_tasks([task], self._cleanup)
         return task.result() if task.done() else None
 
 
@@ -86,16 +87,16 @@ def time_to_clean_up(until_timeout: float) -> float:
 @contextmanager
 def postponed() -> Iterator[float | None]:
     """For work that must not be stopped, and can limit its own time. Yields that time. The signal comes only if it overruns it."""
-    seconds, interval = signal.getitimer(signal.ITIMER_REAL) if _can_signal() else (0, 0)
+    seconds, interval = clock.get_alarm() if _can_signal() else (0, 0)
     if not seconds:
         yield None
         return
-    until = time.monotonic() + seconds
-    signal.setitimer(signal.ITIMER_REAL, seconds + GRACE, interval)
+    until = clock.now() + seconds
+    clock.set_alarm(seconds + GRACE, interval)
     try:
         yield seconds
     finally:
-        signal.setitimer(signal.ITIMER_REAL, max(until - time.monotonic(), LEAST), interval)
+        clock.set_alarm(max(until - clock.now(), LEAST), interval)
 
 
 def clean_up_after(stop: BaseException) -> None:
@@ -109,7 +110,7 @@ def called_after(seconds: float, function: Callable[[], float | None]) -> Iterat
     ended = threading.Event()
 
     def call(pause: float | None) -> None:
-        while not ended.wait(pause):
+        while not clock.wait_for_event(ended, pause):
             pause = function()
 
     thread = threading.Thread(target=call, args=[seconds], daemon=True)
@@ -144,18 +145,18 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
             return
         if not grace:
             if repeats_in and not stops:
-                signal.setitimer(signal.ITIMER_REAL, cleanup, GRACE)
+                clock.set_alarm(cleanup, GRACE)
             stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
             raise stops[-1]
-        signal.setitimer(signal.ITIMER_REAL, grace, GRACE if repeats_in else 0)
+        clock.set_alarm(grace, GRACE if repeats_in else 0)
         grace = 0
 
     before = signal.signal(signal.SIGALRM, stop)
-    signal.setitimer(signal.ITIMER_REAL, seconds, GRACE if repeats_in else 0)
+    clock.set_alarm(seconds, GRACE if repeats_in else 0)
     try:
         yield stops
     finally:
         # A signal that is on its way must not set the timer again.
         signal.signal(signal.SIGALRM, lambda *_: None)
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        clock.set_alarm(0)
         signal.signal(signal.SIGALRM, before)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import time
 import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -12,6 +11,7 @@ from contextvars import ContextVar
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
+from . import clock
 from .deadline import GRACE
 from .errors import BoundaryViolation
 
@@ -55,9 +55,9 @@ class Begun:
 
     async def finish(self) -> None:
         """Waits for the tasks, and raises if the handler's work is incomplete. A task without the transaction may run on."""
-        ended, until = {task for task in self._tasks if task.done()}, time.monotonic() + WAIT
-        while (running := self.running()) and (left := until - time.monotonic()) > 0:
-            await asyncio.wait(running, timeout=left)
+        ended, until = {task for task in self._tasks if task.done()}, clock.now() + WAIT
+        while (running := self.running()) and (left := until - clock.now()) > 0:
+            await clock.wait_for_tasks(running, left)
         for task in self._tasks:
             # If somebody has taken the error of a task that ended in time, then the handler has dealt with it.
             is_open = task.done() and not task.cancelled() and (task not in ended or task._log_traceback)
@@ -78,7 +78,7 @@ class Begun:
         if holders := self._holders():
             for task in holders:
                 task.cancel()
-            await asyncio.wait(holders, timeout=GRACE)
+            await clock.wait_for_tasks(holders, GRACE)
         if waits_for_all and (running := self.running()):
             await asyncio.wait(running)
 

@@ -13,6 +13,8 @@ from functools import cache, wraps
 from types import FunctionType
 from typing import Any
 
+from . import clock
+
 _current: ContextVar[Scope | None] = ContextVar("scope")
 
 
@@ -55,8 +57,8 @@ class Scope:
             return True
         from .tasks import WAIT
 
-        until = time.monotonic() + WAIT
-        while any(map(_runs, awaited)) and time.monotonic() < until:
+        until = clock.now() + WAIT
+        while any(map(_runs, awaited)) and clock.now() < until:
             time.sleep(0.002)
         return not any(_runs(it) or (isinstance(it, Future) and not it.cancelled() and it.exception()) for it in awaited)
 

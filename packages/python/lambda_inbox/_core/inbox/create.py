@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import threading
-import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
@@ -15,6 +14,7 @@ from ..batch.invocation import RESERVE, Form, Invocation, Worker, end_process
 from ..clients import client_of
 from ..clients.base import is_asynchronous
 from ..clients.watch.run import current_run
+from ..ground import clock
 from ..ground.driver import _finish
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.function import function_of, is_async_def
@@ -220,12 +220,12 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         """Sends what this inbox has published and you have committed. After a handler this happens by itself.
 
         It never raises: a message that is not sent waits for the relay."""
-        sending = self._send(time.monotonic() + SEND)
+        sending = self._send(clock.now() + SEND)
         return sending if self._client.find_mode() else _finish(sending)
 
     async def _send(self, ends: float) -> None:
         def transaction(work: Any) -> Any:
-            return self._lease().transaction(work, min(SEND, ends - time.monotonic() - RESERVE / 10))
+            return self._lease().transaction(work, min(SEND, ends - clock.now() - RESERVE / 10))
 
         if self._settings.sends_outbox:
             with within(None):
@@ -258,7 +258,7 @@ class _InboxCommits(Form):
         # Each query has a connection and a transaction of its own, so there is nothing to roll back.
         if sql.startswith("ROLLBACK"):
             return None
-        return await self._handling.new_lease().query(sql, min(ANSWER_MAX, (invocation.ends - time.monotonic()) / 2))
+        return await self._handling.new_lease().query(sql, min(ANSWER_MAX, (invocation.ends - clock.now()) / 2))
 
 
 def _takes(function: Any, count: int) -> bool:

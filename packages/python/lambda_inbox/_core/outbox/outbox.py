@@ -45,7 +45,7 @@ class Outbox:
     async def send(self, transaction: Transaction, ends: float | None = None, *, is_async: bool = False) -> None:
         """Sends what was published since the last call and has committed. It never raises, because the relay sends what is left.
 
-        The function's time is up at `ends`, by time.monotonic(). With `is_async`, an event loop goes on while we wait.
+        The function's time is up at `ends`, by clock.now(). With `is_async`, an event loop goes on while we wait.
         """
         try:
             if published := self._take_sendable():

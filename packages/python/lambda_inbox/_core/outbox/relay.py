@@ -7,10 +7,10 @@ the rows are sent again with the same ids.
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
+from ..ground import clock
 from ..ground.sql import _schema
 from .publish import Published, Run, without_statement
 from .send import Answer, Row, send
@@ -33,13 +33,13 @@ class Relay:
     def __init__(self, clients: dict[str, Any], log: Log, until: float, is_async: bool) -> None:
         self._clients, self._log, self._until, self._is_async = clients, log, until, is_async
         # A request that is cut off counts as failed, and its group pauses. So none begins in the last tenth of the time.
-        self._begin_until = self._until - (self._until - time.monotonic()) / 10
+        self._begin_until = self._until - (self._until - clock.now()) / 10
 
     async def send(self, transaction: Transaction, published: list[Published]) -> list[Published]:
         """Sends these rows, and what must go before them. Returns those whose transaction is still open, for a later call."""
         uncommitted = []
         while some := published[:ROWS_MAX]:
-            if time.monotonic() >= self._begin_until:
+            if clock.now() >= self._begin_until:
                 raise TimeoutError("the time was up")
             page = await self._send_page(transaction, some)
             if not page["has_more"]:
@@ -52,15 +52,15 @@ class Relay:
 
         Returns the answer of the SQL function lock_unsent, with the rows' `answers` added.
         """
-        left_ms = max(0, round(1000 * (self._until + NOTE - time.monotonic())))
+        left_ms = max(0, round(1000 * (self._until + NOTE - clock.now())))
         page = json.loads(await run(f"SELECT {_schema()}.lock_unsent({_array(ids)}, {_array(transactions)}, '{left_ms} ms')"))
         answers = await self._send_in_order(page["groups"])
         await self._note(run, answers)
-        was_cut_off = time.monotonic() >= self._begin_until and len(answers) < sum(map(len, page["groups"]))
+        was_cut_off = clock.now() >= self._begin_until and len(answers) < sum(map(len, page["groups"]))
         return {**page, "answers": answers, "has_more": page["has_more"] or was_cut_off}
 
     async def _send_page(self, transaction: Transaction, published: list[Published]) -> dict[str, Any]:
-        left = self._until + NOTE - time.monotonic()
+        left = self._until + NOTE - clock.now()
         page: dict[str, Any] = {}
 
         async def work(run: Run) -> None:
@@ -69,12 +69,10 @@ class Relay:
         try:
             steps = transaction(work)
             if self._is_async:
-                import asyncio
-
-                steps = asyncio.wait_for(steps, left)
+                steps = clock.wait_for(steps, left)
             await steps
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
-            if time.monotonic() >= self._until + NOTE:
+            if clock.now() >= self._until + NOTE:
                 raise TimeoutError("the database did not answer in time") from None
             raise without_statement("the outbox cannot be used", error) from None
         return page
@@ -85,7 +83,7 @@ class Relay:
         SQS may take some entries of a request and refuse others, so two of a group are never in one request.
         """
         all_answers = []
-        while groups and time.monotonic() < self._begin_until:
+        while groups and clock.now() < self._begin_until:
             answers = await send(self._clients, [rows[0] for rows in groups], self._until, self._is_async)
             sent = {answer.row["id"] for answer in answers if answer.result == "sent"}
             groups = [rows[1:] for rows in groups if len(rows) > 1 and rows[0]["id"] in sent]

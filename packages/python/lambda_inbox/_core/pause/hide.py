@@ -7,6 +7,7 @@ import time
 from functools import partial
 from typing import Any
 
+from ..ground import clock
 from ..ground.address import Address, address_of
 from ..ground.aws import ENTRIES_MAX, call_all, deadline, url_of
 from .length import Failed, Rules, pauses
@@ -26,7 +27,7 @@ async def hide(sqs: Any, arn: object, failed: list[Failed], max_seconds: float, 
         raise ValueError("the records' eventSourceARN is not the ARN of a queue")
     if sqs.meta.region_name != queue.region:
         raise ValueError(f"give the option sqs a client for {queue.region}")
-    if until <= time.monotonic():
+    if until <= clock.now():
         raise TimeoutError("the function's time was up")
     wanted = pauses(failed, await _rules_of(sqs, queue, until, is_async), max_seconds)
     entries = [{"Id": str(place), "ReceiptHandle": receipt, "VisibilityTimeout": pause} for place, (receipt, pause) in enumerate(wanted)]

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from ..batch.invocation import RESERVE
 from ..clients.base import Client, Link
+from ..ground import clock
 from ..ground.deadline import GRACE, Deadline, called_after
 from ..ground.driver import is_a, shut_socket
 from ..ground.errors import Unusable, sqlstate
@@ -32,7 +32,7 @@ class Lease:
         """Runs the first step on a connection, and on a new one if that was unfit."""
         tries = 0
         while True:
-            tries, began = tries + 1, time.monotonic()
+            tries, began = tries + 1, clock.now()
             try:
                 self.link = await self._client.open()
                 self._driver = self.link.driver()
@@ -40,7 +40,7 @@ class Lease:
             except Exception as error:
                 if isinstance(error, Unusable) or action_of("claim", error) != "reconnect":
                     raise
-                cannot_connect = not self.link and (tries > 1 or time.monotonic() - began > QUICK)
+                cannot_connect = not self.link and (tries > 1 or clock.now() - began > QUICK)
                 await self.discard()
                 await self.close_idle()
                 if cannot_connect or tries >= self._client.tries:
@@ -99,7 +99,7 @@ class Lease:
 
         def interrupt() -> float:
             nonlocal has_cancelled
-            if (left := deadline.until - time.monotonic()) > 0:
+            if (left := deadline.until - clock.now()) > 0:
                 return left + 0.01
             if self.link and is_a(self._driver, "psycopg2", "connection"):
                 if cancels():
@@ -111,7 +111,7 @@ class Lease:
             return GRACE
 
         is_needed = not self._is_async and "psycopg2" in sys.modules and (not self.link or is_a(self._driver, "psycopg2", "connection"))
-        return called_after(deadline.until - time.monotonic() + 0.01, interrupt) if is_needed else nullcontext()
+        return called_after(deadline.until - clock.now() + 0.01, interrupt) if is_needed else nullcontext()
 
     async def _once(self, seconds: float, first: Callable[[Link], Awaitable[Any]], then: Any = None) -> Any:
         async def steps() -> Any:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Any, Protocol
@@ -11,6 +10,7 @@ from typing import Any, Protocol
 from ..batch.invocation import RESERVE, Invocation, Next, end_process
 from ..batch.turns import SUSPECT
 from ..clients.standby import uncancelled
+from ..ground import clock
 from ..ground.deadline import GRACE, Deadline, called_after, clean_up_after, time_to_clean_up
 from ..ground.driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
 from ..ground.errors import Duplicate, first_line, name_the_fix, sqlstate
@@ -84,7 +84,7 @@ class Claim:
             raise TypeError("what you give to claim must return the query's result")
 
     def _sql(self) -> str:
-        invocation, message, left = self._invocation, self._message, self._until - time.monotonic()
+        invocation, message, left = self._invocation, self._message, self._until - clock.now()
         assert message.key, "no handler runs for a message without a key"
         if invocation.form.has_old_tables:
             return claim_sql(invocation.consumer, message.key, str(message.record["messageId"]), left)
@@ -172,13 +172,13 @@ class HandlerWorker:
         # record would never be parked. SQS counts the deliveries itself.
         cancels = message.item and "psycopg2" in sys.modules and not invocation.is_async
         try:
-            with called_after(deadline.until - time.monotonic(), claim._cancel_query) if cancels else nullcontext():
+            with called_after(deadline.until - clock.now(), claim._cancel_query) if cancels else nullcontext():
                 await deadline.run(self._call(message, claim, deadline))
         except BaseException as error:
             # A person's Ctrl-C, or an exit.
             if type(error) in (KeyboardInterrupt, SystemExit):
                 raise
-            attempt.error, attempt.was_stopped = error, time.monotonic() >= deadline.until or deadline.has_stopped
+            attempt.error, attempt.was_stopped = error, clock.now() >= deadline.until or deadline.has_stopped
         if attempt.was_stopped:
             await self._wait_for(claim._tasks, message)
         return attempt
@@ -205,7 +205,7 @@ class HandlerWorker:
                 if tasks[0].done():
                     return
             tasks[0].cancel()
-            await sys.modules["asyncio"].wait(running, timeout=GRACE)
+            await clock.wait_for_tasks(running, GRACE)
 
 
 async def find_strays(invocation: Invocation, messages: list[Message]) -> None:

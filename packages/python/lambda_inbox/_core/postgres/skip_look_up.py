@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import time
-
 from ..batch.invocation import Invocation
+from ..ground import clock
 from ..record.messages import Message
 from .look_up import insist
 
@@ -20,7 +19,7 @@ class Streak:
 
     def begin_batch(self, messages: list[Message]) -> bool:
         """Returns whether it is probably as new as the last. The streak is broken until `end_batch`."""
-        is_recent, self._last_ended = time.time() - self._last_ended < PAUSE_MAX, float("-inf")
+        is_recent, self._last_ended = clock.wall_time() - self._last_ended < PAUSE_MAX, float("-inf")
         # In a group, a claim that gets no answer would hold up all messages behind it.
         return is_recent and all(not it.item and it.group is None and it.state.can_run and it.receives == 1 for it in messages)
 
@@ -35,4 +34,4 @@ class Streak:
     def end_batch(self, messages: list[Message]) -> None:
         states = (it.state for it in messages)
         if messages and all(it.is_done and it.attempt and it.attempt.has_tried_to_commit and it.error is None for it in states):
-            self._last_ended = time.time()
+            self._last_ended = clock.wall_time()

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import inspect
 import re
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
@@ -16,6 +15,7 @@ from ..clients.base import Client, Link, PlainLink
 from ..clients.loan import Loan
 from ..clients.watch import watch
 from ..clients.watch.run import Run
+from ..ground import clock
 from ..ground.deadline import Deadline
 from ..ground.driver import _value, unwrapped
 from ..ground.errors import BoundaryViolation, Unusable, first_line, follows_from, is_disconnect, name_the_fix, real_error, sqlstate
@@ -129,13 +129,13 @@ class Transaction:
                 raise
             self._note(error)
         finally:
-            deadline.extend(time.monotonic() + RESERVE / 4)
+            deadline.extend(clock.now() + RESERVE / 4)
             await self._end(deadline)
 
     async def _claim(self, until: float) -> Link:
         message, settings = self.message, self._invocation.settings
         if not self.lease.link:
-            claim = self._claim_sql(message, until - time.monotonic(), settings.claim_wait_ms)
+            claim = self._claim_sql(message, until - clock.now(), settings.claim_wait_ms)
             self._id = await self.lease.start(lambda link: self._begin(link, claim))
         self.attempt.stage = "known" if self._id is None else "claimed"
         assert self.lease.link

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import sys
-import time
 
 from ..batch.invocation import Invocation, Next
+from ..ground import clock
 from ..ground.deadline import LEAST
 from ..ground.driver import _value
 from ..ground.errors import first_line
@@ -27,13 +27,13 @@ class TransactionWorker:
     async def attempt(self, message: Message, limit: float, next: Next) -> Attempt:
         if self._carried and self._carried.message is not message:
             await self.close()
-        until = time.monotonic() + limit
+        until = clock.now() + limit
         last = await self._run(message, limit, next)
         for pause in PAUSES:
-            if last.action != "again" or until - time.monotonic() < pause + LEAST:
+            if last.action != "again" or until - clock.now() < pause + LEAST:
                 break
             await _value(sys.modules["asyncio" if self._handling.is_async else "time"].sleep(pause))
-            before, last = last, await self._run(message, until - time.monotonic(), next)
+            before, last = last, await self._run(message, until - clock.now(), next)
             # The COMMIT may have succeeded, and only the next message's claim has failed.
             if before.attempt.has_tried_to_commit and last.attempt.stage in ("known", "opening"):
                 return before.attempt

@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import re
 import threading
-import time
 import uuid
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -16,6 +15,7 @@ from typing import Any
 from ..batch.invocation import RESERVE
 from ..batch.report import _text
 from ..batch.turns import Turns, Waiting, hold, in_order, is_patient
+from ..ground import clock
 from ..ground.deadline import Stopped, _stopped_after, clean_up_after, time_to_clean_up
 from ..ground.driver import _finish
 from ..ground.log import Log
@@ -91,7 +91,7 @@ class RedisBatch:
     def __init__(self, consumer: str, client: Any, messages: list[Message], kept: int, mismatch: str, total: float, in_span: InSpan):
         by_name: dict[str, _Claim] = {}
         self._claims = {id(it): claim for it in messages if (claim := _claim_of(consumer, it, by_name))}
-        self._messages, self._mismatch, self._ends = messages, mismatch, time.monotonic() + total
+        self._messages, self._mismatch, self._ends = messages, mismatch, clock.now() + total
         self._in_span = in_span
         self._store = Store(client, _call, kept, self._ends)
         self._turns = Turns(total, workers=1, is_patient=is_patient(messages, rolls_back=False))
@@ -145,7 +145,7 @@ class RedisBatch:
         claim.runner, claim.fingerprint, claim.state = message, message.fingerprint or "", "succeeded"
         if message.is_ignored:
             return
-        self._turns.has_any_started, began = True, time.monotonic()
+        self._turns.has_any_started, began = True, clock.now()
         cleanup = time_to_clean_up(self._ends - began - limit - GRACE)
         _, claim.error = _call(partial(handler, message.record, claim.idempotency_key), limit, cleanup)
         if isinstance(claim.error, Stopped):
@@ -155,7 +155,7 @@ class RedisBatch:
         elif claim.error is not None:
             claim.state = "failed"
         else:
-            self._turns.note_success(time.monotonic() - began)
+            self._turns.note_success(clock.now() - began)
 
     def _step(self, ending: list[_Claim], starting: list[_Claim], is_last: bool = False) -> None:
         """Marks or releases the claims that end, and makes or renews the others."""
@@ -171,7 +171,7 @@ class RedisBatch:
             it.learn(answer, "ours", "asked")
 
     def _turn(self, message: Message, waiting: int) -> float | None:
-        return self._turns.turn(self._ends - RESERVE - time.monotonic(), waiting, message.receives)
+        return self._turns.turn(self._ends - RESERVE - clock.now(), waiting, message.receives)
 
     def _can_run(self, message: Message) -> bool:
         """If a node has failed, each further success with a key on it could run again."""
@@ -186,11 +186,11 @@ class RedisBatch:
 
 def _call(function: Callable[[], Any], seconds: float, cleanup: float = GRACE) -> tuple[Any, BaseException | None]:
     """Calls the handler or the client, and awaits the result if it can be awaited. The error is `Stopped` if we have stopped it."""
-    until, result, error, stops = time.monotonic() + seconds, None, None, list[Stopped]()
+    until, result, error, stops = clock.now() + seconds, None, None, list[Stopped]()
 
     async def call() -> Any:
         value = function()
-        return _await(value, until - time.monotonic(), stops) if inspect.isawaitable(value) else value
+        return _await(value, until - clock.now(), stops) if inspect.isawaitable(value) else value
 
     work = call()
     try:
@@ -215,7 +215,9 @@ def _await(work: Any, seconds: float, stops: list[Stopped]) -> Any:
 
     loop = _thread.loop = getattr(_thread, "loop", None) or asyncio.new_event_loop()
     task = asyncio.ensure_future(work, loop=loop)
-    timer = loop.call_later(seconds, lambda: stops.extend([Stopped(f"it was stopped after {seconds:.1f} s")] if task.cancel() else []))
+    timer = clock.call_later(
+        loop, seconds, lambda: stops.extend([Stopped(f"it was stopped after {seconds:.1f} s")] if task.cancel() else [])
+    )
     try:
         return loop.run_until_complete(task)
     finally:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from ..batch.invocation import RESERVE
+from ..ground import clock
 from ..ground.deadline import Stopped
 from ..ground.errors import first_line
 
@@ -51,7 +52,7 @@ class Store:
         if self._is_cluster and steps and self._node_of(steps[0][0]) is None:
             # A client for asyncio learns its nodes only at its first use.
             self._call(lambda: self._client.initialize(), self._patience())
-        insists, until = is_last or not self._is_cluster, min(time.monotonic() + INSIST, self._ends - RESERVE / 2)
+        insists, until = is_last or not self._is_cluster, min(clock.now() + INSIST, self._ends - RESERVE / 2)
         missing = [it for it in steps if self.is_usable(it[0]) or (insists and _is_mark(it))]
         for tries in itertools.count(1):
             nodes: dict[str | None, list[Step]] = {}
@@ -60,7 +61,7 @@ class Store:
             problems = {node: why for node in sorted(nodes, key=self.problems.__contains__) if (why := self._send(nodes[node], answers))}
             missing, pause = [it for it in missing if it not in answers], PAUSE if tries > 1 else 0
             goes_on = bool(missing) if tries == 1 else insists and any(map(_is_mark, missing))
-            if not goes_on or time.monotonic() + pause >= until:
+            if not goes_on or clock.now() + pause >= until:
                 break
             time.sleep(pause)
         self.problems.update(problems)
@@ -81,7 +82,7 @@ class Store:
         """Sends one pipeline and adds its answers. If one is missing, returns the reason."""
 
         def send() -> Any:
-            pipeline, left = self._client.pipeline(transaction=False), max(round(1000 * (self._ends - time.monotonic())), 1)
+            pipeline, left = self._client.pipeline(transaction=False), max(round(1000 * (self._ends - clock.now())), 1)
             for name, token, value in steps:
                 # A cluster's pipeline may refuse eval(). As bytes, the name does not depend on the client's encoding.
                 pipeline.execute_command("EVAL", STEP, 1, name.encode(), token, value, left if value == token else self._kept)
@@ -103,7 +104,7 @@ class Store:
 
     def _patience(self) -> float:
         """The time for one answer. In a cluster it is shorter, because the messages of other nodes still need their time."""
-        return min(ANSWER, max((self._ends - time.monotonic()) / (8 if self._is_cluster else 4), 0.05))
+        return min(ANSWER, max((self._ends - clock.now()) / (8 if self._is_cluster else 4), 0.05))
 
     def _node_of(self, name: str) -> str | None:
         # The client raises if it knows no node for the key.

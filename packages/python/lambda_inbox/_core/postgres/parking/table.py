@@ -5,11 +5,11 @@ from __future__ import annotations
 
 import math
 import re
-import time
 import uuid
 from typing import Literal
 
 from ...batch.invocation import Invocation
+from ...ground import clock
 from ...ground.driver import _execute, _first, _roll_back
 from ...ground.errors import first_line, name_the_fix, sqlstate
 from ...ground.sql import _literal, _schema, utf8
@@ -112,7 +112,7 @@ class Parking:
         if self._is_repeat is None:
             is_new = self._neighbours() == "processed" or any(it.row and it.is_noted for it in self._batch)
             self._is_repeat = bool(self._batch) and not is_new
-        self.runs_due, seconds_left = True, self._invocation.ends - time.monotonic()
+        self.runs_due, seconds_left = True, self._invocation.ends - clock.now()
         # More time than any function has means that the clock is behind. If we died, the records would stay reserved for that long.
         seconds = TIMEOUT_MAX_SECONDS if seconds_left > MANAGED_TIMEOUT_MAX_SECONDS + CLOCK_TOLERANCE_SECONDS else math.ceil(seconds_left)
         values = f"{_literal(self._consumer)}, {seconds}, {self._is_repeat}, {self._patience}"
