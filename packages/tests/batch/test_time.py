@@ -1,7 +1,8 @@
-"""What happens on Postgres if an invocation runs out of time, in both languages and both forms."""
+"""What happens on Postgres if an invocation runs out of time, in both languages and both forms.
+
+All tests but one run on the still clock."""
 
 import json
-import threading
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +12,7 @@ from support.events import kinesis
 
 FORMS = [(language, form) for language in ("node", "python") for form in ("short", "released")]
 
-# A function's timeout in seconds, of which the handlers get all but one. The short one is for tests that need many invocations.
+# A function's timeout in seconds, of which the handlers get all but one.
 SHORT, LONG = 2, 4
 
 
@@ -29,7 +30,7 @@ def at_receive(count, *records):
 
 
 class Lambda:
-    """Runs timed.js or timed.py. It ends a process that overruns its timeout, and then starts another."""
+    """Runs timed.js or timed.py. If the process ends, for example at its timeout, the next invocation starts another."""
 
     def __init__(self, package, url, pool=3, **options):
         self.arguments, self.pool = (*package, url, options), pool
@@ -37,17 +38,13 @@ class Lambda:
 
     def start(self):
         self.consumer = Consumer(*self.arguments, function="payments", program="timed", variables={"POOL": str(self.pool)})
-        # The start of the process must not count against the first timeout.
-        self.consumer.deliver([record("{}")])
 
     def invoke(self, event, seconds):
         """Returns None if the process has ended."""
         if not self.consumer:
             self.start()
-        timeout = threading.Timer(seconds + 0.5, self.consumer.process.kill)
-        timeout.start()
-        answer = self.consumer.invoke(event, seconds)
-        timeout.cancel()
+        # The time between two deliveries lets a handler finish that Node could not stop.
+        answer = self.consumer.invoke(event, seconds, still_clock=True, idle=seconds)
         if answer is None:
             self.stop()
         return answer
@@ -81,15 +78,12 @@ class Time(unittest.TestCase):
     def start(self, package, **options):
         function = Lambda(package, self.database.url, **options)
         self.addCleanup(function.stop)
-        # Starting the other processes must not slow this one's handlers.
-        self.all_started.wait(120)
         return function
 
     def each(self, *checks):
-        """Runs the checks side by side, because most of their time is spent waiting."""
+        """Runs each check with each form."""
         cases = [(check, package) for check in checks for package in FORMS]
-        self.all_started = threading.Barrier(len(cases))
-        with ThreadPoolExecutor(len(cases)) as pool:
+        with ThreadPoolExecutor(len(FORMS)) as pool:
             for name, result in [((check.__name__, *package), pool.submit(check, package)) for check, package in cases]:
                 with self.subTest(name):
                     result.result()
@@ -127,6 +121,19 @@ class Time(unittest.TestCase):
         good = [record("{}") for _ in range(9)]
         self.assertEqual(function.dead_letters([*good[:4], bad, *good[4:]], receives=5, seconds=LONG, bad=bad), [])
         self.assertCountEqual(self.booked(ids(bad, *good)), ids(*good))
+
+    def test_on_the_real_clock_a_handler_that_hangs_is_stopped_and_the_next_messages_commit(self):
+        def check(package):
+            consumer = self.start(package).consumer
+            self.assertEqual(consumer.deliver([record("{}")]), [], consumer.logged())
+            stuck, good = record('{"takes": 600}'), [record("{}") for _ in range(5)]
+            # The first is stopped after 5.5 s, which leaves as much for the others.
+            back = consumer.deliver([stuck, *good], seconds=12)
+            self.assertEqual(back, ids(stuck), consumer.logged())
+            self.assertRegex(consumer.logged(), "stopped after")
+            self.assertCountEqual(self.booked(ids(stuck, *good)), ids(*good))
+
+        self.each(check)
 
     def test_only_a_finished_message_at_its_third_receive_holds_others(self):
         def check(package):

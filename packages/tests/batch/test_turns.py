@@ -17,10 +17,9 @@ class Turns(unittest.TestCase):
                 self.addCleanup(consumer.stop)
                 self.assertEqual(consumer.deliver([record()]), [], consumer.logged())
                 hanging = [record(body, receives=3) for _ in range(20)]
-                # These only need to be started, so the shortest turn is enough on a slow machine too.
                 good = [record("nothing", receives=3) for _ in range(100)]
                 for _ in range(3):
-                    failed = consumer.deliver(hanging + good, seconds=5)
+                    failed = consumer.deliver(hanging + good, seconds=5, still_clock=True)
                     self.assertLessEqual({message["messageId"] for message in hanging}, set(failed))
                     good = [message for message in good if message["messageId"] in failed]
                     if not good:

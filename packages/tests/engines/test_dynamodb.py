@@ -9,12 +9,14 @@ import textwrap
 import time
 import unittest
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from types import SimpleNamespace
 from urllib.request import Request, urlopen
 
 from support import ROOT, Consumer, conformance, emulator, record, sqs_cases
 from support.create_inbox import Function, for_each, ids, message
+from support.waiting import wait_until
 
 QUOTED = "QUOTED-FROM-THE-BODY"
 
@@ -50,6 +52,10 @@ class OnDynamoDB(Function):
         variables = {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | emulator.variables(self.url)
         variables |= {"AWS_ENDPOINT_URL_DYNAMODB": self.url, "AWS_LAMBDA_LOG_LEVEL": "debug", "LAMBDA_INBOX_DYNAMODB_TABLE": self.table}
         self.consumer = Consumer(language, client, "", function="payments", program="dynamodb", variables=variables)
+
+    def invoke(self, event, still_clock=True, **setup):
+        """On the real clock, the package would repeat a request that the emulator answers slowly."""
+        return super().invoke(event, still_clock=still_clock, **setup)
 
     def forget(self, reads=(), writes=(), **plan):
         self.printed, self.log_begins = [], len(self.consumer.logged())
@@ -101,7 +107,7 @@ class DynamoDB(unittest.TestCase):
             if "before" in case:
                 function.deliver(one if case["before"] == "same" else one | {"body": "{}"})
             function.forget(case.get("reads", []), case.get("writes", []))
-            answer = function.invoke({"Records": [one]})
+            answer = function.invoke({"Records": [one]}, still_clock="silent" not in case.get("writes", []))
             report = {"outcome": "outage", "reason": answer["error"]} if "error" in answer else function.report(one)
             found = [report["outcome"], len(function.ran()), function.effects(one)[0] - ("before" in case), function.requests()]
             about = f"{case['name']}: {answer} {function.logged()}"
@@ -243,7 +249,11 @@ class DynamoDB(unittest.TestCase):
     @for_each
     def test_no_request_is_repeated_after_its_turn(self, function):
         function.forget(writes=["silent"])
-        self.assertEqual(function.outcomes(*(message() for _ in range(3)), seconds=5), ["unknown", "processed", "processed"])
+        with ThreadPoolExecutor() as threads:
+            outcomes = threads.submit(function.outcomes, *(message() for _ in range(3)), seconds=5)
+            wait_until(lambda: function.requests()[1])
+            function.consumer.end_wait()
+            self.assertEqual(outcomes.result(), ["unknown", "processed", "processed"])
         function.forget()
         self.assertEqual((function.outcomes(message(), seconds=0.9), function.ran()), (["not_started"], []))
 
@@ -255,7 +265,7 @@ class DynamoDB(unittest.TestCase):
     @for_each(only=lambda it: it.language == "node" or it.client == "async")
     def test_messages_run_at_once_and_copies_among_them_have_one_effect(self, function):
         function.forget(conflicts=True)
-        batch = [message("hangs", id="first"), message("wakes", id="second"), *(message(id="raced") for _ in range(3))]
+        batch = [message("waits", id="first"), message("wakes", id="second"), *(message(id="raced") for _ in range(3))]
         self.assertEqual(function.deliver(*batch, options={"key": "/id"}, variables={"LAMBDA_INBOX_CONCURRENCY": "5"}), [], function.logged())
         self.assertEqual((sum(function.effects(*batch)), function.metric("duplicates")), (3, 2))
 

@@ -4,7 +4,6 @@ import json
 import socket
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 from support import ROOT, record
@@ -133,24 +132,24 @@ class OnRedis(WithRedis):
             # The third script releases the message that had no time to start.
             if scripts == 3:
                 mailer.go_on()
-                time.sleep(0.1)
+                wait_until(lambda: "a handler has stopped waiting" in mailer.logged())
 
         mailer, batch = self.start(NODE, self.keep(Proxy(self.server, decide)).url), [record("waits", "a"), record("", "a")]
-        self.assertEqual(mailer.deliver(batch, seconds=2), ids(batch[1]), mailer.logged())
+        self.assertEqual(mailer.deliver(batch, seconds=2, still_clock=True), ids(batch[1]), mailer.logged())
         self.assertEqual(states(self.redis, batch), ["done:", None])
 
     def test_a_handler_that_returns_after_its_share_of_the_time_is_marked(self):
         def check(package):
             # After the first success, its share is 2 s, because so many others wait.
             mailer, batch = self.start(package), [record(), record("is late"), *(record() for _ in range(40))]
-            self.assertNotIn(batch[1]["messageId"], mailer.deliver(batch, seconds=5), mailer.logged())
+            self.assertNotIn(batch[1]["messageId"], mailer.deliver(batch, seconds=5, still_clock=True), mailer.logged())
 
         self.each([PYTHON, ASYNCIO, ("python", "redis in a thread")], check)
 
     def test_a_slow_handler_counts_against_the_concurrency(self):
         def check(options):
             mailer, batch = self.start(NODE, **options), [record("hangs"), record()]
-            self.assertEqual(mailer.deliver(batch, seconds=2.5), ids(*batch))
+            self.assertEqual(mailer.deliver(batch, still_clock=True), ids(*batch))
             self.assertEqual((mailer.sent(), self.redis.get(key(batch[1]))), (ids(batch[0]), None))
 
         one, two = ({"variables": {"LAMBDA_INBOX_CONCURRENCY": number}} for number in "12")
@@ -170,7 +169,7 @@ class OnRedis(WithRedis):
             first = self.start(package, self.keep(Proxy(self.server, decide)).url)
             second = self.start(package)
             batch = [record("dies" if kill_at is None and position == 1 else "", "a") for position in range(3)]
-            self.assertIsNone(first.deliver(batch, seconds=4))
+            self.assertIsNone(first.deliver(batch, seconds=4, still_clock=True))
             # The claims end by themselves.
             wait_until(lambda: set(states(self.redis, batch)) <= {None, "done:"})
             self.assertEqual(second.deliver(mended(*batch)), [])
@@ -195,12 +194,7 @@ class OnRedis(WithRedis):
             package, body, options = case
             mailer, batch = self.start(package, **options), [record(), record(body), record()]
             self.assertEqual(mailer.deliver([record()]), [])
-            with ThreadPoolExecutor() as pool:
-                answer = pool.submit(mailer.deliver, batch, 4)
-                wait_until(lambda: len(mailer.sent()) > 2)
-                # The test must not depend on when the claim expires.
-                self.redis.persist(key(batch[1]))
-                self.assertEqual(answer.result(), ids(batch[1]), mailer.logged())
+            self.assertEqual(mailer.deliver(batch, still_clock=True), ids(batch[1]), mailer.logged())
             self.assertEqual([value[:5] for value in self.redis.mget(map(key, batch))], ["done:", "claim", "done:"])
             self.assertEqual(mailer.outcomes()[1:], ["processed", "failed", "processed"])
 
@@ -225,7 +219,7 @@ class OnRedis(WithRedis):
             proxy = self.keep(Proxy(self.server, lambda scripts: "hold" if scripts > 2 + answered else None))
             mailer, batch = self.start(package, proxy.url, **({"concurrency": 1} if package[0] == "node" else {})), [record(), record()]
             self.assertEqual(mailer.deliver([record()]), [])
-            self.assertEqual(mailer.deliver(batch, seconds=3), ids(*batch))
+            self.assertEqual(mailer.deliver(batch, seconds=6), ids(*batch))
             self.assertEqual(mailer.outcomes(), ["processed", outcome, "not_started"])
             self.assertIn("cannot use Redis", mailer.logged())
 

@@ -1,7 +1,6 @@
 """The rule for time on Redis: a batch that does not fit repeats no effect, and neither a bad message nor a silent node harms the others."""
 
 import signal
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 from support import record
@@ -18,13 +17,16 @@ def again(message):
 
 class Time(WithRedis):
     def test_time(self):
-        """The cases run side by side, because they mostly wait."""
         cases = [(self.a_batch_that_does_not_fit_repeats_no_effect, *it, group) for it in ONE_AT_A_TIME for group in (None, "a")]
         cases += [(self.a_handler_that_hangs_costs_no_other_its_acknowledgement, package) for package in (NODE, PYTHON)]
         cases += [(self.a_handler_gives_its_place_away_and_is_marked_in_a_later_invocation,)]
         cases += [(self.a_late_success_is_marked_although_another_process_has_claimed_it,)]
         cases += [(self.node_ends_with_a_handler_that_could_break_its_groups_order,)]
-        cases += [(self.a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start,)]
+        self.each(cases, lambda case: case[0](*case[1:]))
+
+    def test_silent_servers(self):
+        """These cases need the real clock, because real timers must interrupt the clients. They run side by side, as they mostly wait."""
+        cases = [(self.a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start,)]
         clusters = [("ioredis cluster", 100), ("redis cluster", 1)]
         cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("node", client), {"concurrency": number}) for client, number in clusters]
         cases += [(self.a_silent_node_holds_up_only_its_own_keys, ("python", f"{it} cluster"), {}) for it in ("redis", "redis.asyncio", "valkey")]
@@ -36,51 +38,51 @@ class Time(WithRedis):
         self.assertEqual(mailer.deliver([record()]), [], mailer.logged())
         return mailer
 
+    def expire_claim(self, message):
+        """Redis keeps the real time, so this does what it would do at the function's timeout of 30 s."""
+        self.assertIn(self.redis.pttl(key(message)), range(1, 30_001))
+        self.redis.delete(key(message))
+
     def a_batch_that_does_not_fit_repeats_no_effect(self, package, options, group):
         mailer = self.connected(package, **options)
         # The first takes more than half of the handlers' time, and the second could not finish.
         batch = [record("takes 1.2", group) for _ in range(2)]
-        self.assertEqual(mailer.deliver(batch, seconds=3), ids(batch[1]), mailer.logged())
+        self.assertEqual(mailer.deliver(batch, seconds=3, still_clock=True), ids(batch[1]), mailer.logged())
         self.assertEqual((mailer.sent()[1:], states(self.redis, batch)), (ids(batch[0]), ["done:", None]))
 
     def a_handler_that_hangs_costs_no_other_its_acknowledgement(self, package):
         mailer, batch = self.connected(package), [record(), record("hangs elsewhere")]
-        self.assertEqual(mailer.deliver(batch, seconds=2.5), ids(batch[1]), mailer.logged())
+        self.assertEqual(mailer.deliver(batch, still_clock=True), ids(batch[1]), mailer.logged())
         self.assertEqual(mailer.deliver([record()]), [])
 
     def a_handler_gives_its_place_away_and_is_marked_in_a_later_invocation(self):
         mailer, batch = self.connected(NODE, concurrency=1), [record(), record("waits"), record()]
-        self.assertEqual(mailer.deliver(batch, seconds=4), ids(batch[1]), mailer.logged())
-        wait_until(lambda: not self.redis.exists(key(batch[1])))
-        time.sleep(0.1)
+        self.assertEqual(mailer.deliver(batch, still_clock=True), ids(batch[1]), mailer.logged())
+        self.expire_claim(batch[1])
         # The next invocation claims it too, and the handler ends before that invocation reaches it.
-        ahead = record("takes 0.5", receives=2)
-        with ThreadPoolExecutor() as pool:
-            answer = pool.submit(mailer.deliver, [again(batch[1]), ahead])
-            wait_until(lambda: ahead["messageId"] in mailer.sent())
-            mailer.go_on()
-            self.assertEqual(answer.result(), [])
+        ahead = record("wakes the others", receives=2)
+        self.assertEqual(mailer.deliver([again(batch[1]), ahead], still_clock=True, idle=30), [], mailer.logged())
         self.assertEqual(mailer.sent()[1:], ids(*batch, ahead))
 
     def a_late_success_is_marked_although_another_process_has_claimed_it(self):
         mailer, message = self.connected(NODE), record("waits")
-        self.assertEqual(mailer.deliver([message], seconds=2), ids(message), mailer.logged())
-        wait_until(lambda: not self.redis.exists(key(message)))
-        time.sleep(0.1)
+        self.assertEqual(mailer.deliver([message], still_clock=True), ids(message), mailer.logged())
+        self.expire_claim(message)
+        self.assertEqual(mailer.deliver([record()], still_clock=True, idle=30), [])
         self.redis.set(key(message), "claim:another")
         mailer.go_on()
         wait_until(lambda: states(self.redis, [message]) == ["done:"])
 
     def node_ends_with_a_handler_that_could_break_its_groups_order(self):
         mailer = self.connected(NODE)
-        self.assertIsNone(mailer.invoke({"Records": [record("waits", "a"), record("", "a")]}, 2))
+        self.assertIsNone(mailer.invoke({"Records": [record("waits", "a"), record("", "a")]}, still_clock=True))
         self.assertIn("a handler of a FIFO group still runs", mailer.logged())
 
     def a_server_that_falls_silent_costs_no_acknowledgement_and_lets_nothing_start(self):
         # The server answers the first delivery, twenty claims and one mark.
         proxy = self.keep(Proxy(self.server, lambda scripts: "hold" if scripts > 23 else None))
         mailer, batch = self.connected(NODE, proxy.url, concurrency=1), [record() for _ in range(20)]
-        self.assertEqual(mailer.deliver(batch, seconds=4), ids(*batch[1:]), mailer.logged())
+        self.assertEqual(mailer.deliver(batch, seconds=8), ids(*batch[1:]), mailer.logged())
         self.assertEqual(mailer.sent()[1:], ids(batch[0]))
 
     def a_silent_node_holds_up_only_its_own_keys(self, package, options):
@@ -93,7 +95,7 @@ class Time(WithRedis):
         # The node falls silent while the first handlers run, so the first mark gets no answer.
         batch = [it for pair in zip(far, near) for it in pair]
         with ThreadPoolExecutor() as pool:
-            answer = pool.submit(mailer.deliver, batch, 4)
+            answer = pool.submit(mailer.deliver, batch, 8)
             wait_until(lambda: len(mailer.sent()) > 20)
             silent.process.send_signal(signal.SIGSTOP)
             mailer.go_on()

@@ -6,8 +6,14 @@
 const { createInterface } = require('node:readline');
 const { exactlyOnce } = require('lambda-inbox');
 const clients = require('./clients');
+const clock = require('./still-clock');
 
 const [name, options] = process.argv.slice(2);
+
+function hang() {
+  clock.endWait();
+  return new Promise(() => {});
+}
 
 async function main() {
   const { query, transaction } = await clients[name.replace('powertools', 'pg')](process.env.DATABASE_URL);
@@ -15,12 +21,12 @@ async function main() {
   const book = (record, claim) => {
     const what = record.body;
     if (what === 'nothing') return claim.nothing();
-    if (what === 'hangs without a connection') return new Promise(() => {});
+    if (what === 'hangs without a connection') return hang();
     return transaction(async (run) => {
       if (what === 'outside') await claim(query);
       else if (what === 'not awaited') claim(run);
       else if (what !== 'forgotten') await claim(run).catch((error) => { if (what !== 'catches') throw error; });
-      if (what === 'hangs') await new Promise(() => setTimeout(() => {}, 60_000));
+      if (what === 'hangs') await hang();
       if (what === 'locked') await run('UPDATE account SET balance = 1 WHERE id = 2');
       await run('UPDATE account SET balance = balance + 1 WHERE id = 1');
       if (what === 'fails') throw new Error('the card was declined');
@@ -43,9 +49,8 @@ async function main() {
 
   const consume = exactlyOnce('payments', process.env.LOG_QUERIES ? logged : query, handler, JSON.parse(options ?? '{}'));
   for await (const line of createInterface({ input: process.stdin })) {
-    const { event, seconds } = JSON.parse(line);
-    const ends = Date.now() + 1000 * seconds;
-    const response = await consume(event, { getRemainingTimeInMillis: () => ends - Date.now() });
+    const delivery = JSON.parse(line);
+    const response = await clock.invoke(delivery, (context) => consume(delivery.event, context));
     process.stdout.write(`${JSON.stringify(response)}\n`);
   }
   process.exit();

@@ -8,6 +8,7 @@ const { DynamoDBDocument, DynamoDBDocumentClient } = require('@aws-sdk/lib-dynam
 const { Permanent, RetryAfter } = require('lambda-inbox');
 const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
 const { deliverWithFailure } = require('lambda-inbox/testing');
+const clock = require('./still-clock');
 
 const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 
@@ -34,7 +35,12 @@ function handle({ id, body }, isTyped, client) {
     fails: () => Promise.reject(new Error('the card was declined')),
     'is poison': () => Promise.reject(new Permanent('there is no such currency')),
     'asks for a pause': () => Promise.reject(new RetryAfter(1)),
-    hangs: () => new Promise((resolve) => sleepers.push(() => resolve([write]))),
+    waits: () => new Promise((resolve) => sleepers.push(() => resolve([write]))),
+    hangs() {
+      // The package sets the timer of a turn after it has called the handler.
+      setImmediate(clock.endWait);
+      return acts.waits();
+    },
     wakes() {
       for (const wake of sleepers.splice(0)) wake();
       return [write];
@@ -79,11 +85,12 @@ function create({ client, consumer, variables = {}, options: { schema, sqs, ...o
 async function main() {
   const functions = {};
   for await (const line of createInterface({ input: process.stdin })) {
-    const { setup, event, seconds } = JSON.parse(line);
+    const delivery = JSON.parse(line);
+    const { setup, event } = delivery;
     try {
       const handler = (functions[JSON.stringify(setup)] ??= create(setup));
       if (setup.form === 'test') print({ answer: (await deliverWithFailure(handler, event)).map(({ outcome }) => outcome) });
-      else print({ answer: event ? await handler(event, { getRemainingTimeInMillis: () => 1000 * seconds }) : {} });
+      else print({ answer: event ? await clock.invoke(delivery, (context) => handler(event, context)) : {} });
     } catch (error) {
       print({ answer: { error: `${error}` } });
     }

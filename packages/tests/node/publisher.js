@@ -7,6 +7,7 @@ const { createInterface } = require('node:readline');
 const { SNS, SNSClient } = require('@aws-sdk/client-sns');
 const { SQS, SQSClient } = require('@aws-sdk/client-sqs');
 const { Permanent, RetryAfter, createInbox } = require('lambda-inbox');
+const clock = require('./still-clock');
 
 const [name, options] = process.argv.slice(2);
 const { services, pause } = JSON.parse(options);
@@ -67,9 +68,9 @@ async function outside(plan) {
 
 async function main() {
   for await (const line of createInterface({ input: process.stdin })) {
-    const { event, seconds } = JSON.parse(line);
-    const ends = Date.now() + 1000 * seconds;
-    const response = await (event.outside ? outside(event.outside) : handler(event, { getRemainingTimeInMillis: () => ends - Date.now() }));
+    const delivery = JSON.parse(line);
+    const { event } = delivery;
+    const response = await clock.invoke(delivery, (context) => (event.outside ? outside(event.outside) : handler(event, context)));
     answer(`${JSON.stringify(response)}\n`);
   }
   process.exit();

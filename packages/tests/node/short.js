@@ -7,6 +7,7 @@ const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { createInbox, exactlyOnce, BulkError, Permanent } = require('lambda-inbox');
 const clients = require('./short-clients');
+const clock = require('./still-clock');
 
 const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const ignore = () => {};
@@ -27,6 +28,16 @@ function whenWoken(work) {
 
 const wakeAll = () => Promise.all(sleepers.splice(0).map((wake) => wake()));
 
+/** Ends the handler's turn once the server has begun its slow query, so that there is a query to cancel. */
+async function endTurnInQuery(url) {
+  const observer = new (require('pg').Client)(url);
+  await observer.connect();
+  const sleeping = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+  while (!(await observer.query(sleeping)).rowCount) await sleep(10);
+  clock.endWait();
+  await observer.end();
+}
+
 /** Writes an effect whose id is a parameter, and not a part of the SQL. */
 function writeBound(name, db, tx, id) {
   const text = 'INSERT INTO effect VALUES ($1)';
@@ -43,7 +54,7 @@ function writeBound(name, db, tx, id) {
   return ways[name]?.() ?? tx.query(text, [id]);
 }
 
-function handlerFor(inbox, name, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
+function handlerFor(inbox, name, url, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
   return async (message, tx) => {
     const write = async (on = tx, id = message.id) => run(on, `INSERT INTO effect VALUES ('${id}')`);
     const sql = async (text) => run(tx, text);
@@ -66,8 +77,11 @@ function handlerFor(inbox, name, { db, run, nest, commit = (tx) => run(tx, 'COMM
       'fails after a savepoint': () => nest(tx, (inner) => write(inner, 'undone')).then(fail),
       'loses its connection': () => sql('SELECT pg_terminate_backend(pg_backend_pid())'),
       'loses its connection and goes on': () => acts['loses its connection']().catch(() => sleep(100)).then(late),
-      hangs: () => whenWoken(late),
-      'hangs in a query': () => sql('SELECT pg_sleep(60)').catch(ignore).then(() => whenWoken(late)),
+      hangs: () => {
+        clock.endWait();
+        return whenWoken(late);
+      },
+      'hangs in a query': () => Promise.all([sql('SELECT pg_sleep(60)').catch(ignore), endTurnInQuery(url)]).then(() => whenWoken(late)),
       'leaves a sibling': () => Promise.all([whenWoken(late), fail()]),
       'leaves a writer': () => void whenWoken(late),
       'leaves a writer and fails': () => acts['leaves a sibling'](),
@@ -136,7 +150,7 @@ const chores = {
   'fill the pool': ({ db, run }, size) => Promise.allSettled(Array.from({ length: size }, async () => run(db, 'SELECT pg_sleep(0.1)'))),
 };
 
-async function create({ client: name, consumer, form, options: { schema, logger, sqs, ...options } }, client) {
+async function create({ client: name, url, consumer, form, options: { schema, logger, sqs, ...options } }, client) {
   if (schema) {
     const { z } = require('zod');
     options.schema = z.object({ amount: z.number(), currency: z.enum(['EUR']), does: z.string().optional() });
@@ -148,7 +162,7 @@ async function create({ client: name, consumer, form, options: { schema, logger,
   }
   if (form === 'released') return released(consumer, client, options);
   const inbox = createInbox(consumer, client.db, options);
-  const handle = handlerFor(inbox, name, client);
+  const handle = handlerFor(inbox, name, url, client);
   if (form === 'short') return inbox.handler(handle);
   return inbox.bulkHandler(async (messages, tx) => {
     print({ set: messages.map(({ body }) => body.n) });
@@ -160,15 +174,15 @@ async function main() {
   const functions = {};
   const opened = {};
   for await (const line of createInterface({ input: process.stdin })) {
-    const { setup, event, seconds } = JSON.parse(line);
+    const delivery = JSON.parse(line);
+    const { setup, event } = delivery;
     try {
       const name = JSON.stringify(setup);
       const client = (opened[name] ??= await { connect, ...unsafe, ...clients }[setup.client](setup.url, setup.pool));
       const handler = (functions[name] ??= await create(setup, client));
       if (event?.chore) await chores[event.chore](client, setup.pool);
-      const ends = Date.now() + 1000 * seconds;
-      const context = { awsRequestId: 'request-1', getRemainingTimeInMillis: () => ends - Date.now() };
-      print({ answer: event && !event.chore ? await handler(event, context) : {} });
+      const call = (context) => handler(event, { ...context, awsRequestId: 'request-1' });
+      print({ answer: event && !event.chore ? await clock.invoke(delivery, call) : {} });
     } catch (error) {
       print({ answer: { error: `${error}` } });
     }

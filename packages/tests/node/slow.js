@@ -4,9 +4,11 @@
 // `during` it. The effect is a row in the table `effect`.
 
 const { createInterface } = require('node:readline');
-const { setTimeout: sleep } = require('node:timers/promises');
 const { createInbox, exactlyOnce } = require('lambda-inbox');
 const { Client, Pool } = require('pg');
+const clock = require('./still-clock');
+
+clock.stopForPostgres();
 
 const url = process.env.DATABASE_URL;
 const [name, max] = process.argv[2].split(' of ');
@@ -14,7 +16,7 @@ const options = JSON.parse(process.argv[3]);
 const ignore = () => {};
 
 async function book({ messageId, body }, run) {
-  await sleep(JSON.parse(body).during ?? 0);
+  await clock.sleep(JSON.parse(body).during ?? 0);
   await run(`INSERT INTO effect VALUES ('${messageId}')`);
 }
 
@@ -32,7 +34,7 @@ async function inTransaction(client, work) {
 function withOwnTransaction(query, transaction) {
   const handler = async (record, claim) => {
     const { before } = JSON.parse(record.body);
-    if (before) await sleep(before);
+    if (before) await clock.sleep(before);
     await transaction((run) => claim(run).then(() => book(record, run)));
   };
   return exactlyOnce('payments', query, handler, options);
@@ -67,12 +69,8 @@ const setups = {
 async function main() {
   const consume = await setups[name]();
   for await (const line of createInterface({ input: process.stdin })) {
-    const { event, seconds } = JSON.parse(line);
-    const ends = Date.now() + 1000 * seconds;
-    // Lambda ends a process at its timeout.
-    const timeout = setTimeout(() => process.exit(124), 1000 * seconds + 2000);
-    const answer = await consume(event, { getRemainingTimeInMillis: () => ends - Date.now() }).catch((error) => ({ error: `${error}` }));
-    clearTimeout(timeout);
+    const delivery = JSON.parse(line);
+    const answer = await clock.invoke(delivery, (context) => consume(delivery.event, context)).catch((error) => ({ error: `${error}` }));
     process.stdout.write(`${JSON.stringify(answer)}\n`);
   }
   process.exit();

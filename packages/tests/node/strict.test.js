@@ -8,6 +8,7 @@ const { deliver, deliverWithFailure } = require('lambda-inbox/testing');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, orders } = require('./opened');
 const { WATCHED, gate, ignore, refuse, service } = require('./services');
+const clock = require('./still-clock');
 
 for (const name of WATCHED) {
   test(`${name}: a write through db works, and is named once`, async (t) => {
@@ -57,8 +58,12 @@ test('a Prisma extension that leaves the transaction is named', async (t) => {
 test('a handler that waits for a pool of one is told so, and with strict its write never runs', async (t) => {
   const { db, run } = await service(t, 'knex', 1);
   let write;
-  const handler = inboxOn(db, { strict: true }).handler(() => (write = run(insert('a'))));
-  const [{ reason }] = await deliver(handler, orders('a'), { timeoutMs: 2000 });
+  const handler = inboxOn(db, { strict: true }).handler(() => {
+    setImmediate(clock.endWait);
+    return (write = run(insert('a')));
+  });
+  clock.standStill(t);
+  const [{ reason }] = await deliver(handler, orders('a'));
   assert.match(reason, /waited for a second connection/);
   await assert.rejects(write, /refused/);
   assert.deepEqual(await shop.booked(), []);

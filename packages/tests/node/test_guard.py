@@ -1,11 +1,11 @@
 """Node cannot stop a handler. A slow one must not be booked twice, and one that hangs must not take its batch or its pool along."""
 
 import json
-import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support import Consumer, Database, record
+from support.waiting import wait_for_transactions
 
 FOR_EVER = 10**6
 
@@ -17,7 +17,8 @@ def message(group=None, **waits):
 class Function:
     """Gets a new process if the last has ended, as on Lambda."""
 
-    def __init__(self, database, setup, options=None, **variables):
+    def __init__(self, database, setup, options, clock, **variables):
+        self.clock = clock
         self.start = lambda: Consumer("node", setup, database.url, options, "payments", "slow", variables)
         self.database, self.consumer, self.exits, self.log = database, None, [], ""
 
@@ -26,7 +27,7 @@ class Function:
         self.consumer = self.consumer or self.start()
         for it in batch:
             it["attributes"]["ApproximateReceiveCount"] = str(int(it["attributes"]["ApproximateReceiveCount"]) + 1)
-        answer = self.consumer.invoke({"Records": batch}, seconds)
+        answer = self.consumer.invoke({"Records": batch}, seconds, **self.clock)
         if answer is None:
             self.exits.append(self.consumer.process.wait())
             self.stop()
@@ -45,21 +46,26 @@ class Function:
 
 
 class Guard(unittest.TestCase):
+    def test_a_call_that_outlasts_the_timeouts_of_the_server(self):
+        """The server keeps the real time, so the function does too."""
+        self.check([(self.a_slow_call_is_booked_once, setup, {}, {}) for setup in ("one client", "postgres3 of 1")])
+
     def test_slow_and_hanging_handlers(self):
-        """The cases run side by side, because they mostly wait."""
-        database = Database()
-        self.addCleanup(database.drop)
-        database.connection.execute("CREATE TABLE effect (id text)")
         cases = [
-            (self.a_slow_call_is_booked_once, "one client", {}, {}),
-            (self.a_slow_call_is_booked_once, "postgres3 of 1", {}, {}),
             (self.a_handler_that_begins_late_ends_no_other_transaction, "one client", {}, {}),
             (self.handlers_that_share_a_client_run_one_at_a_time, "one client", {"concurrency": 2}, {}),
             (self.a_pool_as_small_as_the_concurrency_is_not_taken_for_one_client, "pool of 2", {"concurrency": 2}, {}),
             (self.finished_messages_are_acknowledged_although_a_handler_keeps_the_pool, "pool of 1", {}, {}),
             (self.the_function_works_after_a_handler_has_kept_the_pool, "createInbox of 1", {}, {"SHORT_CLIENT": "own"}),
         ]
-        functions = [Function(database, setup, options, **variables) for _, setup, options, variables in cases]
+        self.check(cases, still_clock=True, idle=1)
+
+    def check(self, cases, **clock):
+        """Runs the cases side by side."""
+        database = Database()
+        self.addCleanup(database.drop)
+        database.connection.execute("CREATE TABLE effect (id text)")
+        functions = [Function(database, setup, options, clock, **variables) for _, setup, options, variables in cases]
         with ThreadPoolExecutor(len(cases)) as threads:
             runs = [threads.submit(case[0], function) for case, function in zip(cases, functions)]
         for case, function, run in zip(cases, functions, runs):
@@ -77,7 +83,7 @@ class Guard(unittest.TestCase):
         # Its turn would be 1.5 s, and the server would end its transaction a second later.
         batch = [message(during=2700), message(), message()]
         back = function.deliver(batch, 4)
-        time.sleep(0.2)
+        wait_for_transactions(function.database)
         self.assertEqual(self.drain(function, back, 30), [])
         self.assertEqual(function.booked(batch), [1, 1, 1])
         function.stop()

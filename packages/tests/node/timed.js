@@ -4,9 +4,11 @@
 // thread. The variable POOL is the size of the pool.
 
 const { createInterface } = require('node:readline');
-const { setTimeout: sleep } = require('node:timers/promises');
 const { createInbox, exactlyOnce } = require('lambda-inbox');
 const { Pool } = require('pg');
+const clock = require('./still-clock');
+
+clock.stopForPostgres();
 
 const [form, options] = [process.argv[2], JSON.parse(process.argv[3])];
 const pool = new Pool({ connectionString: process.env.DATABASE_URL, max: Number(process.env.POOL) });
@@ -15,8 +17,8 @@ pool.on('connect', (client) => client.on('error', () => {}));
 
 async function work(id, { takes = 0, blocks }, client) {
   await client.query('INSERT INTO effect VALUES ($1)', [id]);
-  if (blocks) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000);
-  if (takes) await sleep(1000 * takes);
+  if (blocks) clock.block(600_000);
+  if (takes) await clock.sleep(1000 * takes);
 }
 
 async function book(record, claim) {
@@ -41,9 +43,8 @@ async function main() {
       ? createInbox('payments', pool, { ...options, logger }).handler((message, tx) => work(message.id, message.body, tx))
       : exactlyOnce('payments', (sql) => pool.query(sql), book, options);
   for await (const line of createInterface({ input: process.stdin })) {
-    const { event, seconds } = JSON.parse(line);
-    const ends = Date.now() + 1000 * seconds;
-    const answer = await consume(event, { getRemainingTimeInMillis: () => ends - Date.now() }).catch((error) => ({ error: `${error}` }));
+    const delivery = JSON.parse(line);
+    const answer = await clock.invoke(delivery, (context) => consume(delivery.event, context)).catch((error) => ({ error: `${error}` }));
     process.stdout.write(`${JSON.stringify(answer)}\n`);
   }
   process.exit();

@@ -13,6 +13,7 @@ const { Client, Pool } = require('pg');
 const { book, outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders } = require('./opened');
 const clients = require('./short-clients');
+const clock = require('./still-clock');
 
 const QUEUE = 'arn:aws:sqs:eu-central-1:123456789012:parcels';
 
@@ -303,14 +304,15 @@ test('a connection that goes silent in a query of ours is replaced', async (t) =
     const upstream = connect(server);
     upstream.on('error', () => {}).pipe(client);
     client.on('error', () => {}).on('close', () => upstream.destroy());
-    client.on('data', (bytes) => (bytes.includes('look_up') && silences-- > 0) || upstream.write(bytes));
+    client.on('data', (bytes) => (bytes.includes('look_up') && silences-- > 0 ? clock.endWait() : upstream.write(bytes)));
   });
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   Object.assign(url, { hostname: '127.0.0.1', port: relay.address().port });
   const pool = new Pool({ connectionString: url.href, max: 1 });
   t.after(() => Promise.all([pool.end(), relay.close()]));
   const handler = inboxOn(pool).handler(({ body }, tx) => book(body, tx));
-  assert.deepEqual(await handler(orders('a'), lambdaContext({ timeoutMs: 4000 })), { batchItemFailures: [] });
+  clock.standStill(t);
+  assert.deepEqual(await handler(orders('a'), lambdaContext()), { batchItemFailures: [] });
 });
 
 test('a published message has the trace of its own invocation, if these run at once', async () => {

@@ -1,44 +1,43 @@
 """Unusual failures on the sources other than SQS: none may hold up a stream for ever, change its order, or put a body into the log."""
 
-import time
 import uuid
 from urllib.parse import urlsplit
 
 from support.events import PLAIN, WithJournal, encode, kinesis, rabbitmq
+from support.waiting import wait_for_transactions
 
 
 class Stopped(WithJournal):
     def after_two_failures(self, body):
-        """An event whose first record is parked if it fails once more. With three seconds, its handler is stopped after two."""
+        """An event whose first record is parked if it fails once more."""
         event = kinesis(("a1", "a", body), ("a2", "a", ""))
         self.refuse("a1")
         other = self.start("python", "psycopg")
         for _ in range(2):
-            self.fails(other, event, seconds=3 if body == "hangs" else 30)
+            self.fails(other, event, still_clock=True)
         self.refuse()
         return event
 
     def test_a_stopped_handler_in_node_cannot_claim_after_its_record_was_parked(self):
         event, consumer = self.after_two_failures("claims late"), self.start("node", "pg", patience="0")
-        self.fails(consumer, event, seconds=3)
-        time.sleep(1)
-        self.succeeds(consumer, event)
+        # The handler is stopped after 2 s, and tries to claim between the invocations.
+        self.fails(consumer, event, seconds=3, still_clock=True)
+        self.succeeds(consumer, event, still_clock=True, idle=1)
         self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
 
     def test_on_lambda_node_ends_with_a_stopped_handler_that_could_still_commit(self):
         event = self.after_two_failures("has many queries")
         consumer = self.start("node", "pg", patience="0", function="payments")
-        answer = consumer.invoke(event, seconds=3)
+        self.assertIsNone(consumer.invoke(event, seconds=3, still_clock=True))
         self.succeeds(self.start("node", "pg"), event)
-        time.sleep(1.5)
+        wait_for_transactions(self.database)
         self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
-        self.assertIsNone(answer)
         self.assertIn("a stopped handler could still commit", consumer.logged())
 
     def test_a_stopped_handler_in_node_that_commits_during_the_batch_has_not_failed(self):
         # The others keep the batch running for two seconds after the first was stopped.
         event = kinesis(("a1", "a", "has many queries"), ("b1", "b", ""), ("b2", "b", "hangs"))
-        self.fails(self.start("node", "pg", patience="0", function="payments"), event, seconds=5)
+        self.fails(self.start("node", "pg", patience="0", function="payments"), event, seconds=5, still_clock=True)
         self.assertCountEqual(self.booked(), ["a1", "b1"])
         self.assertEqual(self.rows(), [("b2", "failing", 1)])
 
@@ -49,9 +48,9 @@ class Stopped(WithJournal):
                 event, consumer = self.after_two_failures("hangs"), self.start(*package, patience="0")
                 # The second stores no key, so it runs at each delivery.
                 event["Records"] += kinesis(("b1", "b", ""), ("c1", "c", "needs nothing"))["Records"]
-                self.fails(consumer, event, seconds=3)
+                self.fails(consumer, event, still_clock=True)
                 self.assertEqual((self.booked(), self.rows()), (["b1"], [("a1", "failing", 2)]))
-                self.fails(consumer, event, seconds=3)
+                self.fails(consumer, event, still_clock=True)
                 self.assertEqual(self.rows(), [("a1", "parked", 3)])
 
     def test_a_slow_query_of_psycopg2_is_noted_before_the_function_times_out(self):
@@ -60,9 +59,8 @@ class Stopped(WithJournal):
             with self.subTest(body):
                 self.setUp()
                 self.succeeds(consumer, kinesis(("b1", "b", "")))
-                began = time.monotonic()
-                self.fails(consumer, kinesis(("a1", "a", body)), seconds=4)
-                self.assertLess(time.monotonic() - began, 4)
+                # The process would exit at its timeout.
+                self.fails(consumer, kinesis(("a1", "a", body)), still_clock=True)
                 self.assertEqual(self.rows(), [("a1", "failing", 1)])
 
 

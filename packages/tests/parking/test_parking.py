@@ -167,11 +167,9 @@ class Rules(WithJournal):
 
     def test_a_handler_that_hangs_has_failed_and_lack_of_time_is_no_failure(self):
         def check(consumer):
-            # The driver's import must not count against so short a timeout.
-            self.succeeds(consumer, WAKE_UP)
-            self.fails(consumer, BATCH, seconds=0.5)
+            self.fails(consumer, BATCH, seconds=0.5, still_clock=True)
             self.assertEqual((self.booked(), self.rows()), ([], []))
-            self.fails(consumer, kinesis(("a1", "a", "hangs"), ("a2", "a", "")), seconds=4)
+            self.fails(consumer, kinesis(("a1", "a", "hangs"), ("a2", "a", "")), still_clock=True)
             self.assertEqual((self.booked(), self.rows()), ([], [("a1", "failing", 1)]))
 
         self.each(check)
@@ -193,10 +191,10 @@ class Rules(WithJournal):
 class Deaths(WithJournal):
     """Each delivery has a new process, as after a death on Lambda."""
 
-    def deaths(self, package, event, most, patience="0", seconds=30):
+    def deaths(self, package, event, most, patience="0", still_clock=False):
         for deaths in range(most):
             consumer = self.start(*package, {"concurrency": 3} if package[1] in ("pg", "asyncpg") else {}, patience, function="orders")
-            if (answer := consumer.invoke(event, seconds)) is not None:
+            if (answer := consumer.invoke(event, still_clock=still_clock)) is not None:
                 self.assertEqual(answer, {"batchItemFailures": []}, consumer.logged())
                 return deaths, consumer
         return most, None
@@ -270,7 +268,7 @@ class Deaths(WithJournal):
 
     def test_a_record_that_hangs_on_the_only_connection_is_parked(self):
         batch = kinesis(("a1", "a", "hangs after its claim"), ("a2", "a", ""))
-        self.assertEqual(self.deaths(("node", "one client"), batch, 5, seconds=1.8)[0], 3)
+        self.assertEqual(self.deaths(("node", "one client"), batch, 5, still_clock=True)[0], 3)
         self.assertEqual((self.booked(), self.rows("message_id, status")), (["a2"], [("a1", "parked")]))
 
 

@@ -22,11 +22,9 @@ class Patience(WithJournal):
 
     def test_a_message_that_never_starts_is_stored_before_its_broker_gives_it_up(self):
         def check(consumer):
-            # The driver's import must not count against so short a timeout.
-            self.succeeds(consumer, WAKE_UP)
             for _ in range(4):
-                self.fails(consumer, activemq("m1"), seconds=0.5)
-            self.succeeds(consumer, activemq("m1"), seconds=0.5)
+                self.fails(consumer, activemq("m1"), seconds=0.5, still_clock=True)
+            self.succeeds(consumer, activemq("m1"), seconds=0.5, still_clock=True)
             self.assertEqual((self.booked(), self.rows()), ([], [("m1", "stored", 5)]))
             self.assertIn("too little time", self.rows("reason")[0][0])
 
@@ -51,7 +49,7 @@ class Patience(WithJournal):
             for id in ids:
                 self.change_body(id, "hangs" if id == "a1" else "")
             self.sql("UPDATE lambda_inbox.inbox_parked SET status = 'stored'")
-            self.succeeds(consumer, WAKE_UP, seconds=5)
+            self.succeeds(consumer, WAKE_UP, seconds=5, still_clock=True)
             self.assertEqual(self.rows("message_id, status, failures, runs_alone")[0], ("a1", "stored", 1, True))
 
         self.each(check)
@@ -62,11 +60,11 @@ class Patience(WithJournal):
             self.park(consumer, "a1", "b1")
             for id in "a1", "b1":
                 self.change_body(id, "hangs")
-            self.succeeds(consumer, WAKE_UP, seconds=5)
+            self.succeeds(consumer, WAKE_UP, seconds=5, still_clock=True)
             self.assertEqual(self.rows()[1], ("b1", "due", 1))
             for _ in range(5):
                 if ("due",) in self.rows("status"):
-                    self.succeeds(consumer, WAKE_UP, seconds=5)
+                    self.succeeds(consumer, WAKE_UP, seconds=5, still_clock=True)
             self.assertEqual(self.rows(), [("a1", "parked", 2), ("b1", "parked", 2)])
 
         self.each(check)

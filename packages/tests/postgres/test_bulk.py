@@ -6,8 +6,9 @@ import unittest
 
 import psycopg
 from support import MODULES, TESTS, conformance, events, record
-from support.clients import NODE, PYTHON
+from support.clients import included_clients
 from support.create_inbox import SideBySide, for_each, message
+from support.waiting import wait_for_transactions
 from support.wire import Wire
 from tools import test_examples
 
@@ -47,7 +48,7 @@ class Bulk(SideBySide):
 
 
 class EachClient(Bulk):
-    clients = (*(("node", it) for it in NODE), *(("python", it) for it in PYTHON))
+    clients = included_clients()
 
     @for_each
     def test_a_batch_is_one_transaction_without_its_duplicates(self, function):
@@ -194,7 +195,8 @@ class Rules(Bulk):
         self.check(function, [message()], consumer="hangs")
         function.forget()
         for _ in range(2):
-            self.assertIn("not done", function.invoke(event, seconds=4, form="bulk", consumer="hangs")["error"])
+            self.assertIn("not done", function.invoke(event, still_clock=True, form="bulk", consumer="hangs")["error"])
+            wait_for_transactions(function.database)
         self.assertEqual(calls(function), [[0, 1, 2], [0], [1], [2]], function.logged())
         self.assertEqual(function.database.one("SELECT count(*) FROM effect"), 2)
 

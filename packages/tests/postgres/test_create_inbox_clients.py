@@ -5,7 +5,7 @@ import time
 
 import psycopg
 from support import SERVER, emulator
-from support.clients import EACH_CLIENT
+from support.clients import included_clients
 from support.create_inbox import SideBySide, for_each, message
 
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
@@ -13,8 +13,6 @@ UNFENCED = {
     "node": ["prisma", "kysely", "own"],
     "python": [],
 }
-# With a second in reserve, a handler that hangs gets about half of the rest.
-SECONDS_FOR_A_HANG = 5
 # A function sends for 2 s at most. That is too little if twenty processes load the AWS SDK at once.
 SENDERS = threading.Semaphore(2)
 
@@ -36,7 +34,7 @@ def has_tasks(function):
 
 
 class EachClient(SideBySide):
-    clients = EACH_CLIENT
+    clients = included_clients()
 
     def fails_alone(self, function, does):
         """The message fails first in a batch, between others, and last. Returns what the log says of the one between others."""
@@ -52,7 +50,7 @@ class EachClient(SideBySide):
         """The handler wakes and writes through its `tx` while the next message's transaction is open."""
         before, stuck, waker, after = message(), message(does), message("wakes"), message("wakes")
         self.assert_back(function, [before], [], **setup)
-        self.assert_back(function, [stuck, waker], [stuck], seconds=SECONDS_FOR_A_HANG, **setup)
+        self.assert_back(function, [stuck, waker], [stuck], still_clock=True, **setup)
         self.assert_back(function, [after], [], **setup)
         self.assert_booked(function, before, waker, after)
         self.assertEqual(function.report(stuck)["outcome"], "failed", function.logged())
@@ -184,7 +182,7 @@ class EachClient(SideBySide):
         stuck, after = message("locks and hangs in late queries"), message("locks")
         self.assert_back(function, [message()], [])
         function.forget()
-        self.assert_back(function, [stuck, after], [stuck], seconds=SECONDS_FOR_A_HANG)
+        self.assert_back(function, [stuck, after], [stuck], still_clock=True)
         self.assert_booked(function, after)
 
     @for_each(only=has_tasks)
@@ -196,7 +194,7 @@ class EachClient(SideBySide):
     @for_each(only=has_tasks)
     def test_a_message_commits_only_after_the_tasks_of_its_handler(self, function):
         batch = [message("leaves its write to a task") for _ in range(2)]
-        self.assert_back(function, batch, [])
+        self.assert_back(function, batch, [], still_clock=True)
         self.assert_booked(function, *batch)
 
     @for_each(only=is_python)

@@ -1,7 +1,5 @@
 """The short form on the plain drivers, which send a COMMIT together with the next message's claim."""
 
-import time
-
 import psycopg
 from support import PgBouncer
 from support.create_inbox import SideBySide, for_each, message
@@ -26,7 +24,7 @@ class PlainDrivers(SideBySide):
         batches, trips = [[message() for _ in range(size)] for size in (10, 10, 30)], []
         for batch in batches:
             wire.trips.clear()
-            self.assert_back(function, batch, [], url=wire.url, pool=1)
+            self.assert_back(function, batch, [], url=wire.url, pool=1, still_clock=True)
             trips.append([trip for trip in wire.trips if b"INSERT INTO effect" not in trip])
         self.assert_booked(function, *(it for batch in batches for it in batch))
         claims = [(b"BEGIN" in trip, b"COMMIT" in trip) for trip in trips[2] if b"claim_message" in trip]
@@ -41,9 +39,9 @@ class PlainDrivers(SideBySide):
         copy, other, bad = message(id="order-0"), message(id="order-1", amount=2), message("fails", id="bad")
         good[6]["attributes"]["ApproximateReceiveCount"] = "2"
 
-        def looks_up(batch, back=()):
+        def looks_up(batch, back=(), idle=0):
             wire.trips.clear()
-            self.assert_back(function, batch, back, url=wire.url, options={"key": "/id"})
+            self.assert_back(function, batch, back, url=wire.url, options={"key": "/id"}, still_clock=True, idle=idle)
             return b"look_up" in next(trip for trip in wire.trips if b"look_up" in trip or b"claim_message" in trip)
 
         self.assertTrue(looks_up(good[:2]))
@@ -55,8 +53,7 @@ class PlainDrivers(SideBySide):
         self.assertTrue(looks_up([good[6]]))
         function.end_sessions()
         self.assertFalse(looks_up([good[7]]))
-        time.sleep(5.1)
-        self.assertTrue(looks_up([good[8]]))
+        self.assertTrue(looks_up([good[8]], idle=5.1))
         good.append(message(None, "a", id="in a group"))
         self.assertTrue(looks_up([good[9]]))
         self.assert_booked(function, *good)
@@ -118,7 +115,7 @@ class PlainDrivers(SideBySide):
     @for_each(only=is_async)
     def test_messages_run_at_once_if_the_concurrency_allows_it(self, function):
         batch = [message("meets"), message("meets"), message("fails"), message(), message("swallows an error"), message()]
-        self.assert_back(function, batch, [batch[2], batch[4]], options={"concurrency": 2}, seconds=10)
+        self.assert_back(function, batch, [batch[2], batch[4]], options={"concurrency": 2})
         self.assert_booked(function, batch[0], batch[1], batch[3], batch[5])
 
     @for_each

@@ -8,6 +8,7 @@ import unittest
 
 import psycopg
 from support import Consumer, Database, PgBouncer, is_chosen, record
+from support.clients import is_included
 
 NODE = ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize", "powertools"]
 PYTHON = ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg", "powertools"]
@@ -113,7 +114,7 @@ class EveryClient:
 
     def test_a_message_that_never_ends_harms_no_other(self):
         stuck, good = record("hangs"), record()
-        self.assertEqual(self.deliver(stuck, good, seconds=4), [stuck["messageId"]], self.consumer.logged())
+        self.assertEqual(self.deliver(stuck, good, still_clock=True), [stuck["messageId"]], self.consumer.logged())
         self.assert_booked(1)
 
     def test_what_commits_of_a_group_is_a_prefix(self):
@@ -191,6 +192,8 @@ def test_case(language, client, behaviour):
 
 for language, clients in ("node", NODE), ("python", PYTHON):
     for client in clients:
-        test_case(language, client, EveryClient)
+        # Powertools is middleware, which no other client stands in for.
+        if client == "powertools" or is_included(language, client):
+            test_case(language, client, EveryClient)
 for language, client in ("node", "pg"), ("node", "postgres"), ("python", "psycopg"), ("python", "asyncpg"):
     test_case(language, client, BehindPgBouncer)

@@ -1,14 +1,13 @@
 """A consumer with the client that the command line names. It takes an event from each line of standard input, and answers in a
 line. A message's body says what its handler does."""
 
-import asyncio
 import json
 import logging
 import os
 import sys
-import time
 from contextlib import suppress
 
+import still_clock
 from clients import CLIENTS
 from lambda_inbox import Duplicate, exactly_once
 
@@ -19,6 +18,16 @@ logging.basicConfig(format="%(message)s")
 
 def run(how, sql):
     return how.execute(sql) if hasattr(how, "execute") else how(sql)
+
+
+def wait_for_lock(cursor):
+    """No signal interrupts psycopg2, so the wait lasts for the server's whole statement timeout. That time passes on the still clock."""
+    cursor.execute("SELECT setting::int / 1000.0 FROM pg_settings WHERE name = 'statement_timeout'")
+    timeout = float(cursor.fetchone()[0])
+    try:
+        cursor.execute("SET LOCAL statement_timeout = '5ms'; UPDATE account SET balance = 1 WHERE id = 2")
+    finally:
+        still_clock.advance(timeout or 600)
 
 
 def book(record, claim):
@@ -36,9 +45,9 @@ def book(record, claim):
         elif what != "forgotten":
             claim(tx)
         if what == "hangs":
-            time.sleep(60)
+            still_clock.sleep(60)
         if what == "locked":
-            run(tx, "UPDATE account SET balance = 1 WHERE id = 2 RETURNING 1")
+            wait_for_lock(tx)
         run(tx, "UPDATE account SET balance = balance + 1 WHERE id = 1 RETURNING 1")
         if what == "fails":
             raise ValueError("the card was declined")
@@ -64,7 +73,7 @@ async def book_async(record, claim):
         elif what != "forgotten":
             await claim(tx)
         if what == "hangs":
-            await asyncio.sleep(60)
+            await still_clock.sleep_async(60)
         if what == "locked":
             await tx("UPDATE account SET balance = 1 WHERE id = 2")
         await tx("UPDATE account SET balance = balance + 1 WHERE id = 1")
@@ -91,16 +100,9 @@ def logged(sql):
     return client.query(sql)
 
 
-class Context:
-    def __init__(self, seconds):
-        self.ends = time.monotonic() + seconds
-
-    def get_remaining_time_in_millis(self):
-        return 1000 * (self.ends - time.monotonic())
-
-
 handler = {"asyncpg": book_async, "powertools": within_powertools}.get(name, book)
 consume = exactly_once("payments", logged if "LOG_QUERIES" in os.environ else client.query, **options)(handler)
 for line in sys.stdin:
     delivery = json.loads(line)
-    print(json.dumps(consume(delivery["event"], Context(delivery["seconds"]))), flush=True)
+    with still_clock.invocation(delivery) as context:
+        print(json.dumps(consume(delivery["event"], context)), flush=True)

@@ -5,15 +5,15 @@ import json
 import os
 import sys
 import threading
-import time
 from contextlib import suppress
 from functools import cache
 from unittest.mock import patch
 
 import boto3
+import still_clock
 from lambda_inbox import JsonPointer, Permanent, RetryAfter
 from lambda_inbox.dynamodb import create_dynamodb_inbox
-from lambda_inbox.testing import LambdaContext, deliver_with_failure
+from lambda_inbox.testing import deliver_with_failure
 
 CLIENTS = {
     "typed": lambda: boto3.client("dynamodb"),
@@ -84,13 +84,15 @@ def create(text):
     # Both return their writes although they were stopped.
     def handle(message):
         with suppress(BaseException):
-            time.sleep(60 if "hangs" in message.text else 0)
+            still_clock.sleep(60 if "hangs" in message.text else 0)
         return writes_of(message, client == "typed", dynamodb)
 
     async def handle_async(message):
         while "wakes" in message.text and sleepers:
             sleepers.pop().set()
         if "hangs" in message.text:
+            still_clock.end_wait()
+        if "hangs" in message.text or "waits" in message.text:
             sleepers.append(asyncio.Event())
             with suppress(BaseException):
                 await sleepers[-1].wait()
@@ -106,7 +108,8 @@ for line in sys.stdin:
         if asked["setup"]["form"] == "test":
             answer = [it.outcome for it in deliver_with_failure(function, event)]
         else:
-            answer = function(event, LambdaContext(asked["seconds"])) if event else {}
+            with still_clock.invocation(asked) as context:
+                answer = function(event, context) if event else {}
     except Exception as error:  # noqa: BLE001 - Lambda reports any error
         answer = {"error": f"{type(error).__name__}: {error}"}
     print(json.dumps({"answer": answer}), flush=True)

@@ -4,8 +4,9 @@ import json
 import logging
 import os
 import sys
-import time
+from contextlib import nullcontext
 
+import still_clock
 from clients import CLIENTS
 from lambda_inbox import MessageId, Permanent, exactly_once
 
@@ -26,7 +27,7 @@ def statement(record):
     if what == b"permanent":
         raise Permanent("there is no such currency")
     if what == b"hangs":
-        time.sleep(60)
+        still_clock.sleep(60)
     if what == b"exits":
         os._exit(1)
     if what == b"is its own cause":
@@ -55,8 +56,9 @@ def book(record, claim):
     with client.transaction() as tx:
         claim(tx)
         if record["bytes"] == b"waits before a slow query":
-            time.sleep(1.5)
-        getattr(tx, "execute", tx)(sql)
+            still_clock.sleep(1.5)
+        with still_clock.blocked() if "pg_sleep" in sql else nullcontext():
+            getattr(tx, "execute", tx)(sql)
 
 
 async def book_async(record, claim):
@@ -66,19 +68,12 @@ async def book_async(record, claim):
         await tx(sql)
 
 
-class Context:
-    def __init__(self, seconds):
-        self.ends = time.monotonic() + seconds
-
-    def get_remaining_time_in_millis(self):
-        return 1000 * (self.ends - time.monotonic())
-
-
 consume = exactly_once("payments", client.query, **options)(book_async if name == "asyncpg" else book)
 for line in sys.stdin:
     delivery = json.loads(line)
     try:
-        answer = consume(delivery["event"], Context(delivery["seconds"]))
+        with still_clock.invocation(delivery) as context:
+            answer = consume(delivery["event"], context)
     except Exception as error:  # noqa: BLE001 - Lambda reports any error
         answer = {"error": f"{type(error).__name__}: {error}"}
     print(json.dumps(answer), flush=True)

@@ -2,7 +2,6 @@
 line in the file SENT, and a message's body says what else its handler does."""
 
 import asyncio
-import ctypes
 import importlib
 import json
 import logging
@@ -13,6 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
+import still_clock
 from lambda_inbox import once_on_redis
 
 logging.basicConfig(format="%(message)s", level=logging.INFO)
@@ -38,17 +38,18 @@ def send(record, idempotency_key):
     if body.startswith("{"):
         json.loads(body)
     if body.startswith("takes"):
-        time.sleep(float(body.split()[1]))
+        still_clock.sleep(float(body.split()[1]))
     if body == "hangs":
-        time.sleep(60)
+        still_clock.sleep(60)
     if body == "hangs and catches":
         with suppress(BaseException):
-            time.sleep(60)
+            still_clock.sleep(60)
     if body == "is late":
         # As in many drivers, no signal ends this call into C.
-        ctypes.CDLL(None).system(b"sleep 2.3")
+        still_clock.advance(2.3)
     if body == "hangs elsewhere":
-        ThreadPoolExecutor().submit(time.sleep, 60).result()
+        with still_clock.blocked():
+            ThreadPoolExecutor().submit(time.sleep, 60).result()
     while body == "waits" and not os.path.exists(os.environ["SENT"] + ".go"):
         time.sleep(0.01)
 
@@ -57,24 +58,18 @@ async def send_async(record, idempotency_key):
     await asyncio.sleep(0)
     if record["body"] == "hangs elsewhere":
         send(record | {"body": ""}, idempotency_key)
+        still_clock.end_wait()
         await asyncio.shield(asyncio.sleep(60))
     if record["body"] == "hangs and catches":
         send(record | {"body": ""}, idempotency_key)
         with suppress(asyncio.CancelledError):
-            await asyncio.sleep(60)
+            await still_clock.sleep_async(60)
         return None
     return send(record, idempotency_key)
 
 
-class Context:
-    def __init__(self, seconds):
-        self.ends = time.monotonic() + seconds
-
-    def get_remaining_time_in_millis(self):
-        return 1000 * (self.ends - time.monotonic())
-
-    def print_outcome(self, id, outcome):
-        print(f"outcome: {outcome}", file=sys.stderr, flush=True)
+def print_outcome(id, outcome):
+    print(f"outcome: {outcome}", file=sys.stderr, flush=True)
 
 
 def set_up(name, options, variables):
@@ -96,7 +91,8 @@ for line in sys.stdin:
         consume = set_up(**delivery["setup"])
         continue
     try:
-        response = consume(delivery["event"], Context(delivery["seconds"]))
+        with still_clock.invocation(delivery, print_outcome=print_outcome) as context:
+            response = consume(delivery["event"], context)
     except TypeError as error:
         response = {"error": str(error)}
     print(json.dumps(response), flush=True)

@@ -6,16 +6,15 @@ import json
 import math
 import os
 import sys
-import time
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from decimal import Decimal
-from types import SimpleNamespace
 from uuid import UUID
 
 import boto3
 import pydantic
+import still_clock
 from lambda_inbox import Permanent, RetryAfter, create_inbox
 
 # The log goes to standard error, where the tests read it.
@@ -106,10 +105,10 @@ handler = inbox.handler(handle_async if is_async else handle)
 
 for line in sys.stdin:
     call = json.loads(line)
-    ends = time.monotonic() + call["seconds"]
     response = {"batchItemFailures": []}
     if plan := call["event"].get("outside"):
         asyncio.run(outside_async(plan)) if is_async else outside(plan)
     else:
-        response = handler(call["event"], SimpleNamespace(get_remaining_time_in_millis=lambda ends=ends: 1000 * (ends - time.monotonic())))
+        with still_clock.invocation(call) as context:
+            response = handler(call["event"], context)
     print(json.dumps(response), file=answers, flush=True)

@@ -9,13 +9,13 @@ import json
 import logging
 import os
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from typing import Literal
 
 import lambda_inbox
 import psycopg
+import still_clock
 from lambda_inbox import BulkError, Permanent, create_inbox, exactly_once
 from short_clients import CLIENTS
 from short_pools import CONNECTS, fill, note_pool
@@ -71,7 +71,7 @@ class Handler:
         await result(self.client.run(self.tx, text))
 
     async def sleep(self, seconds):
-        await result((asyncio if self.client.is_async else time).sleep(seconds))
+        await result((still_clock.sleep_async if self.client.is_async else still_clock.sleep)(seconds))
 
     @asynccontextmanager
     async def nested(self):
@@ -89,6 +89,12 @@ class Handler:
             sleepers.append((woken, asyncio.current_task()))
             await woken.wait()
         await self.write("late")
+
+    async def ignore_the_stop(self):
+        if self.client.is_async:
+            # The package gives a cancelled task a moment to end.
+            still_clock.end_wait()
+        await self.write_when_woken()
 
     async def leaves_a_writer(self):
         if self.client.is_async:
@@ -189,12 +195,12 @@ class Handler:
     async def hangs(self):
         with suppress(BaseException):
             await self.sleep(60)
-        await self.write_when_woken()
+        await self.ignore_the_stop()
 
     async def hangs_in_a_query(self):
-        with suppress(BaseException):
+        with suppress(BaseException), still_clock.blocked():
             await self.sql("SELECT pg_sleep(60)")
-        await self.write_when_woken()
+        await self.ignore_the_stop()
 
     async def locks(self):
         await self.sql("LOCK deferred")
@@ -206,7 +212,8 @@ class Handler:
         for before in "SAVEPOINT s", "ROLLBACK TO SAVEPOINT s":
             with suppress(BaseException):
                 await self.sql(before)
-                await self.sql("SELECT pg_sleep(60)")
+                with still_clock.blocked():
+                    await self.sql("SELECT pg_sleep(60)")
 
     async def locks_and_fails_beside_a_query(self):
         async def fails_later():
@@ -330,16 +337,6 @@ def do_chore(name, client, size):
     (client.loop.run_until_complete if client.is_async else at_once)(chore())
 
 
-class Context:
-    aws_request_id = "request-1"
-
-    def __init__(self, seconds):
-        self.ends = time.monotonic() + seconds
-
-    def get_remaining_time_in_millis(self):
-        return 1000 * (self.ends - time.monotonic())
-
-
 logging.basicConfig(format="%(message)s")
 functions = {}
 for line in sys.stdin:
@@ -351,6 +348,7 @@ for line in sys.stdin:
         (function, client), event = functions[name], delivery["event"]
         if chore := isinstance(event, dict) and event.get("chore"):
             do_chore(chore, client, delivery["setup"]["pool"])
-        show(answer=function(event, Context(delivery["seconds"])) if event and not chore else {})
+        with still_clock.invocation(delivery, aws_request_id="request-1") as context:
+            show(answer=function(event, context) if event and not chore else {})
     except Exception as error:  # noqa: BLE001 - Lambda reports any error
         show(answer={"error": f"{type(error).__name__}: {error}"})

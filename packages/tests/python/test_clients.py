@@ -99,7 +99,7 @@ class Clients(Case):
         loop, pool = self.new_loop(), AsyncConnectionPool(self.database.url, min_size=1, max_size=1, open=False)
         loop.run_until_complete(pool.open(wait=True))
         self.addCleanup(lambda: loop.run_until_complete(pool.close()))
-        self.assertEqual(self.deliver(create_inbox("payments", pool).handler(book), "loses its connection", "", seconds=5)[1], BOOKED)
+        self.assertEqual(self.deliver(create_inbox("payments", pool).handler(book), "loses its connection", "")[1], BOOKED)
         with self.assertRaisesRegex(TypeError, "another event loop.*open=False"):
             self.deliver(create_inbox("payments", lambda: pool).handler(book), "")
 

@@ -15,6 +15,7 @@ import asyncpg
 import psycopg
 import psycopg2
 import sqlalchemy
+from python import still_clock
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, sessionmaker
 from support import ROOT, TESTS, Database, record
@@ -113,6 +114,7 @@ class ShortForm(Case):
         with self.assertRaisesRegex(TypeError, "must be an `async def`"):
             self.deliver(function, "")
 
+    @still_clock.standing_still()
     def test_a_handler_that_swallows_its_stop_does_not_commit_and_loses_its_connection(self):
         sessions = []
 
@@ -120,17 +122,17 @@ class ShortForm(Case):
         def plain(message, tx):
             sessions.append(tx.info.backend_pid)
             with suppress(BaseException):
-                time.sleep(message.body)
+                still_clock.sleep(message.body)
             tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
 
         @create_inbox("payments", self.async_engine()).handler
         async def waiting(message, tx):
             with suppress(BaseException):
-                await asyncio.sleep(message.body)
+                await still_clock.sleep_async(message.body)
             tx.add(Effect(id=message.id))
 
         for function in plain, waiting:
-            (outcome, reason, is_stored), other = self.deliver(function, 60, 0, seconds=2.5)
+            (outcome, reason, is_stored), other = self.deliver(function, 60, 0)
             self.assertEqual((outcome, is_stored, other), ("failed", False, BOOKED))
             self.assertRegex(reason, "^TimeoutError: it was stopped after")
         self.assertNotEqual(*sessions)
@@ -299,13 +301,14 @@ class ReleasedForm(Case):
 
             self.assertEqual(self.deliver(function, 0, 1)[1], BOOKED)
 
+    @still_clock.standing_still()
     def test_a_timeout_has_a_text(self):
         @exactly_once("payments", self.database.connection)
         async def function(record, claim):
-            await asyncio.sleep(60)
+            await still_clock.sleep_async(60)
 
         with self.assertLogs("lambda_inbox"):
-            self.assertRegex(self.deliver(function, "", seconds=1.5)[0][1], "^TimeoutError: it was stopped after")
+            self.assertRegex(self.deliver(function, "")[0][1], "^TimeoutError: it was stopped after")
 
 
 class Nothing(Case):

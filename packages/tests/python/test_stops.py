@@ -5,15 +5,15 @@ import json
 import os
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from types import SimpleNamespace
 
 import asyncpg
 import psycopg
 import psycopg2
 from psycopg_pool import ConnectionPool
+from python import still_clock
 from python.test_python import BOOKED, Case
 from support import ROOT, TESTS, record
 from support.redis_server import Server
@@ -23,7 +23,7 @@ from lambda_inbox import Stopped, create_inbox, exactly_once, once_on_redis
 
 # Neither `claim` nor `query` shows the connection here, so we cannot close it.
 HIDDEN = """
-import os, time, types, uuid, psycopg
+import os, uuid, psycopg, still_clock
 from lambda_inbox import exactly_once
 
 connection = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
@@ -33,11 +33,11 @@ run = lambda sql: connection.execute(sql).fetchone()
 def handler(record, claim):
     with connection.transaction():
         claim(run)
-        time.sleep(float(record["body"]))
+        still_clock.sleep(float(record["body"]))
 
 for body in "fails", "60", "0", "fails", "60", "60", "fails":
-    context = types.SimpleNamespace(get_remaining_time_in_millis=lambda: 1100 if body == "60" else 30_000)
-    handler({"Records": [{"messageId": str(uuid.uuid4()), "body": body}]}, context)
+    with still_clock.invocation({"seconds": 30, "still_clock": True}) as context:
+        handler({"Records": [{"messageId": str(uuid.uuid4()), "body": body}]}, context)
     print("answered", body, flush=True)
 """
 
@@ -48,21 +48,22 @@ from lambda_inbox import Incomplete, Permanent
 @exactly_once("parks", run)
 def handler(record, claim):
     if record["body"] == "1":
-        time.sleep(60)
+        still_clock.sleep(60)
     raise Permanent("it is hopeless")
 
-for number, data, ms in ("1", "MQ==", 1100), ("2", "Mg==", 30_000):
+for number, data in ("1", "MQ=="), ("2", "Mg=="):
     record = {"eventSource": "aws:kinesis", "eventID": f"shardId-0:{number}", "eventSourceARN": "arn:aws:kinesis:eu-west-1:1:stream/a"}
     record["kinesis"] = {"partitionKey": number, "sequenceNumber": number, "data": data}
     try:
-        print("answered", handler({"Records": [record]}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: ms)), flush=True)
+        with still_clock.invocation({"seconds": 30, "still_clock": True}) as context:
+            print("answered", handler({"Records": [record]}, context), flush=True)
     except Incomplete:
         pass
 """
 
 # The cursor dies with Django's connection.
 KEEPS_A_CURSOR = """
-import os, time, types, clients
+import os, clients, still_clock
 clients.Django(os.environ["DATABASE_URL"])
 from django.db import connection, transaction
 from lambda_inbox import exactly_once
@@ -73,10 +74,11 @@ cursor = connection.cursor()
 def handler(record, claim):
     with transaction.atomic():
         claim(cursor)
-        time.sleep(float(record["body"]))
+        still_clock.sleep(float(record["body"]))
 
 records = [{"messageId": body, "body": body} for body in ("0", "60")]
-print("answered", handler({"Records": records}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: 2000)))
+with still_clock.invocation({"seconds": 30, "still_clock": True}) as context:
+    print("answered", handler({"Records": records}, context))
 """
 
 
@@ -122,24 +124,25 @@ class Stops(Case):
         ran = self.python("-c", KEEPS_A_CURSOR)
         self.assertIn("answered {'batchItemFailures': [{'itemIdentifier': '60'}]}", ran.stdout, ran.stderr)
 
+    @still_clock.standing_still()
     def test_a_stopped_handler_has_time_to_clean_up_and_is_then_stopped_again(self):
         connection, cleaned = psycopg.connect(self.database.url, autocommit=True), []
         self.addCleanup(connection.close)
 
         def blocking(record, claim):
             try:
-                time.sleep(int(record["body"]))
+                still_clock.sleep(int(record["body"]))
             finally:
                 for seconds in (0.3, 10) if int(record["body"]) else ():
-                    time.sleep(seconds)
+                    still_clock.sleep(seconds)
                     cleaned.append(seconds)
 
         async def waiting(record, claim):
             try:
-                await asyncio.sleep(int(record["body"]))
+                await still_clock.sleep_async(int(record["body"]))
             finally:
                 for seconds in (0.3, 10) if int(record["body"]) else ():
-                    await asyncio.sleep(seconds)
+                    await still_clock.sleep_async(seconds)
                     cleaned.append(seconds)
 
         for handler in blocking, waiting:
@@ -150,6 +153,7 @@ class Stops(Case):
         once_on_redis("mails", server.client)(blocking)(event, SimpleNamespace(get_remaining_time_in_millis=lambda: 2400))
         self.assertEqual(cleaned, [0.3, 0.3, 0.3])
 
+    @still_clock.standing_still()
     def test_a_slow_query_does_not_close_the_connection_of_the_handlers(self):
         outside, inside, pauses = psycopg2.connect(self.database.url), psycopg2.connect(self.database.url), []
         self.addCleanup(outside.close)
@@ -158,7 +162,9 @@ class Stops(Case):
 
         def query(sql):
             with outside.cursor() as cursor:
-                cursor.execute(f"SELECT pg_sleep({pauses.pop()}); {sql}" if pauses else sql)
+                cursor.execute(sql)
+                if pauses:
+                    still_clock.advance(pauses.pop())
                 return cursor.fetchone()
 
         @exactly_once("payments", query)
@@ -168,14 +174,15 @@ class Stops(Case):
                 cursor.execute("INSERT INTO effect VALUES (%s)", [record["messageId"]])
             pauses.append(json.loads(record["body"]))
 
-        self.assertEqual([self.deliver(handler, 1.55, seconds=2), self.deliver(handler, 0)], [[BOOKED], [BOOKED]])
+        self.assertEqual([self.deliver(handler, 29.1), self.deliver(handler, 0)], [[BOOKED], [BOOKED]])
 
+    @still_clock.standing_still()
     def test_a_turn_that_ends_while_the_pool_hands_out_a_connection_loses_none(self):
         class Pool(ConnectionPool):
             def getconn(self, timeout=None):
                 connection = super().getconn(timeout)
                 if is_late and is_late.pop():
-                    time.sleep(timeout + 0.01 if timeout else 10)
+                    still_clock.sleep(timeout + 0.01 if timeout else 10)
                 return connection
 
         is_late = []
@@ -190,6 +197,7 @@ class Stops(Case):
             self.deliver(handler, "", seconds=1.3)
             self.assertEqual((is_late, self.deliver(handler, "")), ([], [BOOKED]))
 
+    @still_clock.standing_still()
     def test_a_cancellation_within_begin_breaks_no_later_message(self):
         class Replaceable(asyncpg.Connection):
             """It has no slots, so its methods can be replaced."""
@@ -204,7 +212,7 @@ class Stops(Case):
             connection = await connect()
             if record["body"] == '"late"':
                 # BEGIN gets no answer, so the turn ends there.
-                connection.execute = lambda _: asyncio.sleep(60)
+                connection.execute = lambda _: still_clock.sleep_async(60)
             try:
                 async with connection.transaction():
                     await claim(connection.fetchval)
@@ -213,7 +221,7 @@ class Stops(Case):
                 vars(connection).pop("execute", None)
 
         self.assertEqual(self.deliver(handler, ""), [BOOKED])
-        self.assertEqual(self.deliver(handler, "late", seconds=1.2)[0][0], "failed")
+        self.assertEqual(self.deliver(handler, "late")[0][0], "failed")
         self.assertEqual(self.deliver(handler, ""), [BOOKED])
 
     def test_no_transaction_ends_under_a_handler_that_goes_on(self):
@@ -225,10 +233,10 @@ class Stops(Case):
         async def book(record, claim):
             await query("BEGIN")
             await claim(query)
-            until = time.monotonic() + (0 if record["body"] == '""' else 0.8)
-            while time.monotonic() < until:
+            until = still_clock.now() + (0 if record["body"] == '""' else 0.8)
+            while still_clock.now() < until:
                 with suppress(asyncio.CancelledError):
-                    await asyncio.sleep(0.02)
+                    await still_clock.sleep_async(0.02)
             with suppress(asyncio.CancelledError):
                 await asyncio.shield(query(f"INSERT INTO effect VALUES ('{record['messageId']}'); COMMIT"))
 
@@ -239,11 +247,13 @@ class Stops(Case):
             await (asyncio.shield(book(record, claim)) if record["body"] == '"shields"' else book(record, claim))
 
         for bodies, seconds, concurrency in (["ignores", ""], 2.4, 1), (["shields", ""], 2.4, 1), (["takes long", "fails"], 30, 2):
-            with self.subTest(bodies):
+            # Only one task at a time can sleep on the still clock.
+            with self.subTest(bodies), still_clock.standing_still() if concurrency == 1 else nullcontext():
                 function = exactly_once("payments", query, concurrency=concurrency)(handler)
                 outcome, _, is_stored = self.deliver(function, *bodies, seconds=seconds)[0]
                 self.assertEqual((outcome, is_stored), ("processed", True))
 
+    @still_clock.standing_still()
     def test_a_query_that_hangs_is_stopped_and_asked_again(self):
         connection, hangs, stops = psycopg.connect(self.database.url, autocommit=True), [], []
         self.addCleanup(connection.close)
@@ -251,7 +261,7 @@ class Stops(Case):
         def query(sql):
             if hangs and hangs.pop():
                 try:
-                    time.sleep(10)
+                    still_clock.sleep(60)
                 except Stopped:
                     stops.append(True)
                     raise
@@ -264,4 +274,4 @@ class Stops(Case):
                 connection.execute("INSERT INTO effect VALUES (%s)", [record["messageId"]])
             hangs.append(True)
 
-        self.assertEqual((self.deliver(handler, "", seconds=1.8), stops), ([BOOKED], [True]))
+        self.assertEqual((self.deliver(handler, ""), stops), ([BOOKED], [True]))

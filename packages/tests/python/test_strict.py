@@ -14,6 +14,7 @@ import asyncpg
 import psycopg2.extras
 import psycopg2.pool
 import psycopg_pool
+from python import still_clock
 from python.existing import Existing, create_inbox, put, run, save, taken
 from python.short_clients import Django
 from python.test_python import Effect, exactly_once
@@ -124,10 +125,14 @@ class Strict(Existing):
         for result, why in ({"statusCode": 503}, "statusCode 503"), ([1, ValueError()], "list with an exception"):
             self.objects(self.connecting(), lambda message, tx: run(tx, put(message.body)) or result, why, "12")
 
+    @still_clock.standing_still()
     def test_a_stop_names_the_second_connection(self):
+        def handler(message, tx):
+            with still_clock.blocked():
+                engine.connect()
+
         engine = next(self.engines(pool_size=1, max_overflow=0))
-        engine.connect().close()
-        self.assert_failed(self.handle(engine, lambda *_: engine.connect(), seconds=1.7), "waited for a second connection")
+        self.assert_failed(self.handle(engine, handler), "waited for a second connection")
 
     def test_a_retry_that_writes_nothing_is_named_if_the_handler_usually_writes(self):
         for first_runs, count in ("", 2), ("012", 2), ("001", 0):
@@ -175,7 +180,8 @@ class Strict(Existing):
 
         with ThreadPoolExecutor(1) as threads:
             step, ended = partial(run, sql=put("b")), threading.Event()
-            self.assert_stored(self.handle(self.connecting(), handler), "ab")
+            with still_clock.standing_still():
+                self.assert_stored(self.handle(self.connecting(), handler), "ab")
             for step in lambda _: 1 / 0, lambda _: ended.wait(10):
                 self.assert_failed(self.handle(self.connecting(), handler, strict=True), "left a thread running")
             seen = self.handle(self.connecting(), handler)

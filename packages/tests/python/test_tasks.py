@@ -5,13 +5,15 @@ import gc
 import logging
 import os
 import socket
-import threading
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing, suppress
 
 import psycopg
 import sqlalchemy
+from python import still_clock
 from python.test_python import BOOKED, Case, Effect, create_inbox
+from support.waiting import wait_until
 from support.wire import Wire
 
 
@@ -144,29 +146,39 @@ class Tasks(Case):
 
 
 class Stops(Case):
+    @still_clock.standing_still()
     def test_cleanup_that_blocks_is_stopped_too(self):
         waited_out = []
 
         @create_inbox("payments", self.connecting()).handler
         def function(message, tx):
             try:
-                threading.Event().wait(message.body)
+                still_clock.sleep(message.body)
             finally:
-                threading.Event().wait(message.body)
+                still_clock.sleep(message.body)
                 waited_out.append(message.body)
             tx.execute("INSERT INTO effect VALUES (%s)", [message.id])
 
-        self.assertEqual((self.deliver(function, 5, 0, seconds=2.5)[1], waited_out), (BOOKED, [0]))
+        self.assertEqual((self.deliver(function, 60, 0)[1], waited_out), (BOOKED, [0]))
 
+    @still_clock.standing_still()
     def test_a_connection_that_has_died_without_a_sign_costs_no_message(self):
+        def wait_out_the_silence():
+            wait_until(lambda: wire.ignores is None)
+            # The package waits for 10 s.
+            still_clock.advance(10.1)
+
         wire = Wire(self.database.url)
         self.addCleanup(wire.stop)
         for driver in "psycopg", "psycopg2":
             engine = sqlalchemy.create_engine(wire.url.replace("postgresql:", f"postgresql+{driver}:"), poolclass=sqlalchemy.NullPool)
             function = create_inbox("payments", engine).handler(lambda message, tx: tx.add(Effect(id=message.id)))
             wire.ignores = b"look_up"
-            self.assertEqual(self.deliver(function, "", seconds=4), [BOOKED], driver)
+            with ThreadPoolExecutor() as threads:
+                threads.submit(wait_out_the_silence)
+                self.assertEqual(self.deliver(function, ""), [BOOKED], driver)
 
+    @still_clock.standing_still()
     def test_the_query_of_an_adapter_keeps_no_lock_from_the_next_message(self):
         adapter = Threaded(self.database.url)
 
@@ -175,6 +187,7 @@ class Stops(Case):
             await adapter.query(f"SELECT pg_advisory_xact_lock(2); INSERT INTO effect VALUES ('{message.id}')", tx)
             if message.body == "hangs":
                 await adapter.query("SET statement_timeout = '10s'", tx)
-                await adapter.query("SELECT pg_sleep(60)", tx)
+                with still_clock.blocked():
+                    await adapter.query("SELECT pg_sleep(60)", tx)
 
-        self.assertEqual(self.deliver(function, "hangs", "", seconds=3)[1], BOOKED)
+        self.assertEqual(self.deliver(function, "hangs", "")[1], BOOKED)

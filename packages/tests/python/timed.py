@@ -1,18 +1,18 @@
 """Like consumer.py, in the form that the command line names, and with a pool of one. A body says how many seconds its handler takes,
 and whether it blocks the event loop."""
 
-import asyncio
 import json
 import logging
 import os
 import sys
-import time
 
 import asyncpg
+import still_clock
 from lambda_inbox import create_inbox, exactly_once
 
 form, options, pools = sys.argv[1], json.loads(sys.argv[2]), []
-logging.basicConfig(format="%(message)s")
+logging.basicConfig()
+logging.getLogger().handlers[0].setFormatter(logging.Formatter("%(message)s %(reason)s", defaults={"reason": ""}))
 
 
 async def pool():
@@ -24,8 +24,8 @@ async def pool():
 async def work(id, body, connection):
     await connection.execute("INSERT INTO effect VALUES ($1)", id)
     if body.get("blocks"):
-        time.sleep(60)  # noqa: ASYNC251
-    await asyncio.sleep(body.get("takes", 0))
+        still_clock.sleep(600)
+    await still_clock.sleep_async(body.get("takes", 0))
 
 
 async def query(sql):
@@ -42,14 +42,6 @@ async def handle(message, tx):
     await work(message.id, message.body, tx)
 
 
-class Context:
-    def __init__(self, seconds):
-        self.ends = time.monotonic() + seconds
-
-    def get_remaining_time_in_millis(self):
-        return 1000 * (self.ends - time.monotonic())
-
-
 if form == "short":
     consume = create_inbox("payments", pool, logger=logging.getLogger(), **options).handler(handle)
 else:
@@ -57,7 +49,8 @@ else:
 for line in sys.stdin:
     delivery = json.loads(line)
     try:
-        answer = consume(delivery["event"], Context(delivery["seconds"]))
+        with still_clock.invocation(delivery) as context:
+            answer = consume(delivery["event"], context)
     except Exception as error:  # noqa: BLE001 - Lambda reports any error
         answer = {"error": f"{type(error).__name__}: {error}"}
     print(json.dumps(answer), flush=True)

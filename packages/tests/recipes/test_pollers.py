@@ -26,7 +26,7 @@ class Polling:
         return self.start({"path": path, "queue": queue.url, "seconds": seconds}, **emulator.variables(), **variables)
 
     def wait(self, poller, condition):
-        ends = time.monotonic() + 25
+        ends = time.monotonic() + 60
         while not condition():
             self.assertTrue(time.monotonic() < ends and poller.process.poll() is None, poller.logged())
             time.sleep(0.05)
@@ -65,10 +65,10 @@ class Polling:
         queue = emulator.Queue(is_fifo=True)
         for name, account, group in ("first", 1, "ann"), ("fails", 2, "ann"), ("behind", 1, "ann"), ("other", 1, "bob"), ("slow", 1, "bob"):
             queue.send(body(name, account), MessageGroupId=group, MessageDeduplicationId=name)
-        poller = self.poll("payments.handler", queue, seconds=3)
+        poller = self.poll("payments.handler", queue, seconds=8)
         self.wait(poller, lambda: self.database.one("SELECT count(*) FROM payment"))
         poller.process.terminate()
-        self.assertEqual(poller.process.wait(20), 0, poller.logged())
+        self.assertEqual(poller.process.wait(60), 0, poller.logged())
         self.assert_paid("first", "other")
         self.assertEqual(left_in(queue), 3)
 

@@ -189,7 +189,7 @@ class Functions:
         endpoint.refusals = [None, "57P03"]
         self.assertEqual(self.invoke("migrate", {}, environment=variables)["after"], LATEST)
         endpoint.refusals = ["57P03"] * 100
-        self.assertIn("is starting up", self.migrate(environment=variables, seconds=4))
+        self.assertIn("is starting up", self.migrate(environment=variables, seconds=8))
         endpoint.refusals = ["57P03"]
         self.assertIn("is starting up", self.command("--consumer a --retention 2d --source-retention 1d", **variables)[1])
         endpoint.refusals = ["28P01"]
@@ -408,12 +408,12 @@ class Functions:
 
     def test_a_backlog_stops_at_the_deadline_and_leaves_time_for_the_outbox(self):
         self.execute(
-            """CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.1); RETURN NULL; END';
+            """CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.4); RETURN NULL; END';
             CREATE TRIGGER slow AFTER DELETE ON lambda_inbox.inbox EXECUTE FUNCTION public.slow()"""
         )
         self.addCleanup(self.execute, "DROP FUNCTION slow CASCADE")
         self.add_keys("payments", "90 days", 20_000)
-        answer = self.prune(seconds=5)
+        answer = self.prune(seconds=10)
         self.assertEqual((answer["stopped"], answer["rows"]), ("deadline", 20_000 - len(self.keys())))
         self.assertEqual((self.metrics()["prune.finished"], self.metrics()["outbox.oldest"]), (0, 0))
 

@@ -1,0 +1,245 @@
+"""Replaces the package's clock with one that stands still until a handler or the test moves it. The database then takes no time, however
+busy the machine is, and a timeout costs no waiting. node/still-clock.js is the counterpart.
+
+The package's alarm still sends a real SIGALRM. On the real clock, `sleep`, `sleep_async` and `advance` really wait, and the functions
+that only fire timers have no effect."""
+
+import asyncio
+import math
+import os
+import signal
+import sys
+import threading
+import time
+from contextlib import contextmanager
+from pathlib import Path
+from types import SimpleNamespace
+
+# Tests that run the package in their own process may import this module first.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "python"))
+from lambda_inbox._core.ground import clock
+
+# The exit code of a process whose invocation has timed out.
+TIMED_OUT = 124
+
+# How long `blocked` waits in real seconds: for the call to begin, and then for the package to react to each timer.
+CALL_BEGINS = 0.1
+PACKAGE_REACTS = 2
+
+# The thread that interrupts psycopg2 wakes up 0.01 s after the alarm. `blocked` fires both timers together.
+TOGETHER = 0.02
+
+# Enough iterations of the event loop for a timer to reach the task that it cancels.
+LOOP_ITERATIONS = 10
+
+
+class Timer:
+    def __init__(self, timers, due, callback):
+        self.timers = timers
+        self.due = due
+        self.callback = callback
+        self.is_cancelled = False
+
+    def cancel(self):
+        self.is_cancelled = True
+        self.timers.discard(self)
+
+
+class StillClock:
+    """Has each function of the package's module `clock`, and the methods that move the time."""
+
+    def __init__(self):
+        self.time = time.monotonic()
+        self.epoch = time.time() - self.time
+        self.timers = set()
+        self.alarm = None
+        self.interval = 0
+        self.timeout_at = math.inf
+        # A signal handler may set a timer while its thread holds the lock.
+        self.lock = threading.RLock()
+
+    def now(self):
+        return self.time
+
+    def wall_time(self):
+        return self.epoch + self.time
+
+    def set_alarm(self, seconds, interval=0):
+        def ring():
+            self.set_alarm(interval, interval)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGALRM)
+
+        with self.lock:
+            if self.alarm:
+                self.alarm.cancel()
+            self.alarm = self.add_timer(seconds, ring) if seconds else None
+            self.interval = interval
+
+    def get_alarm(self):
+        return (self.alarm.due - self.time, self.interval) if self.alarm else (0, 0)
+
+    def wait_for_event(self, event, seconds):
+        return self.poll(event.wait, seconds)
+
+    def wait_for_thread(self, thread, seconds):
+        self.poll(lambda pause: thread.join(pause) or not thread.is_alive(), seconds)
+
+    def call_later(self, loop, seconds, callback):
+        timer = self.add_timer(seconds, lambda: loop.call_soon_threadsafe(lambda: timer.is_cancelled or callback()))
+        return timer
+
+    async def wait_for_tasks(self, tasks, seconds):
+        loop = asyncio.get_running_loop()
+        expired = loop.create_future()
+        timer = self.call_later(loop, seconds, lambda: expired.set_result(None))
+        try:
+            while not expired.done() and (running := [task for task in tasks if not task.done()]):
+                await asyncio.wait([expired, *running], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            timer.cancel()
+
+    async def wait_for(self, work, seconds):
+        task = asyncio.ensure_future(work)
+        try:
+            await self.wait_for_tasks([task], seconds)
+        finally:
+            is_late = task.cancel()
+        if is_late:
+            raise asyncio.TimeoutError
+        return task.result()
+
+    def add_timer(self, seconds, callback):
+        with self.lock:
+            # A real timer is never early, so this one must not be early by a rounding error.
+            timer = Timer(self.timers, self.time + max(seconds, 0) + 1e-6, callback)
+            self.timers.add(timer)
+            return timer
+
+    def poll(self, has_happened, seconds):
+        expired = threading.Event()
+        timer = self.add_timer(math.inf if seconds is None else seconds, expired.set)
+        try:
+            while not expired.is_set():
+                if has_happened(0.005):
+                    return True
+            return False
+        finally:
+            timer.cancel()
+
+    def next_due(self):
+        return min((timer.due for timer in self.timers.copy()), default=math.inf)
+
+    def move_to(self, target):
+        """Fires each timer that is due by then, once."""
+        with self.lock:
+            self.time = max(self.time, target)
+            if self.time >= self.timeout_at < math.inf:
+                print("the invocation has timed out", file=sys.stderr, flush=True)
+                os._exit(TIMED_OUT)
+            for timer in sorted(self.timers.copy(), key=lambda timer: timer.due):
+                if timer.due <= self.time and not timer.is_cancelled:
+                    self.timers.discard(timer)
+                    timer.callback()
+
+
+_still = StillClock()
+_real = {name: getattr(clock, name) for name in vars(StillClock) if not name.startswith("_") and hasattr(clock, name)}
+
+
+def _use(is_still):
+    for name, function in _real.items():
+        setattr(clock, name, getattr(_still, name) if is_still else function)
+
+
+def _is_still():
+    return clock.now is not _real["now"]
+
+
+def now():
+    return clock.now()
+
+
+def end_wait():
+    """Moves the clock to the package's next timer and fires it. Called at the start of a handler, this ends the handler's turn."""
+    if _is_still():
+        _still.move_to(_still.next_due())
+
+
+def advance(seconds):
+    """Simulates a call into C, which no signal interrupts: the timers fire only at the end."""
+    if _is_still():
+        _still.move_to(_still.time + seconds)
+    else:
+        time.sleep(seconds)
+
+
+def sleep(seconds):
+    if not _is_still():
+        time.sleep(seconds)
+        return
+    until = _still.time + seconds
+    while _still.time < until:
+        _still.move_to(min(_still.next_due(), until))
+
+
+async def sleep_async(seconds):
+    """Only one task may sleep at a time, because each moves the clock."""
+    if not _is_still():
+        await asyncio.sleep(seconds)
+        return
+    until = _still.time + seconds
+    while _still.time < until:
+        _still.move_to(min(_still.next_due(), until))
+        for _ in range(LOOP_ITERATIONS):
+            await asyncio.sleep(0)
+
+
+@contextmanager
+def blocked():
+    """Wraps a call that really blocks, such as a query, until the package interrupts it. Another thread fires the timers meanwhile."""
+    ended = threading.Event()
+    timeout_at = _still.timeout_at
+
+    def fire_timers():
+        pause = CALL_BEGINS
+        while not ended.wait(pause):
+            with _still.lock:
+                # A task can stay blocked beyond its invocation.
+                if ended.is_set() or not _is_still() or _still.timeout_at != timeout_at:
+                    return
+                _still.move_to(_still.next_due() + TOGETHER)
+            pause = PACKAGE_REACTS
+
+    try:
+        threading.Thread(target=fire_timers, daemon=True).start()
+        yield
+    finally:
+        with _still.lock:
+            ended.set()
+
+
+@contextmanager
+def standing_still():
+    """Stops the clock for a test that runs in this process. It also works as a decorator."""
+    _use(is_still=True)
+    try:
+        yield
+    finally:
+        _use(is_still=False)
+        _still.timers.clear()
+
+
+@contextmanager
+def invocation(delivery, **fields):
+    """Yields Lambda's context with these additional fields, on the clock that a line of standard input asks for. On the still clock,
+    `idle` seconds pass first, and the process exits if the invocation reaches its timeout."""
+    # See Consumer.end_wait.
+    signal.signal(signal.SIGUSR2, lambda *_: end_wait())
+    _use(is_still=delivery.get("still_clock"))
+    sleep(delivery.get("idle", 0))
+    ends = now() + delivery["seconds"]
+    _still.timeout_at = ends
+    try:
+        yield SimpleNamespace(get_remaining_time_in_millis=lambda: 1000 * (ends - now()), **fields)
+    finally:
+        _still.timeout_at = math.inf
