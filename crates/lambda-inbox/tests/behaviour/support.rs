@@ -19,8 +19,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tower::{Service, ServiceExt};
 
-/// How long a backend may stay in a transaction after the response.
-const QUIET_WITHIN: Duration = Duration::from_millis(500);
+/// How long a backend may stay in a transaction after the response. It is shorter than the functions of the tests, because at
+/// their deadline the server ends an idle transaction by itself.
+const QUIET_WITHIN: Duration = Duration::from_secs(2);
 
 pub(crate) struct World {
     pub(crate) database: TestDatabase,
@@ -52,6 +53,14 @@ impl World {
             database,
             reports: Arc::default(),
         }
+    }
+
+    /// Deletes all keys, effects, parked records and reports, so that the next row of a table of cases can use the database.
+    pub(crate) async fn clear(&self) {
+        let sql = "DELETE FROM effect; DELETE FROM lambda_inbox.inbox; DELETE FROM lambda_inbox.inbox_parked";
+        let mut admin = self.admin().await;
+        sqlx::raw_sql(sql).execute(&mut admin).await.unwrap();
+        self.reports();
     }
 
     pub(crate) async fn admin(&self) -> PgConnection {
