@@ -26,6 +26,15 @@ async fn crowd(world: &World, sessions: i64, sql: &'static str) -> JoinSet<()> {
     tasks
 }
 
+/// Waits until `condition` returns true.
+async fn until(world: &World, condition: &'static str) {
+    let mut admin = world.database.connect().await.unwrap();
+    let ask = || sqlx::query_scalar::<_, bool>(condition);
+    while !ask().fetch_one(&mut admin).await.unwrap() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
 #[tokio::test]
 async fn sessions_that_wait_for_one_row_are_found_if_the_role_may_see_them() {
     let mut world = World::migrated().await;
@@ -81,7 +90,12 @@ async fn a_standby_that_does_not_answer_is_found_and_not_taken_for_a_lock() {
     world
         .sql("ALTER SYSTEM SET synchronous_standby_names = 'gone'")
         .await;
-    world.sql("SELECT pg_reload_conf(), pg_sleep(1)").await;
+    world.sql("SELECT pg_reload_conf()").await;
+    until(
+        &world,
+        "SELECT current_setting('synchronous_standby_names') = 'gone'",
+    )
+    .await;
     // The setting counts once the checkpointer has read it.
     world.sql("CHECKPOINT").await;
     let _waiting = crowd(
@@ -90,7 +104,10 @@ async fn a_standby_that_does_not_answer_is_found_and_not_taken_for_a_lock() {
         "SET synchronous_commit = on; UPDATE stock SET count = 3",
     )
     .await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // The doctor counts a session as stalled after two seconds.
+    let stalled = "SELECT EXISTS (SELECT FROM pg_stat_activity \
+                   WHERE wait_event = 'SyncRep' AND query_start < now() - interval '2 s')";
+    until(&world, stalled).await;
     let found = world.run(&["doctor", "--json"]).findings();
     assert!(
         found.iter().any(|code| code == "standby-does-not-answer"),

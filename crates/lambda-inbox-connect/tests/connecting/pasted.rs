@@ -96,7 +96,7 @@ async fn another_schema_is_named_once_in_a_log_that_begins_later() {
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
     let _here = tracing::subscriber::set_default(subscriber.finish());
     for _ in 0..2 {
-        let until = tokio::time::Instant::now() + std::time::Duration::from_secs(5);
+        let until = tokio::time::Instant::now() + PATIENCE;
         connector.connect(until).await.unwrap();
     }
     let log = std::fs::read_to_string(log.path()).unwrap();

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use lambda_inbox_testkit::runtime::LocalRuntimeBuilder;
 use serde_json::{Value, json};
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const DAY: u64 = 86_400;
 
@@ -116,11 +116,10 @@ async fn an_endpoint_that_does_not_answer_is_named_in_time() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = silent.local_addr().unwrap().to_string();
     let queue = "arn:aws:sqs:eu-central-1:111122223333:orders";
-    let mut function = asking(&world, &endpoint, queue).start().await.unwrap();
-    let began = Instant::now();
+    let function = asking(&world, &endpoint, queue).timeout(Duration::from_secs(20));
+    let mut function = function.start().await.unwrap();
     let text = error(function.invoke(&json!({})).await);
     for part in ["does not answer", endpoint.as_str(), "VPC endpoint for sqs"] {
         assert!(text.contains(part), "{text}");
     }
-    assert!(began.elapsed() < Duration::from_secs(20));
 }

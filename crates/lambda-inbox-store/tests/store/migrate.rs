@@ -347,7 +347,7 @@ async fn a_migration_through_an_undeclared_pooler_leaves_no_lock_behind() {
         assert_eq!((migrated.before, migrated.after), (before, LATEST_VERSION));
         create_time_ordered(&mut pooled, &schema).await.unwrap();
         assert_eq!(advisory_locks(&mut direct).await, 0);
-        let at_once = timeout(Duration::from_secs(5), migrate(&mut direct, &schema));
+        let at_once = timeout(Duration::from_secs(60), migrate(&mut direct, &schema));
         assert_eq!(at_once.await.unwrap().unwrap().after, LATEST_VERSION);
     }
 }

@@ -55,23 +55,18 @@ async fn a_delay_is_added_in_each_direction() {
 async fn delays_of_chunks_that_follow_each_other_do_not_add_up() {
     let (proxy, mut client) = echo().await;
     proxy.set_delay(Duration::from_millis(200));
-    let began = Instant::now();
-    for chunk in 0..50 {
+    for chunk in 0..250 {
         client.write_all(&[chunk]).await.unwrap();
         // So that the kernel does not make one chunk of all.
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    let mut received = [0; 50];
-    client.read_exact(&mut received).await.unwrap();
+    let mut received = [0; 250];
+    // One after the other they would take at least 50 s.
+    let reading = tokio::time::timeout(PATIENCE / 2, client.read_exact(&mut received));
+    reading.await.unwrap().unwrap();
     assert_eq!(
         received,
         std::array::from_fn(|chunk| u8::try_from(chunk).unwrap())
-    );
-    // One after the other they would take 20 s.
-    assert!(
-        began.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        began.elapsed()
     );
 }
 

@@ -1,12 +1,14 @@
 //! The next message's claim travels with the COMMIT of the one before it. Whatever becomes of it, neither of the two
 //! notices.
 
+use crate::clock::with_a_still_clock;
 use crate::support::{MINUTE, World, invoke, many, meeting, one, store_effect};
+use futures_util::FutureExt;
 use futures_util::future::join;
 use lambda_inbox::Outcome::{Busy, Duplicate, Processed};
 use lambda_inbox::sqlx;
-use std::thread::sleep;
 use std::time::Duration;
+use tokio::time::advance;
 
 #[tokio::test]
 async fn a_message_that_is_claimed_ahead_and_held_elsewhere_harms_nobody() {
@@ -79,15 +81,16 @@ async fn a_message_counts_as_committed_although_the_table_is_locked_behind_it() 
     assert_eq!((world.keys().await, world.effects().await), (1, 1));
 }
 
-/// `deliver` looks for open transactions after the response.
 #[tokio::test]
 async fn a_message_that_is_claimed_ahead_and_has_no_time_left_goes_back_untouched() {
     let world = World::new().await;
     let inbox = world.inbox().reserve(Duration::from_secs(1));
-    let inbox = inbox.on_outcome(|_| sleep(Duration::from_millis(1_200)));
+    // `advance` moves the clock when it is first polled.
+    let inbox = inbox.on_outcome(|_| _ = advance(Duration::from_millis(1_200)).now_or_never());
     let service = inbox.build().unwrap().text_handler(store_effect);
     let time = Duration::from_secs(2);
-    let answer = world.deliver(&service, time, many(["m-1", "m-2"])).await;
+    let answer = with_a_still_clock(invoke(&service, time, many(["m-1", "m-2"]))).await;
+    world.assert_quiet().await;
     assert_eq!(answer, Ok(vec!["m-2".to_owned()]));
     assert_eq!((world.keys().await, world.effects().await), (1, 1));
 }

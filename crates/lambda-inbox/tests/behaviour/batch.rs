@@ -89,8 +89,9 @@ async fn only_the_failed_record_of_ten_goes_back() {
 /// A batch that fails as a whole is a full list, not an error.
 #[tokio::test]
 async fn a_thousand_failures_are_a_thousand_ids_in_the_order_of_arrival() {
+    let world = World::new().await;
     for count in [1, 5, 1000] {
-        let world = World::new().await;
+        world.clear().await;
         let ids: Vec<String> = (0..count).map(|n| format!("m-{n}")).collect();
         let all = Failing::at(ids.iter().map(String::as_str));
         let service = world
@@ -151,13 +152,14 @@ async fn the_same_message_twice_in_one_batch_is_reported_once_where_it_fails() {
 
 #[tokio::test]
 async fn a_record_without_an_id_fails_the_invocation_after_the_others_committed() {
+    let world = World::new().await;
     for odd in [
         json!({"body": "x"}),
         json!({"messageId": "", "body": "x"}),
         json!(null),
         json!(7),
     ] {
-        let world = World::new().await;
+        world.clear().await;
         let service = world.inbox().build().unwrap().text_handler(store_effect);
         let good = |id: &str| Record::new(id).message_id(id).to_value();
         let batch = || event([good("m-1"), odd.clone(), good("m-2")]);

@@ -1,11 +1,11 @@
 //! Handlers that break the transaction. They are reported, and nothing that they do is stored.
 
+use crate::clock::{hang, with_a_still_clock};
 use crate::support::{
-    Act, After, MINUTE, World, invoke, meeting_after, one, store_effect, swallow,
+    Act, After, Answer, MINUTE, World, invoke, meeting_after, one, store_effect, swallow,
 };
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::{HandlerError, Outcome};
-use std::time::Duration;
 
 struct Case {
     name: &'static str,
@@ -185,7 +185,7 @@ const CASES: &[Case] = &[
         act: |c| {
             Box::pin(async move {
                 swallow(c, "COMMIT").await?;
-                std::future::pending().await
+                hang().await
             })
         },
         reason: "was stopped",
@@ -193,11 +193,17 @@ const CASES: &[Case] = &[
 ];
 
 impl Case {
-    fn time(&self) -> Duration {
-        match self.reason {
-            "was stopped" => Duration::from_secs(3),
-            _ => MINUTE,
-        }
+    async fn deliver(&self, world: &World) -> Answer {
+        let service = world.inbox().build().unwrap().text_handler(After(self.act));
+        let invocation = invoke(&service, MINUTE, one("m-1"));
+        // The other cases do not move the clock, and the inbox needs its timers to give up a broken connection.
+        let answer = if self.reason == "was stopped" {
+            with_a_still_clock(invocation).await
+        } else {
+            invocation.await
+        };
+        world.assert_quiet().await;
+        answer
     }
 }
 
@@ -209,11 +215,11 @@ async fn store_again(connection: &mut PgConnection) -> Result<(), HandlerError> 
 
 #[tokio::test]
 async fn a_handler_that_breaks_the_transaction_is_reported_and_stores_nothing() {
+    let world = World::new().await;
     for case in CASES {
-        let world = World::new().await;
-        let service = world.inbox().build().unwrap().text_handler(After(case.act));
+        world.clear().await;
 
-        let answer = world.deliver(&service, case.time(), one("m-1")).await;
+        let answer = case.deliver(&world).await;
 
         let report = world.reports().remove(0);
         assert_eq!(
@@ -232,10 +238,10 @@ async fn a_handler_that_breaks_the_transaction_is_reported_and_stores_nothing() 
 
 #[tokio::test]
 async fn the_message_runs_again_once_the_handler_is_mended() {
+    let world = World::new().await;
     for case in CASES {
-        let world = World::new().await;
-        let broken = world.inbox().build().unwrap().text_handler(After(case.act));
-        let _ = world.deliver(&broken, case.time(), one("m-1")).await;
+        world.clear().await;
+        let _ = case.deliver(&world).await;
         world.reports();
 
         let mended = world.inbox().build().unwrap().text_handler(store_effect);
@@ -294,8 +300,9 @@ async fn a_nested_transaction_is_a_savepoint_of_the_claims() {
             1,
         ),
     ];
+    let world = World::new().await;
     for (act, effects) in acts {
-        let world = World::new().await;
+        world.clear().await;
         let service = world.inbox().build().unwrap().text_handler(After(act));
         // Twice on one connection: sqlx must believe it is inside a transaction each time.
         for id in ["m-1", "m-2"] {

@@ -144,6 +144,7 @@ async fn a_search_reaches_good_parts_early() {
             None => store_all(messages, connection).await,
         }
     }
+    let world = World::new().await;
     for (body, receives, places, expected) in [
         (
             "0",
@@ -154,7 +155,7 @@ async fn a_search_reaches_good_parts_early() {
         ("-1", "1", &[0, 1, 2], &[8, 7, 6, 2, 3]),
         ("-1", "2", &[0], &[2, 1, 2, 2, 2]),
     ] {
-        let world = World::new().await;
+        world.clear().await;
         let sizes = Arc::new(Mutex::new(Vec::new()));
         let service = world.inbox().build().unwrap().bulk_handler(Sizes {
             inner: name_the_first_negative,

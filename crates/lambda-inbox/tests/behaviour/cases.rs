@@ -30,8 +30,9 @@ async fn an_attribute_that_is_no_key_is_refused_by_name() {
             "6 bytes of binary",
         ),
     ];
+    let world = World::new().await;
     for (record, reason) in cases {
-        let world = World::new().await;
+        world.clear().await;
         let inbox = world
             .inbox()
             .key(KeyStrategy::attribute("order-id"))
@@ -95,6 +96,7 @@ async fn a_typed_body_that_does_not_decode_costs_its_record_alone() {
     async fn accept(_: &Message<Value>, _: &mut PgConnection) -> Result<(), HandlerError> {
         Ok(())
     }
+    let world = World::new().await;
     for (name, outcomes, reported) in [
         (
             "empty and absent bodies",
@@ -117,7 +119,7 @@ async fn a_typed_body_that_does_not_decode_costs_its_record_alone() {
             ids(&[]),
         ),
     ] {
-        let world = World::new().await;
+        world.clear().await;
         let service = world.inbox().build().unwrap().handler(accept);
         let answer = world.deliver(&service, MINUTE, case(name)).await;
         assert_eq!(answer, Ok(reported), "{name}");

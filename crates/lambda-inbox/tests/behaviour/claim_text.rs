@@ -25,8 +25,9 @@ const AWKWARD: [&str; 10] = [
 
 #[tokio::test]
 async fn keys_are_stored_as_they_are_whatever_they_are_made_of() {
+    let world = World::new().await;
     for (kind, serve) in KINDS {
-        let world = World::new().await;
+        world.clear().await;
         let by_body = Custom::new(|content| {
             let id: String = serde_json::from_str(content.body.unwrap_or_default())?;
             Ok((format!("by body {id}"), id))

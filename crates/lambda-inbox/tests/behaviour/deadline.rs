@@ -1,11 +1,11 @@
 //! Lambda stops an environment without notice, so the inbox stops before it.
 
+use crate::clock::{Epoch, take_in_transaction, with_a_still_clock};
 use crate::observation::Lines;
-use crate::support::{MINUTE, World, many, one, store_effect};
+use crate::support::{MINUTE, World, invoke_until, many, one, store_effect};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{HandlerError, Message, Outcome};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 /// With 50 ms left, nothing is touched.
 #[tokio::test]
@@ -33,39 +33,34 @@ async fn records_come_back_untouched_where_no_time_is_left() {
 }
 
 #[tokio::test]
-async fn ten_messages_of_a_second_in_five_seconds_are_four_or_so_and_no_kill() {
+async fn ten_messages_of_a_second_in_five_seconds_are_four_and_no_kill() {
     async fn slow(
         message: &Message<String>,
         connection: &mut PgConnection,
     ) -> Result<(), HandlerError> {
-        sleep(Duration::from_secs(1)).await;
+        take_in_transaction(Duration::from_secs(1), connection).await?;
         store_effect(message, connection).await
     }
     let world = World::new().await;
-    let service = world.inbox().build().unwrap().text_handler(slow);
+    let service = world
+        .inbox()
+        .clock(Epoch)
+        .build()
+        .unwrap()
+        .text_handler(slow);
     let ids: Vec<String> = (0..10).map(|n| format!("m-{n}")).collect();
-    let started = Instant::now();
+    let batch = many(ids.iter().map(String::as_str));
 
-    let answer = world
-        .deliver(
-            &service,
-            Duration::from_secs(5),
-            many(ids.iter().map(String::as_str)),
-        )
-        .await;
+    let answer = with_a_still_clock(invoke_until(&service, 5_000, batch)).await;
 
-    let reported = answer.unwrap().len();
-    // Each commit takes more than its second, so a fifth can never start with a second left; how many
-    // of the four make it depends on the machine.
-    let committed = world
-        .outcomes()
-        .iter()
-        .filter(|o| **o == Outcome::Processed)
-        .count();
-    assert!((1..=4).contains(&committed), "{committed}");
-    assert_eq!(reported, 10 - committed);
-    assert_eq!(usize::try_from(world.effects().await).unwrap(), committed);
-    assert!(started.elapsed() >= Duration::from_secs(committed as u64));
+    world.assert_quiet().await;
+    assert_eq!(answer.unwrap(), ids[4..]);
+    // The fifth starts with a second left, and is stopped half a second before the deadline.
+    let outcomes = world.outcomes();
+    assert_eq!(outcomes[..4], [Outcome::Processed; 4]);
+    assert_eq!(outcomes[4], Outcome::Failed);
+    assert_eq!(outcomes[5..], [Outcome::NotStarted; 5]);
+    assert_eq!(world.effects().await, 4);
 }
 
 #[tokio::test]
@@ -87,7 +82,7 @@ async fn a_handler_in_a_long_statement_is_stopped_and_its_backend_does_not_linge
         .build()
         .unwrap()
         .text_handler(sleep_in_the_server);
-    // `deliver` asserts that no transaction is open half a second after the response.
+    // `deliver` asserts that no transaction is open shortly after the response.
     let answer = world
         .deliver(&service, Duration::from_secs(3), one("m-1"))
         .await;
@@ -105,16 +100,20 @@ async fn a_handler_in_a_long_statement_is_stopped_and_its_backend_does_not_linge
 async fn the_handler_is_told_how_much_time_remains() {
     async fn look(message: &Message<String>, _: &mut PgConnection) -> Result<(), HandlerError> {
         let left = message.remaining_time().ok_or("no deadline")?;
-        if left > Duration::from_millis(9500) || left < Duration::from_secs(1) {
+        if left != Duration::from_millis(9500) {
             return Err(format!("{left:?} are left").into());
         }
         Ok(())
     }
     let world = World::new().await;
-    let service = world.inbox().build().unwrap().text_handler(look);
-    let answer = world
-        .deliver(&service, Duration::from_secs(10), one("m-1"))
-        .await;
+    let service = world
+        .inbox()
+        .clock(Epoch)
+        .build()
+        .unwrap()
+        .text_handler(look);
+    let answer = with_a_still_clock(invoke_until(&service, 10_000, one("m-1"))).await;
+    world.assert_quiet().await;
     assert_eq!(answer, Ok(vec![]), "{:?}", world.reports());
 }
 
@@ -128,7 +127,7 @@ async fn an_unknown_deadline_bounds_each_statement() {
             .fetch_one(connection)
             .await?;
         match (limit.as_str(), message.remaining_time()) {
-            ("30s", Some(left)) if left > Duration::from_secs(29) => Ok(()),
+            ("30s", Some(left)) if left == Duration::from_secs(30) => Ok(()),
             (limit, left) => Err(format!("{limit}, {left:?}").into()),
         }
     }
@@ -136,7 +135,7 @@ async fn an_unknown_deadline_bounds_each_statement() {
     let service = world.inbox().build().unwrap().text_handler(look);
     // `cargo lambda watch` sends 600000 with every event.
     for (deadline, id) in [(0, "m-1"), (600_000, "m-2")] {
-        let answer = crate::support::invoke_until(&service, deadline, one(id)).await;
+        let answer = with_a_still_clock(invoke_until(&service, deadline, one(id))).await;
         assert_eq!(answer, Ok(vec![]), "{:?}", world.reports());
     }
 }
@@ -156,9 +155,9 @@ async fn the_deadline_is_compared_with_the_clock_that_is_given() {
         .build()
         .unwrap()
         .text_handler(store_effect);
-    let answer = crate::support::invoke_until(&service, 946_684_800_050, one("m-1")).await;
+    let answer = invoke_until(&service, 946_684_800_050, one("m-1")).await;
     assert_eq!(answer, Ok(vec!["m-1".to_owned()]));
-    let answer = crate::support::invoke_until(&service, 946_684_830_000, one("m-1")).await;
+    let answer = invoke_until(&service, 946_684_830_000, one("m-1")).await;
     assert_eq!(answer, Ok(vec![]));
 }
 

@@ -26,8 +26,13 @@ fn raw(id: &str) -> String {
     sample(id)["raw"].as_str().unwrap().to_owned()
 }
 
-async fn reports(strategy: Edi, bodies: impl IntoIterator<Item = String>) -> Vec<Report> {
-    let world = World::new().await;
+/// Clears the database, and delivers each body in an event of its own.
+async fn reports(
+    world: &World,
+    strategy: Edi,
+    bodies: impl IntoIterator<Item = String>,
+) -> Vec<Report> {
+    world.clear().await;
     let service = world
         .inbox()
         .key(strategy)
@@ -43,8 +48,12 @@ async fn reports(strategy: Edi, bodies: impl IntoIterator<Item = String>) -> Vec
     all
 }
 
-async fn outcomes(strategy: Edi, bodies: impl IntoIterator<Item = String>) -> Vec<Outcome> {
-    reports(strategy, bodies)
+async fn outcomes(
+    world: &World,
+    strategy: Edi,
+    bodies: impl IntoIterator<Item = String>,
+) -> Vec<Outcome> {
+    reports(world, strategy, bodies)
         .await
         .iter()
         .map(|report| report.outcome)
@@ -60,9 +69,10 @@ async fn every_sample_has_its_identity_for_a_key() {
     );
     let samples: Vec<Value> =
         serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
+    let world = World::new().await;
     for sample in samples {
         let id = sample["id"].as_str().unwrap();
-        let reports = reports(Edi::new(), [raw(id)]).await;
+        let reports = reports(&world, Edi::new(), [raw(id)]).await;
         let expected = sample["expect"].as_array().unwrap();
         let key = reports[0].key.as_ref();
         match expected.first() {
@@ -105,9 +115,10 @@ async fn another_receiver_usage_or_routing_is_another_interchange_and_line_ends_
         ("routing", raw("unb"), raw("unb-routed"), Processed),
         ("same group number", raw("isa"), second_group, Processed),
     ];
+    let world = World::new().await;
     for (case, first, second, outcome) in cases {
         assert_eq!(
-            outcomes(Edi::new(), [first, second]).await,
+            outcomes(&world, Edi::new(), [first, second]).await,
             [Processed, outcome],
             "{case}"
         );
@@ -119,7 +130,13 @@ async fn another_receiver_usage_or_routing_is_another_interchange_and_line_ends_
 async fn a_control_number_used_again_for_other_content_is_a_mismatch() {
     let other = raw("isa").replace("ST*850*0001~", "ST*850*0001~BEG*00~");
     let third = raw("isa").replace("ST*850*0001~", "ST*850*0001~BEG*05~");
-    let reports = reports(Edi::new(), [raw("isa"), raw("isa-next-year"), other, third]).await;
+    let world = World::new().await;
+    let reports = reports(
+        &world,
+        Edi::new(),
+        [raw("isa"), raw("isa-next-year"), other, third],
+    )
+    .await;
     let outcomes: Vec<_> = reports.iter().map(|report| report.outcome).collect();
     assert_eq!(outcomes, [Processed, Mismatch, Mismatch, Mismatch]);
     for report in &reports[1..] {
@@ -135,7 +152,13 @@ async fn a_control_number_used_again_for_other_content_is_a_mismatch() {
 #[tokio::test]
 async fn date_and_time_tell_a_restarted_number_apart() {
     let dated = Edi::new().with_date_time();
-    let outcomes = outcomes(dated, [raw("isa"), raw("isa-next-year"), raw("isa")]).await;
+    let world = World::new().await;
+    let outcomes = outcomes(
+        &world,
+        dated,
+        [raw("isa"), raw("isa-next-year"), raw("isa")],
+    )
+    .await;
     assert_eq!(outcomes, [Processed, Processed, Duplicate]);
 }
 
@@ -175,8 +198,9 @@ async fn what_is_not_one_interchange_is_poison() {
         raw("isa") + &raw("isa-padded"),
         raw("isa") + &raw("isa"),
     ];
+    let world = World::new().await;
     for body in bodies {
-        let reports = reports(Edi::new(), [body.clone()]).await;
+        let reports = reports(&world, Edi::new(), [body.clone()]).await;
         assert_eq!(reports[0].outcome, Poison, "{body}");
         let reason = reports[0].reason.as_deref().unwrap();
         assert!(reason.contains("no key by Edi"), "{reason}");

@@ -87,8 +87,9 @@ async fn nested_envelopes_come_off_as_deep_as_declared() {
             "/orderId ord-14",
         ),
     ];
+    let world = World::new().await;
     for (strategy, envelopes, key) in cases {
-        let world = World::new().await;
+        world.clear().await;
         let inbox = world
             .inbox()
             .key(strategy.clone())
@@ -103,6 +104,7 @@ async fn nested_envelopes_come_off_as_deep_as_declared() {
     }
     // Nothing is guessed: the outermost envelope is SNS's.
     let guessed = reports(
+        &world,
         |inbox| inbox.key(EventBridge::new()),
         [case("EventBridge inside SNS")],
     )
@@ -113,6 +115,7 @@ async fn nested_envelopes_come_off_as_deep_as_declared() {
 /// A body that is not the envelope it was declared to be is poison, told by name and not quoted.
 #[tokio::test]
 async fn what_is_no_envelope_is_refused() {
+    let world = World::new().await;
     let cases = [
         (Envelope::Sns, "SECRET", "not a JSON object"),
         (
@@ -139,7 +142,7 @@ async fn what_is_no_envelope_is_refused() {
     ];
     for (envelope, body, reason) in cases {
         let record = Record::new(body).message_id("m-1").to_value();
-        let reports = reports(|inbox| inbox.unwrap([envelope]), [event([record])]).await;
+        let reports = reports(&world, |inbox| inbox.unwrap([envelope]), [event([record])]).await;
         assert_eq!(outcomes(&reports), [Poison], "{body}");
         let text = reports[0].reason.as_deref().unwrap();
         assert!(
@@ -157,6 +160,7 @@ fn s3_test_event() -> Value {
 /// It may come bare or inside SNS, and the strategy does not matter.
 #[tokio::test]
 async fn the_test_message_of_s3_is_acknowledged_without_running_the_handler() {
+    let world = World::new().await;
     let bare = s3_test_event()["Records"][0]["body"]
         .as_str()
         .unwrap()
@@ -171,7 +175,12 @@ async fn the_test_message_of_s3_is_acknowledged_without_running_the_handler() {
     ] {
         for body in [&bare, &inside] {
             let record = || event([Record::new(body).message_id("m-1").to_value()]);
-            let reports = reports(|inbox| inbox.key(strategy.clone()), [record(), record()]).await;
+            let reports = reports(
+                &world,
+                |inbox| inbox.key(strategy.clone()),
+                [record(), record()],
+            )
+            .await;
             assert_eq!(
                 outcomes(&reports),
                 [Ignored, Duplicate],
@@ -181,7 +190,7 @@ async fn the_test_message_of_s3_is_acknowledged_without_running_the_handler() {
     }
     let handled = |inbox: InboxBuilder| inbox.s3_test_events(S3TestEvents::Handle);
     assert_eq!(
-        outcomes(&reports(handled, [s3_test_event()]).await),
+        outcomes(&reports(&world, handled, [s3_test_event()]).await),
         [Processed]
     );
 }
@@ -201,6 +210,7 @@ async fn an_ignored_message_leaves_a_row_that_says_so() {
 /// Pointers come in three shapes.
 #[tokio::test]
 async fn an_offloaded_body_is_named_wherever_the_body_would_be_read() {
+    let world = World::new().await;
     let strategies: [KeyStrategy; 3] = [
         KeyStrategy::json_pointer("/s3Key"),
         Sns::new().into(),
@@ -211,6 +221,7 @@ async fn an_offloaded_body_is_named_wherever_the_body_would_be_read() {
     ];
     for strategy in strategies {
         let reports = reports(
+            &world,
             |inbox| inbox.key(strategy.clone()),
             [case("pointers to S3 are bodies like any other")],
         )
@@ -274,8 +285,10 @@ impl PayloadResolver for Shelf {
 
 #[tokio::test]
 async fn a_resolver_fetches_offloaded_bodies_from_allowed_buckets() {
+    let world = World::new().await;
     let by_order = || KeyStrategy::json_pointer("/order/id");
     let fetched = reports(
+        &world,
         |i| i.key(by_order()).payload_resolver(["big"], Shelf),
         [case("pointers to S3 are bodies like any other")],
     )
@@ -292,6 +305,7 @@ async fn a_resolver_fetches_offloaded_bodies_from_allowed_buckets() {
     );
 
     let elsewhere = reports(
+        &world,
         |i| i.key(by_order()).payload_resolver(["other"], Shelf),
         [case("pointers to S3 are bodies like any other")],
     )

@@ -5,10 +5,21 @@ use crate::support::{MINUTE, World, many, one, store_effect};
 use futures_util::future::join;
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{HandlerError, Message, Outcome};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// A careless role's defaults are traps.
 #[tokio::test]
 async fn role_defaults_change_nothing() {
+    let world = World::new().await;
+    refuse_commits_that_a_crash_can_undo(&world).await;
+    let grant = "GRANT USAGE ON SCHEMA lambda_inbox TO PUBLIC; \
+                 GRANT ALL ON ALL TABLES IN SCHEMA lambda_inbox, public TO PUBLIC";
+    sqlx::raw_sql(grant)
+        .execute(&mut world.admin().await)
+        .await
+        .unwrap();
     for (name, value) in [
         ("default_transaction_isolation", "repeatable read"),
         ("default_transaction_isolation", "serializable"),
@@ -22,15 +33,8 @@ async fn role_defaults_change_nothing() {
         ("timezone", "Asia/Kolkata"),
         ("datestyle", "German"),
     ] {
-        let world = World::new().await;
-        refuse_commits_that_a_crash_can_undo(&world).await;
+        world.clear().await;
         let role = world.database.create_role(&[(name, value)]).await.unwrap();
-        let grant = "GRANT USAGE ON SCHEMA lambda_inbox TO PUBLIC; \
-                     GRANT ALL ON ALL TABLES IN SCHEMA lambda_inbox, public TO PUBLIC";
-        sqlx::raw_sql(grant)
-            .execute(&mut world.admin().await)
-            .await
-            .unwrap();
         let inbox = || world.inbox_on(role.clone()).connections(2).build().unwrap();
         let service = inbox().text_handler(look_and_store);
         let rival = inbox().text_handler(look_and_store);
@@ -209,6 +213,7 @@ async fn no_message_changes_the_transaction_of_the_next() {
 /// A deadlock in the handlers' own statements is run again, and never taken for a duplicate.
 #[tokio::test]
 async fn a_deadlock_between_handlers_is_retried_within_the_invocation() {
+    static UPDATES: AtomicUsize = AtomicUsize::new(0);
     async fn cross(
         message: &Message<String>,
         connection: &mut PgConnection,
@@ -225,10 +230,11 @@ async fn a_deadlock_between_handlers_is_retried_within_the_invocation() {
             .bind(id)
             .execute(&mut *connection)
             .await?;
-            // Long enough for the other to take its first row.
-            sqlx::query("SELECT pg_sleep(0.3)")
-                .execute(&mut *connection)
-                .await?;
+            // Neither handler takes its second row before both have their first.
+            UPDATES.fetch_add(1, Ordering::SeqCst);
+            while UPDATES.load(Ordering::SeqCst) < 2 {
+                sleep(Duration::from_millis(5)).await;
+            }
         }
         Ok(())
     }
@@ -249,6 +255,7 @@ async fn a_deadlock_between_handlers_is_retried_within_the_invocation() {
 
     assert_eq!(answer, Ok(vec![]), "{:?}", world.reports());
     assert_eq!(world.outcomes(), [Outcome::Processed; 2]);
+    assert!(UPDATES.load(Ordering::SeqCst) > 4, "no handler ran again");
     let each_once = "SELECT count(*) FROM effect WHERE body = message_id || '++'";
     assert_eq!(world.count(each_once).await, 2);
 }

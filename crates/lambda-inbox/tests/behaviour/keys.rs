@@ -9,12 +9,13 @@ use lambda_inbox::{InboxBuilder, Outcome, Report, key::KeyStrategy};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::{Value, json};
 
-/// Delivers events to a consumer of any body, one after the other.
+/// Clears the database, and delivers events to a consumer of any body, one after the other.
 pub(crate) async fn reports(
+    world: &World,
     configure: impl FnOnce(InboxBuilder) -> InboxBuilder,
     events: impl IntoIterator<Item = Value>,
 ) -> Vec<Report> {
-    let world = World::new().await;
+    world.clear().await;
     let service = configure(world.inbox())
         .build()
         .unwrap()
@@ -52,6 +53,7 @@ pub(crate) fn keys(reports: &[Report]) -> Vec<String> {
 /// An order is confirmed and then cancelled: two messages with one order id.
 #[tokio::test]
 async fn a_type_and_an_id_of_the_body_are_a_key_together() {
+    let world = World::new().await;
     let by_type = |inbox: InboxBuilder| inbox.key(JsonPointer::new("/order/id").scope_at("/type"));
     let message = |kind: &str| {
         let body = json!({"type": kind, "order": {"id": "o-7"}});
@@ -64,7 +66,7 @@ async fn a_type_and_an_id_of_the_body_are_a_key_together() {
         message("order.confirmed"),
         without_type,
     ];
-    let reports = reports(by_type, [event(all)]).await;
+    let reports = reports(&world, by_type, [event(all)]).await;
     assert_eq!(
         outcomes(&reports),
         [Processed, Processed, Duplicate, Poison]
@@ -82,6 +84,7 @@ async fn a_type_and_an_id_of_the_body_are_a_key_together() {
 
 #[tokio::test]
 async fn a_body_without_a_key_is_refused_with_the_strategy_and_the_message() {
+    let world = World::new().await;
     let by_order = |inbox: InboxBuilder| inbox.key(KeyStrategy::json_pointer("/order/id"));
     let cases: [(&str, &[Outcome]); 3] = [
         ("empty and absent bodies", &[Poison; 4]),
@@ -90,7 +93,7 @@ async fn a_body_without_a_key_is_refused_with_the_strategy_and_the_message() {
         ("a record as AWS writes it", &[Poison]),
     ];
     for (name, expected) in cases {
-        let reports = reports(by_order, [case(name)]).await;
+        let reports = reports(&world, by_order, [case(name)]).await;
         assert_eq!(outcomes(&reports), expected, "{name}: {reports:?}");
         for report in reports.iter().filter(|report| report.outcome == Poison) {
             let (reason, id) = (report.reason.as_deref().unwrap(), &report.message_id);
@@ -103,6 +106,7 @@ async fn a_body_without_a_key_is_refused_with_the_strategy_and_the_message() {
 
 #[tokio::test]
 async fn a_body_value_that_is_no_key_is_refused_with_its_type() {
+    let world = World::new().await;
     let cases = [
         (r#"{"order":{"id":null}}"#, "is null"),
         (r#"{"order":{"id":true}}"#, "is a boolean"),
@@ -117,7 +121,7 @@ async fn a_body_value_that_is_no_key_is_refused_with_its_type() {
     for (body, reason) in cases {
         let record = Record::new(body).message_id("m-1").to_value();
         let by_order = |inbox: InboxBuilder| inbox.key(KeyStrategy::json_pointer("/order/id"));
-        let reports = reports(by_order, [event([record])]).await;
+        let reports = reports(&world, by_order, [event([record])]).await;
         assert_eq!(outcomes(&reports), [Poison], "{body}");
         let text = reports[0].reason.as_deref().unwrap();
         assert!(
@@ -141,10 +145,11 @@ fn fifo(id: &str, body: &str, group: Option<&str>, deduplication_id: Option<&str
 /// Some ids do not tell messages apart, and some queues have none.
 #[tokio::test]
 async fn a_deduplication_id_that_is_a_hash_of_the_body_is_refused() {
+    let world = World::new().await;
     let hash = sha256("the body");
     let record = || fifo("m-1", "the body", Some("g1"), Some(&hash));
     let by_id = |inbox: InboxBuilder| inbox.key(DeduplicationId::new());
-    let refused = reports(by_id, [record()]).await;
+    let refused = reports(&world, by_id, [record()]).await;
     assert_eq!(outcomes(&refused), [Poison]);
     assert!(
         refused[0]
@@ -155,9 +160,17 @@ async fn a_deduplication_id_that_is_a_hash_of_the_body_is_refused() {
     );
 
     let asserted = |inbox: InboxBuilder| inbox.key(DeduplicationId::new().asserted_unique());
-    assert_eq!(outcomes(&reports(asserted, [record()]).await), [Processed]);
+    assert_eq!(
+        outcomes(&reports(&world, asserted, [record()]).await),
+        [Processed]
+    );
 
-    let standard = reports(by_id, [case("a standard queue has no deduplication id")]).await;
+    let standard = reports(
+        &world,
+        by_id,
+        [case("a standard queue has no deduplication id")],
+    )
+    .await;
     assert_eq!(outcomes(&standard), [Poison]);
     assert!(
         standard[0]
@@ -171,6 +184,7 @@ async fn a_deduplication_id_that_is_a_hash_of_the_body_is_refused() {
 /// AWS's own redrive makes a new MessageId, ours stamps the first one.
 #[tokio::test]
 async fn a_redrive_stamp_keeps_the_key() {
+    let world = World::new().await;
     let first = || Record::new("x").message_id("m-1").to_value();
     let unstamped = || Record::new("x").message_id("m-2").to_value();
     let stamped = |stamp: &str| {
@@ -181,17 +195,17 @@ async fn a_redrive_stamp_keeps_the_key() {
     };
     let deliveries = || [event([first()]), event([unstamped()])];
     assert_eq!(
-        outcomes(&reports(|i| i, deliveries()).await),
+        outcomes(&reports(&world, |i| i, deliveries()).await),
         [Processed, Processed]
     );
     let ours = || [event([first()]), event([stamped("v1;m-1;1767600000000")])];
     assert_eq!(
-        outcomes(&reports(|i| i, ours()).await),
+        outcomes(&reports(&world, |i| i, ours()).await),
         [Processed, Duplicate]
     );
     let ignoring = |i: InboxBuilder| i.key(MessageId::new().ignoring_attributes());
     assert_eq!(
-        outcomes(&reports(ignoring, ours()).await),
+        outcomes(&reports(&world, ignoring, ours()).await),
         [Processed, Processed]
     );
 
@@ -204,7 +218,7 @@ async fn a_redrive_stamp_keeps_the_key() {
         "v1;m-1;soon",
         "v1;m-1;1;2",
     ] {
-        let reports = reports(|i| i, [event([stamped(malformed)])]).await;
+        let reports = reports(&world, |i| i, [event([stamped(malformed)])]).await;
         assert_eq!(outcomes(&reports), [Poison], "{malformed}");
         assert!(
             reports[0]
@@ -219,6 +233,7 @@ async fn a_redrive_stamp_keeps_the_key() {
 
 #[tokio::test]
 async fn a_function_of_ones_own_finds_the_key() {
+    let world = World::new().await;
     let custom = || {
         lambda_inbox::key::Custom::new(|content| {
             let body = content.body.ok_or("no body")?;
@@ -228,7 +243,7 @@ async fn a_function_of_ones_own_finds_the_key() {
     };
     let bodies = ["eu-1", "us-1", "eu-1", "nonsense"];
     let deliveries = bodies.map(|body| event([Record::new(body).to_value()]));
-    let reports = reports(|i| i.key(custom()), deliveries).await;
+    let reports = reports(&world, |i| i.key(custom()), deliveries).await;
     assert_eq!(
         outcomes(&reports),
         [Processed, Processed, Duplicate, Poison]
@@ -248,8 +263,8 @@ async fn a_strategy_that_can_never_find_a_key_is_refused_at_start_up() {
         (JsonPointer::new("/a").scope("s\0").into(), "NUL"),
         (JsonPointer::new("").into(), "scope"),
     ];
+    let world = World::new().await;
     for (strategy, reason) in cases {
-        let world = World::new().await;
         let error = world.inbox().key(strategy).build().unwrap_err();
         let text = std::error::Error::source(&error).unwrap().to_string();
         assert!(text.contains(reason), "{text}");

@@ -10,6 +10,7 @@ mod cases;
 mod claim_function;
 mod claim_message;
 mod claim_text;
+mod clock;
 mod conformance;
 mod connection;
 mod crowd;

@@ -3,43 +3,22 @@
 //! Only the handlers move the function's clock. So the database takes no time, however busy the machine is. That needs
 //! one connection, which is also the harder case.
 
-use crate::support::{MINUTE, World, invoke_until, store_id};
+use crate::clock::{Epoch, take, take_in_transaction, with_a_still_clock};
+use crate::support::{World, invoke_until, store_id};
 use lambda_inbox::sqlx::{self, PgConnection};
-use lambda_inbox::{BulkError, Clock, HandlerError, InboxEvent, InboxService, Message};
+use lambda_inbox::{BulkError, HandlerError, InboxEvent, InboxService, Message};
 use lambda_inbox_testkit::consumer::InProcess;
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::queue::{Outgoing, QueueConfig, Simulator};
-use std::sync::mpsc;
-use std::time::{Duration, SystemTime};
-use tokio::time::{advance, pause, resume};
+use std::time::Duration;
 
 const SHORT_FUNCTION: Duration = Duration::from_millis(1700);
 
 /// A body says how long its message takes, in milliseconds.
 const NEVER: u32 = u32::MAX;
 
-pub(crate) async fn with_a_still_clock<T>(work: impl Future<Output = T>) -> T {
-    pause();
-    // While a blocking task runs, tokio does not move a paused clock on by itself.
-    let (_running, ended) = mpsc::channel::<()>();
-    tokio::task::spawn_blocking(move || ended.recv_timeout(MINUTE));
-    let result = work.await;
-    resume();
-    result
-}
-
-async fn take(milliseconds: u32) {
-    for _ in 0..milliseconds {
-        advance(Duration::from_millis(1)).await;
-    }
-}
-
 async fn one(message: &Message<u32>, connection: &mut PgConnection) -> Result<(), HandlerError> {
-    // The server's clock runs on.
-    let patient =
-        "SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0";
-    sqlx::raw_sql(patient).execute(&mut *connection).await?;
-    take(message.body).await;
+    take_in_transaction(Duration::from_millis(message.body.into()), connection).await?;
     store_id(message, connection).await
 }
 
@@ -56,15 +35,6 @@ fn services(world: &World) -> [(&'static str, InboxService); 2] {
         ("per message", inbox().handler(one)),
         ("bulk", inbox().bulk_handler(all)),
     ]
-}
-
-/// A wall clock that stands at 0, so that a deadline is exactly the function's time.
-struct Epoch;
-
-impl Clock for Epoch {
-    fn now(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH
-    }
 }
 
 /// Delivers pairs of body and receive count. Returns the ids that go back to SQS. Each id is the record's position.
@@ -135,7 +105,7 @@ async fn waiting_for_a_stopped_statement_does_not_take_the_time_of_the_next_mess
     ) -> Result<(), HandlerError> {
         if message.body == NEVER {
             // It is stopped after 600 ms, and the next one can start until 700 ms.
-            tokio::spawn(take(670));
+            tokio::spawn(take(Duration::from_millis(670)));
             let never = "SET LOCAL statement_timeout = 0; SELECT pg_sleep(100)";
             sqlx::raw_sql(never).execute(&mut *connection).await?;
         }

@@ -69,8 +69,9 @@ async fn a_begin_that_fails_or_is_cancelled_does_not_let_the_next_message_commit
             })
         }),
     ];
+    let world = World::new().await;
     for (name, act) in acts {
-        let world = World::new().await;
+        world.clear().await;
         let runs = AtomicU32::new(0);
         let service = world.inbox().build().unwrap();
         let service = service.text_handler(Nested { act, runs });
@@ -208,8 +209,9 @@ impl Handler<String> for Conflicting {
 
 #[tokio::test]
 async fn a_deadlock_runs_again_however_the_handler_wraps_its_error() {
+    let world = World::new().await;
     for (name, wrap) in WRAPS {
-        let world = World::new().await;
+        world.clear().await;
         let runs = AtomicU32::new(0);
         let service = world.inbox().build().unwrap();
         let service = service.text_handler(Conflicting { wrap, runs });
@@ -287,8 +289,9 @@ impl Handler<String> for Leaves {
 #[tokio::test]
 async fn what_a_handler_leaves_in_its_session_reaches_neither_the_next_message_nor_another_client()
 {
+    let world = World::new().await;
     for (name, sql) in LEFT_BEHIND {
-        let world = World::new().await;
+        world.clear().await;
         let service = world.inbox().build().unwrap().text_handler(Leaves(sql));
         let answer = world
             .deliver(&service, MINUTE, many(["m-1", "m-2", "fails", "m-3"]))

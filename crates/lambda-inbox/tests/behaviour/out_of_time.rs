@@ -1,6 +1,6 @@
 //! Invocations that run out of time cost no good message. Only the handlers move the function's clock.
 
-use crate::many_stuck::with_a_still_clock;
+use crate::clock::with_a_still_clock;
 use crate::parking::statuses;
 use crate::support::{MINUTE, World, invoke, store_id};
 use lambda_inbox::sqlx::PgConnection;

@@ -2,8 +2,6 @@
 
 use crate::support::{MINUTE, World, invoke, meeting, one, store_effect, store_id};
 use lambda_inbox::Outcome;
-use std::time::Duration;
-use tokio::time::Instant;
 
 #[tokio::test]
 async fn the_second_delivery_takes_over_where_the_first_rolls_back() {
@@ -73,19 +71,16 @@ async fn the_second_delivery_is_reported_as_busy_where_the_first_hangs() {
     let impatient = world.inbox().build().unwrap().text_handler(store_effect);
     let second = async {
         here.arrived().await;
-        let asked = Instant::now();
-        let answer = invoke(&impatient, MINUTE, one("m-1")).await;
-        let waited = asked.elapsed();
+        // If it waited for the first delivery, it would run out of time, and not be busy.
+        let answer = invoke(&impatient, MINUTE / 2, one("m-1")).await;
         here.go_on();
-        (answer, waited)
+        answer
     };
 
-    let (first, (second, waited)) = tokio::join!(invoke(&first, MINUTE, one("m-1")), second);
+    let (first, second) = tokio::join!(invoke(&first, MINUTE, one("m-1")), second);
 
     assert_eq!(first, Ok(vec![]));
     assert_eq!(second, Ok(vec!["m-1".to_owned()]));
-    // The bound is the claim's wait of 250 ms; a wait for the holder would have lasted for ever.
-    assert!(waited < Duration::from_secs(30), "{waited:?}");
     assert_eq!(world.outcomes(), [Outcome::Busy, Outcome::Processed]);
     assert_eq!((world.keys().await, world.effects().await), (1, 1));
     assert_eq!(invoke(&impatient, MINUTE, one("m-1")).await, Ok(vec![]));

@@ -33,12 +33,15 @@ async fn a_trigger_that_fails_for_one_message_costs_that_message() {
         "RAISE 'no' USING ERRCODE = '55000'",
         "RAISE 'no' USING ERRCODE = '53400'",
     ];
-    for (kind, serve) in KINDS {
-        for at in ["DEFERRABLE INITIALLY DEFERRED", ""] {
-            for error in errors {
-                let world = World::new().await;
-                let sql = sqlx::raw_sql(AssertSqlSafe(trigger(error, at)));
-                sql.execute(&mut world.admin().await).await.unwrap();
+    let world = World::new().await;
+    for at in ["DEFERRABLE INITIALLY DEFERRED", ""] {
+        for error in errors {
+            let trigger = trigger(error, at);
+            let replace = format!("DROP FUNCTION IF EXISTS picky CASCADE; {trigger}");
+            let replace = sqlx::raw_sql(AssertSqlSafe(replace));
+            replace.execute(&mut world.admin().await).await.unwrap();
+            for (kind, serve) in KINDS {
+                world.clear().await;
                 let service = serve(world.inbox());
                 let ids = ["m-1", "m-2", "m-3", "m-4"];
                 let answer = world.deliver(&service, MINUTE, batch(&ids)).await;
@@ -57,9 +60,10 @@ async fn a_trigger_that_fails_for_one_message_costs_that_message() {
 /// Such a database takes any bytes, but the server does not convert to it.
 #[tokio::test]
 async fn a_key_that_the_databases_encoding_lacks_costs_its_message() {
-    for (kind, serve) in KINDS {
-        for encoding in ["SQL_ASCII", "LATIN1"] {
-            let world = World::on(database_of(encoding).await).await;
+    for encoding in ["SQL_ASCII", "LATIN1"] {
+        let world = World::on(database_of(encoding).await).await;
+        for (kind, serve) in KINDS {
+            world.clear().await;
             let service = serve(world.inbox());
             let answer = world
                 .deliver(&service, MINUTE, batch(&["m-1", "m-€", "m-3"]))
@@ -90,9 +94,10 @@ async fn a_key_that_the_databases_encoding_lacks_costs_its_message() {
 #[tokio::test]
 async fn a_uuid_is_booked_if_the_encoding_lacks_only_the_space_around_it() {
     let padded = "\u{2003}7c9e6679-7425-40de-944b-e07fc1f90ae7";
-    for (kind, serve) in KINDS {
-        for encoding in ["SQL_ASCII", "LATIN1"] {
-            let world = World::on(database_of(encoding).await).await;
+    for encoding in ["SQL_ASCII", "LATIN1"] {
+        let world = World::on(database_of(encoding).await).await;
+        for (kind, serve) in KINDS {
+            world.clear().await;
             let service = serve(world.inbox().key(Attribute::new("ref")));
             let records = ["before", padded, "after"]
                 .map(|id| Record::new("1").attribute("ref", "String", id));
@@ -124,26 +129,26 @@ async fn database_of(encoding: &str) -> TestDatabase {
 /// A table of another server, by postgres_fdw: key and effect would not commit together.
 #[tokio::test]
 async fn an_inbox_that_is_no_ordinary_table_is_a_setup_error_and_nothing_is_acknowledged() {
+    let world = World::new().await;
+    let elsewhere = World::new().await;
+    let options = elsewhere.database.options();
+    let sql = format!(
+        "CREATE EXTENSION postgres_fdw; \
+         CREATE SERVER elsewhere FOREIGN DATA WRAPPER postgres_fdw \
+           OPTIONS (host '{}', port '{}', dbname '{}'); \
+         CREATE USER MAPPING FOR CURRENT_USER SERVER elsewhere OPTIONS (user '{}', password '{}'); \
+         DROP TABLE lambda_inbox.inbox; \
+         IMPORT FOREIGN SCHEMA lambda_inbox LIMIT TO (inbox) FROM SERVER elsewhere INTO lambda_inbox \
+           OPTIONS (import_default 'true')",
+        options.get_host(),
+        options.get_port(),
+        elsewhere.database.name(),
+        options.get_username(),
+        password(&elsewhere.database.url()),
+    );
+    let sql = sqlx::raw_sql(AssertSqlSafe(sql));
+    sql.execute(&mut world.admin().await).await.unwrap();
     for (kind, serve) in KINDS {
-        let world = World::new().await;
-        let elsewhere = World::new().await;
-        let options = elsewhere.database.options();
-        let sql = format!(
-            "CREATE EXTENSION postgres_fdw; \
-             CREATE SERVER elsewhere FOREIGN DATA WRAPPER postgres_fdw \
-               OPTIONS (host '{}', port '{}', dbname '{}'); \
-             CREATE USER MAPPING FOR CURRENT_USER SERVER elsewhere OPTIONS (user '{}', password '{}'); \
-             DROP TABLE lambda_inbox.inbox; \
-             IMPORT FOREIGN SCHEMA lambda_inbox LIMIT TO (inbox) FROM SERVER elsewhere INTO lambda_inbox \
-               OPTIONS (import_default 'true')",
-            options.get_host(),
-            options.get_port(),
-            elsewhere.database.name(),
-            options.get_username(),
-            password(&elsewhere.database.url()),
-        );
-        let sql = sqlx::raw_sql(AssertSqlSafe(sql));
-        sql.execute(&mut world.admin().await).await.unwrap();
         let service = serve(world.inbox());
         let answer = invoke(&service, MINUTE, batch(&["m-1", "m-2"])).await;
         let Err(error) = answer else {
@@ -164,12 +169,12 @@ async fn no_message_starts_if_nothing_keeps_handlers_from_committing() {
     if is_left_out("pgbouncer") {
         return;
     }
+    let world = World::new().await;
+    let trigger = "DROP TRIGGER inbox_commit ON lambda_inbox.inbox";
+    let trigger = sqlx::raw_sql(trigger);
+    trigger.execute(&mut world.admin().await).await.unwrap();
+    let pooler = PgBouncer::start(&world.database, 2).await.unwrap();
     for (kind, serve) in KINDS {
-        let world = World::new().await;
-        let trigger = "DROP TRIGGER inbox_commit ON lambda_inbox.inbox";
-        let trigger = sqlx::raw_sql(trigger);
-        trigger.execute(&mut world.admin().await).await.unwrap();
-        let pooler = PgBouncer::start(&world.database, 2).await.unwrap();
         let pooled = Connector::from(pooler.options()).pooled();
         for inbox in [world.inbox(), world.inbox_on(pooled)] {
             let answer = invoke(&serve(inbox), MINUTE, batch(&["m-1", "m-2"])).await;

@@ -1,5 +1,6 @@
 //! What a failure does on sources that take no single record back: its group waits, until it is parked.
 
+use crate::clock::{OnAStillClock, hang};
 use crate::kinds::KINDS;
 use crate::support::{Answer, MINUTE, World};
 use lambda_inbox::key::KeyStrategy;
@@ -23,6 +24,11 @@ pub(crate) async fn world() -> World {
     world
 }
 
+pub(crate) async fn clear(world: &World) {
+    world.clear().await;
+    sql(world, "DELETE FROM broken; DELETE FROM booked").await;
+}
+
 pub(crate) async fn sql(world: &World, sql: &str) {
     sqlx::raw_sql(AssertSqlSafe(sql))
         .execute(&mut world.admin().await)
@@ -37,7 +43,7 @@ struct Order {
 
 async fn book(order: &Message<Order>, connection: &mut PgConnection) -> Result<(), HandlerError> {
     if order.body.name.ends_with("hangs") {
-        std::future::pending::<()>().await;
+        hang::<()>().await;
     }
     if std::env::var("DIES_AT").is_ok_and(|names| names.split(' ').any(|it| it == order.body.name))
     {
@@ -77,7 +83,7 @@ pub(crate) const BOOKING: [fn(InboxBuilder) -> InboxService; 4] = [
     },
 ];
 
-/// The first letter of a name is its group. A name with a `!` is no JSON.
+/// The first letter of a name is its group. A name with a `!` is no JSON. One that ends in `hangs` needs a still clock.
 pub(crate) fn items(names: &str) -> Vec<Item> {
     let item = |(offset, name): (u64, &str)| {
         let body = match name.contains('!') {
@@ -133,8 +139,9 @@ pub(crate) async fn run_again(world: &World, service: &InboxService) -> Answer {
 
 #[tokio::test]
 async fn a_failure_stops_its_group_and_the_invocation_until_it_succeeds() {
+    let world = world().await;
     for serve in BOOKING {
-        let world = world().await;
+        clear(&world).await;
         let (service, event) = (
             serve(world.inbox()),
             Source::Kafka.event(&items("a1 a2 b1 a3 b2 c1")),
@@ -161,8 +168,9 @@ async fn a_failure_stops_its_group_and_the_invocation_until_it_succeeds() {
 
 #[tokio::test]
 async fn a_record_that_goes_on_failing_is_parked_and_never_overtakes_by_itself() {
+    let world = world().await;
     for serve in BOOKING {
-        let world = world().await;
+        clear(&world).await;
         let (service, event) = (
             serve(world.inbox()),
             Source::Kinesis.event(&items("a1 a2 a3 b1")),
@@ -204,8 +212,9 @@ async fn a_record_that_goes_on_failing_is_parked_and_never_overtakes_by_itself()
 
 #[tokio::test]
 async fn poison_is_parked_at_once_with_its_body_and_fails_no_invocation() {
+    let world = world().await;
     for serve in BOOKING {
-        let world = world().await;
+        clear(&world).await;
         let mut batch = items("a! a1 a!! a2 b1");
         batch[2].body = Some(vec![0xff, 0]);
         let event = Source::Kafka.event(&batch);
@@ -257,7 +266,10 @@ async fn a_handler_that_never_ends_is_parked_too() {
     let mut mapping = Mapping::new(Source::Kafka);
     (mapping.retries, mapping.timeout) = (Some(20), Duration::from_secs(3));
     let delivered = mapping
-        .deliver(&items("a-hangs a1 b1"), &mut InProcess::new(service))
+        .deliver(
+            &items("a-hangs a1 b1"),
+            &mut OnAStillClock(InProcess::new(service)),
+        )
         .await;
     assert_eq!(
         (delivered.given_up, booked(&world).await),

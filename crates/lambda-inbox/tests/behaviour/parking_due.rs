@@ -1,5 +1,6 @@
 //! A record that a person has made due is parked again only for a fault of its own.
 
+use crate::clock::{take_in_transaction, with_a_still_clock};
 use crate::parking::{BOOKING, booked, items, rows, sql, statuses, world};
 use crate::support::{MINUTE, World, invoke};
 use lambda_inbox::key::KeyStrategy;
@@ -40,9 +41,9 @@ async fn wake_until_none_is_due(world: &World, service: &InboxService, timeout: 
         if world.count(due).await == 0 {
             return;
         }
-        // On a slow machine it may fail for lack of time.
-        _ = invoke(service, timeout, json!({"lambdaInbox": "parked"})).await;
-        tokio::time::sleep(Duration::from_millis(250)).await;
+        // It may fail for lack of time.
+        _ = with_a_still_clock(invoke(service, timeout, json!({"lambdaInbox": "parked"}))).await;
+        world.assert_quiet().await;
     }
     panic!("records stay due: {:?}", rows(world).await);
 }
@@ -56,14 +57,13 @@ async fn a_record_that_gets_the_last_moment_of_an_invocation_stays_due() {
     ) -> Result<(), HandlerError> {
         let name = order.body["name"].as_str().unwrap();
         let insert = sqlx::query("INSERT INTO booked (name) VALUES ($1)");
-        insert.bind(name).execute(connection).await?;
+        insert.bind(name).execute(&mut *connection).await?;
         let (left, needs) = (order.remaining_time().unwrap(), Duration::from_secs(2));
-        tokio::time::sleep(match name {
+        let time = match name {
             "a1" => left.saturating_sub(needs * 3 / 4),
             _ => needs,
-        })
-        .await;
-        Ok(())
+        };
+        Ok(take_in_transaction(time, connection).await?)
     }
     let world = with_due("a1 a2 a3").await;
     let service = world.inbox().build().unwrap().handler(slow);
@@ -90,7 +90,8 @@ async fn a_stored_record_that_is_stopped_for_others_has_not_failed_and_runs_alon
     )
     .await;
     let wake = json!({"lambdaInbox": "parked"});
-    invoke(&BOOKING[0](world.inbox()), Duration::from_secs(8), wake)
+    let service = BOOKING[0](world.inbox());
+    with_a_still_clock(invoke(&service, Duration::from_secs(8), wake))
         .await
         .unwrap();
     assert_eq!(statuses(&world).await[0], ("stored".into(), 1));

@@ -1,5 +1,6 @@
 //! Only a record that has failed by itself is parked, and records that run again keep their order.
 
+use crate::clock::{OnAStillClock, take};
 use crate::parking::{BOOKING, booked, items, rows, run_again, sql, statuses, world};
 use crate::parking_due::with_due;
 use crate::support::MINUTE;
@@ -81,7 +82,7 @@ async fn slow_to_refuse(
     connection: &mut PgConnection,
 ) -> Result<(), BulkError> {
     if all.iter().any(|it| it.body == 0) {
-        tokio::time::sleep(Duration::from_millis(if all.len() > 1 { 700 } else { 0 })).await;
+        take(Duration::from_millis(if all.len() > 1 { 700 } else { 0 })).await;
         return Err(BulkError::Whole(HandlerError::permanent("no zero")));
     }
     let names: Vec<String> = all.iter().map(|it| it.body.to_string()).collect();
@@ -102,7 +103,9 @@ async fn no_record_is_parked_for_the_failure_of_its_set() {
     let batch: Vec<_> = (0..64).map(|n| Item::new(n, n.to_string())).collect();
     let mut mapping = Mapping::new(Source::Kinesis);
     (mapping.retries, mapping.timeout) = (Some(20), Duration::from_secs(3));
-    let delivered = mapping.deliver(&batch, &mut InProcess::new(service)).await;
+    let delivered = mapping
+        .deliver(&batch, &mut OnAStillClock(InProcess::new(service)))
+        .await;
     assert!(
         delivered.invocations > 1 && delivered.given_up.is_empty(),
         "{delivered:?}"

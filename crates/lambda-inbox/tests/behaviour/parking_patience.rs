@@ -1,6 +1,7 @@
 //! What counts against a record, and how long it may fail before it is parked.
 
-use crate::parking::{BOOKING, booked, items, rows, sql, statuses, world};
+use crate::clock::OnAStillClock;
+use crate::parking::{BOOKING, booked, clear, items, rows, sql, statuses, world};
 use lambda_inbox_testkit::consumer::InProcess;
 use lambda_inbox_testkit::source::{Mapping, Source};
 use std::time::Duration;
@@ -15,13 +16,14 @@ fn four_deliveries(source: Source) -> Mapping {
 
 #[tokio::test]
 async fn a_failing_record_is_stored_before_it_expires_by_the_clock_of_aws() {
+    let world = world().await;
     for (source, hours, status) in [
         (Source::Kinesis, 19, ("failing", 4)),
         (Source::Kinesis, 21, ("stored", 3)),
         // Its time is the producer's.
         (Source::Kafka, 21, ("failing", 4)),
     ] {
-        let world = world().await;
+        clear(&world).await;
         sql(&world, "INSERT INTO broken VALUES ('a1')").await;
         let mut batch = items("a1 a2 b1");
         batch.iter_mut().for_each(|it| it.sent_at -= HOUR * hours);
@@ -78,20 +80,20 @@ async fn a_statement_whose_table_is_missing_parks_nothing() {
 
 #[tokio::test]
 async fn a_broker_gives_nothing_up_although_many_handlers_hang() {
-    let check = async |kind: usize| {
-        let world = world().await;
+    let world = world().await;
+    for kind in [0, 2] {
+        clear(&world).await;
         let batch = items(&format!("{}a1 b1 c1", "x-hangs ".repeat(12)));
         let mut mapping = Mapping::new(Source::ActiveMq);
         mapping.timeout = Duration::from_secs(8);
         // Only the first few handlers can start, and there is much time for the notes.
         let inbox = world.inbox().reserve(Duration::from_secs(6));
         let inbox = inbox.settle_margin(Duration::from_secs(3));
-        let mut consumer = InProcess::new(BOOKING[kind](inbox));
+        let mut consumer = OnAStillClock(InProcess::new(BOOKING[kind](inbox)));
         assert_eq!(mapping.deliver(&batch, &mut consumer).await.given_up, []);
         let rows = rows(&world).await;
         assert!(rows.iter().all(|it| it.status == "stored"), "{rows:?}");
         let effects = booked(&world).await;
         assert_eq!(rows.len() + effects.split_whitespace().count(), batch.len());
-    };
-    tokio::join!(check(0), check(2));
+    }
 }

@@ -32,8 +32,9 @@ async fn every_kind_of_handler_keeps_its_promise_behind_a_pooler() {
     if is_left_out("pgbouncer") {
         return;
     }
+    let world = World::new().await;
     for (kind, serve) in KINDS {
-        let world = World::new().await;
+        world.clear().await;
         let pooler = PgBouncer::start(&world.database, 3).await.unwrap();
         let services = [
             serve(inbox(&world, &pooler).connections(4)),

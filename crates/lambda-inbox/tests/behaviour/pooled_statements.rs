@@ -120,9 +120,10 @@ async fn every_kind_of_handler_commits_its_first_batch_behind_an_undeclared_pool
     if is_left_out("pgbouncer") {
         return;
     }
+    let world = World::new().await;
     for (kind, serve) in KINDS {
         for settings in [&[][..], &[IGNORES]] {
-            let world = World::new().await;
+            world.clear().await;
             let pooler = pgbouncer(&world, settings).await;
             let service = serve(world.inbox_on(pooler.options()).connections(2));
             let batch = event((0..6).map(|n| Record::new(n.to_string())));

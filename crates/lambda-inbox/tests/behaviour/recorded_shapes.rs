@@ -30,13 +30,19 @@ fn twice(body: &Value) -> [Value; 2] {
 
 #[tokio::test]
 async fn a_signed_notification_has_its_number_attribute_as_text() {
+    let world = World::new().await;
     let mut body = notification(TOPIC);
     body["SignatureVersion"] = "1".into();
     body["Signature"] = "c2VhbA==".into();
     body["SigningCertURL"] = "https://sns.example/signer.pem".into();
     body["MessageAttributes"] = json!({"parcel": {"Type": "Number", "Value": "80417"}});
     let key = KeyStrategy::attribute("parcel");
-    let reports = reports(|inbox| inbox.unwrap([Envelope::Sns]).key(key), twice(&body)).await;
+    let reports = reports(
+        &world,
+        |inbox| inbox.unwrap([Envelope::Sns]).key(key),
+        twice(&body),
+    )
+    .await;
     assert_eq!(outcomes(&reports), [Processed, Duplicate]);
     assert_eq!(reports[0].key.as_ref().unwrap().id(), "80417");
 }
@@ -44,24 +50,31 @@ async fn a_signed_notification_has_its_number_attribute_as_text() {
 /// The notification has a sequence number and no signature. The record has neither group nor deduplication id.
 #[tokio::test]
 async fn a_fifo_topic_gives_a_standard_queue_only_the_key_of_its_envelope() {
+    let world = World::new().await;
     let mut body = notification(&format!("{TOPIC}.fifo"));
     body["SequenceNumber"] = "10000000000000073000".into();
-    let by_envelope = reports(|inbox| inbox.key(Sns::new()), twice(&body)).await;
+    let by_envelope = reports(&world, |inbox| inbox.key(Sns::new()), twice(&body)).await;
     assert_eq!(outcomes(&by_envelope), [Processed, Duplicate]);
     assert_eq!(keys(&by_envelope)[0], format!("{TOPIC}.fifo {PUBLISHED}"));
-    let by_id = reports(|inbox| inbox.key(DeduplicationId::new()), twice(&body)).await;
+    let by_id = reports(
+        &world,
+        |inbox| inbox.key(DeduplicationId::new()),
+        twice(&body),
+    )
+    .await;
     assert_eq!(outcomes(&by_id), [Poison, Poison]);
 }
 
 #[tokio::test]
 async fn the_records_of_an_s3_notification_are_one_body() {
+    let world = World::new().await;
     let body = json!({"Records": [{
         "eventSource": "aws:s3",
         "eventName": "ObjectCreated:Copy",
         "s3": {"bucket": {"name": "labels"}, "object": {"key": "80417.pdf", "size": 5120}},
     }]});
     let key = KeyStrategy::json_pointer("/Records/0/s3/object/key");
-    let reports = reports(|inbox| inbox.key(key), twice(&body)).await;
+    let reports = reports(&world, |inbox| inbox.key(key), twice(&body)).await;
     assert_eq!(outcomes(&reports), [Processed, Duplicate]);
     assert_eq!(reports[0].key.as_ref().unwrap().id(), "80417.pdf");
 }

@@ -1,5 +1,6 @@
 //! Messages that are claimed together, for a handler of whole batches: one of them holds up nobody else.
 
+use crate::clock::{take, with_a_still_clock};
 use crate::support::{MINUTE, World, invoke};
 use Outcome::{Busy, Duplicate, Processed};
 use lambda_inbox::sqlx::{self, PgConnection};
@@ -8,7 +9,6 @@ use lambda_inbox_testkit::event::{Record, event};
 use serde_json::Value;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::time::sleep;
 
 fn batch<'a>(ids: impl IntoIterator<Item = &'a str>) -> Value {
     event(
@@ -78,7 +78,7 @@ async fn one_busy_key_of_a_thousand_is_found_in_some_fifty_round_trips() {
 #[tokio::test]
 async fn a_busy_key_costs_nobody_else_a_receive_although_the_handler_is_slow() {
     async fn slowly(messages: &[Message<Value>], c: &mut PgConnection) -> Result<(), BulkError> {
-        sleep(Duration::from_millis(800)).await;
+        take(Duration::from_millis(800)).await;
         store_all(messages, c).await
     }
     let world = World::new().await;
@@ -86,7 +86,8 @@ async fn a_busy_key_costs_nobody_else_a_receive_although_the_handler_is_slow() {
     let ids = numbered(32);
     let last = ids.last().unwrap().as_str();
     let holder = world.hold(&[last]).await;
-    let answer = invoke(&service, MINUTE, batch(ids.iter().map(String::as_str))).await;
+    let delivery = invoke(&service, MINUTE, batch(ids.iter().map(String::as_str)));
+    let answer = with_a_still_clock(delivery).await;
     assert_eq!(answer, Ok(vec![last.to_owned()]));
     drop(holder);
 }

@@ -104,8 +104,9 @@ async fn each_source_has_its_key_its_group_and_its_time() {
 
 #[tokio::test]
 async fn every_kind_of_handler_books_a_repeated_batch_once_on_every_source() {
+    let world = World::new().await;
     for (kind, serve) in KINDS {
-        let world = World::new().await;
+        world.clear().await;
         let service = serve(world.inbox());
         for source in Source::ALL {
             let event = source.event(&[item(1, "1"), item(2, "2"), item(3, "3").key("other")]);

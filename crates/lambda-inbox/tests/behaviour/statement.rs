@@ -282,13 +282,13 @@ async fn effects_on_one_row_are_summed_in_the_statement() {
 
 #[tokio::test]
 async fn what_is_not_one_modifying_statement_is_refused_at_start_up() {
+    let world = World::new().await;
     for sql in [
         "",
         "SELECT 1 FROM fresh",
         "WITH x AS (SELECT 1) SELECT 1",
         "DELETE FROM a; DELETE FROM b",
     ] {
-        let world = World::new().await;
         assert!(
             world.inbox().build().unwrap().statement(sql).is_err(),
             "{sql}"
@@ -339,6 +339,7 @@ async fn a_statement_that_names_a_missing_table_is_told_with_the_fix() {
 /// The statement's own parts have names, and `fresh` is the only one that may hide a table of the user's.
 #[tokio::test]
 async fn the_users_tables_are_seen_whatever_their_names_are() {
+    let world = World::new().await;
     for name in [
         "message",
         "won",
@@ -349,7 +350,7 @@ async fn the_users_tables_are_seen_whatever_their_names_are() {
         "effect_",
         "existing",
     ] {
-        let world = World::new().await;
+        world.clear().await;
         let blocked = format!(
             "CREATE TABLE {name} (id text, state text); INSERT INTO {name} VALUES ('m-1', 'blocked')"
         );

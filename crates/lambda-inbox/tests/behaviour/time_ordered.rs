@@ -1,6 +1,7 @@
 //! The time-ordered layout: the same promise from a table whose rows are told by send time and key.
 
 use crate::kinds::{KINDS, one_effect};
+use crate::parking::sql;
 use crate::support::{MINUTE, World, store_effect, swallow};
 use lambda_inbox::key::Custom;
 use lambda_inbox::sqlx::PgConnection;
@@ -24,6 +25,11 @@ async fn world() -> World {
     world
 }
 
+async fn clear(world: &World) {
+    world.clear().await;
+    sql(world, "DELETE FROM lambda_inbox.inbox_by_time").await;
+}
+
 fn inbox(world: &World) -> InboxBuilder {
     world.inbox().layout(Layout::TimeOrdered)
 }
@@ -43,8 +49,9 @@ async fn keys(world: &World) -> i64 {
 
 #[tokio::test]
 async fn a_redelivery_is_a_duplicate_for_every_kind_of_handler() {
+    let world = world().await;
     for (kind, serve) in KINDS {
-        let world = world().await;
+        clear(&world).await;
         let service = serve(inbox(&world));
         let now = SystemTime::now();
         let batch = || event((0..20).map(|n| record(&format!("m-{n}"), now - DAY / 24 * n)));
@@ -69,8 +76,9 @@ async fn a_redelivery_is_a_duplicate_for_every_kind_of_handler() {
 
 #[tokio::test]
 async fn a_record_without_a_partition_is_reported_alone_with_the_fix() {
+    let world = world().await;
     for (kind, serve) in KINDS {
-        let world = world().await;
+        clear(&world).await;
         let service = serve(inbox(&world));
         let now = SystemTime::now();
         let batch = event([

@@ -51,8 +51,9 @@ async fn a_commit_is_in_doubt_if_the_session_ends_and_not_if_the_server_refuses_
 /// The claim's answer then names no key, just as if it had won them all.
 #[tokio::test]
 async fn keys_that_all_commit_elsewhere_while_their_claim_waits_are_duplicates() {
+    let world = World::new().await;
     for (kind, serve) in KINDS {
-        let world = World::new().await;
+        world.clear().await;
         let mut other = world.admin().await;
         let claim = "BEGIN; INSERT INTO lambda_inbox.inbox (consumer, source, message_id, fingerprint) \
                      VALUES ('payments', 'sqs', 'm-1', ''), ('payments', 'sqs', 'm-2', '')";
@@ -98,7 +99,9 @@ async fn a_statement_that_never_ends_is_stopped_in_time_for_the_next_set() {
     let records =
         ["m-2", "m-3"].map(|id| Record::new("1").message_id(id).receive_count(2).to_value());
     let (_, serve) = KINDS[2];
-    let answer = invoke(&serve(world.inbox()), MINUTE / 5, event(records)).await;
+    // The reserve is the time that the second set has, including its new connection.
+    let service = serve(world.inbox().reserve(Duration::from_secs(2)));
+    let answer = invoke(&service, Duration::from_secs(6), event(records)).await;
     assert_eq!(answer, Ok(vec!["m-2".to_owned()]));
     assert_eq!(world.outcomes(), [Failed, Processed]);
 }

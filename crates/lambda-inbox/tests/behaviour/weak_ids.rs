@@ -114,9 +114,11 @@ async fn two_events_with_an_all_zero_uuid_are_both_booked() {
 
 #[tokio::test]
 async fn a_copy_by_sns_is_a_duplicate_though_its_id_is_weak() {
+    let world = World::new().await;
     let events = [("n-1", "m-1"), ("n-2", "m-2"), ("n-1", "m-3")]
         .map(|(published, id)| copies(&fifo(&sns(published), SHA256), &[id]));
     let reports = reports(
+        &world,
         |inbox| inbox.unwrap([Envelope::Sns]).key(DeduplicationId::new()),
         events,
     )
@@ -126,11 +128,12 @@ async fn a_copy_by_sns_is_a_duplicate_though_its_id_is_weak() {
 
 #[tokio::test]
 async fn a_hash_of_something_else_is_a_key_with_one_warning() {
+    let world = World::new().await;
     let lines = Lines::default();
     let log = tracing_subscriber::fmt().with_writer(lines.clone());
     let _here = tracing::subscriber::set_default(log.finish());
     let batch = copies(&fifo("{}", SHA1), &["m-1", "m-2"]);
-    let reports = reports(|inbox| inbox.key(DeduplicationId::new()), [batch]).await;
+    let reports = reports(&world, |inbox| inbox.key(DeduplicationId::new()), [batch]).await;
     assert_eq!(outcomes(&reports), [Processed, Duplicate]);
     assert_eq!(lines.text().matches("looks like a hash").count(), 1);
 }
@@ -163,10 +166,11 @@ async fn a_message_that_an_earlier_release_holds_is_busy_and_then_a_duplicate() 
     let redriven = record
         .clone()
         .attribute("inbox-redrive", "String", "v1;m-1;1");
+    let world = World::new().await;
     for is_pooled in [false, true] {
+        let pooler = PgBouncer::start(&world.database, 2).await.unwrap();
         for (kind, serve) in KINDS {
-            let world = World::new().await;
-            let pooler = PgBouncer::start(&world.database, 2).await.unwrap();
+            world.clear().await;
             let inbox = match is_pooled {
                 true => world.inbox_on(Connector::from(pooler.options()).pooled()),
                 false => world.inbox(),

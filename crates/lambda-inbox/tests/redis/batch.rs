@@ -141,16 +141,16 @@ async fn a_plain_function_gets_a_typed_body_without_its_envelope() {
 
 #[tokio::test]
 async fn a_message_that_hangs_is_stopped_and_the_others_are_done() {
-    let with = async |concurrency| {
+    for concurrency in [1, 100] {
         let world = world!();
-        let function = world.serve(world.inbox().concurrency(concurrency));
+        let function = world.serve(world.direct_inbox().concurrency(concurrency));
         // Until a handler has succeeded, nobody knows how long messages take, and none is stopped for another.
         let batch = event([mail("0", "hello"), mail("1", "wait"), mail("2", "hello")]);
-        let answer = invoke(&function, Some(Duration::from_secs(6)), batch).await;
+        let invocation = invoke(&function, Some(Duration::from_secs(6)), batch);
+        let answer = world.with_a_paced_clock(invocation).await;
         assert_eq!(answer, failed(&["1"]));
         assert_eq!(world.outcomes(), [Processed, Failed, Processed]);
-    };
-    tokio::join!(with(1), with(100));
+    }
 }
 
 #[tokio::test]

@@ -95,12 +95,15 @@ async fn without_a_deadline_each_message_has_its_own_time() {
     let world = world!();
     let function = world.serve(
         world
-            .inbox()
+            .direct_inbox()
             .concurrency(1)
             .time_limit(Duration::from_secs(2)),
     );
     let batch = event([mail("1", "wait"), mail("2", "wait"), mail("3", "hello")]);
-    assert_eq!(invoke(&function, None, batch).await, failed(&["1", "2"]));
+    let answer = world
+        .with_a_paced_clock(invoke(&function, None, batch))
+        .await;
+    assert_eq!(answer, failed(&["1", "2"]));
     assert_eq!(world.outcomes(), [Failed, Failed, Processed]);
     assert_eq!(world.ask(&["DBSIZE"]).await, "1");
 }

@@ -14,6 +14,9 @@ macro_rules! world {
 
 mod batch;
 mod claims;
+#[path = "../behaviour/clock.rs"]
+#[expect(dead_code, reason = "the tests on Postgres use the rest")]
+mod clock;
 mod cluster;
 mod connecting;
 mod faults;

@@ -1,5 +1,6 @@
 //! A server behind a proxy, and a handler that does what its message's body says.
 
+use crate::clock::with_a_still_clock;
 use lambda_inbox::lambda_runtime::{Context, Diagnostic, LambdaEvent};
 use lambda_inbox::redis::{Handler, RedisInbox, RedisInboxBuilder};
 use lambda_inbox::{HandlerError, InboxEvent, InboxService, Message, Outcome, Report};
@@ -9,11 +10,12 @@ use lambda_inbox_testkit::redis::Redis;
 use serde_json::Value;
 use std::hash::{BuildHasher, RandomState};
 use std::net::TcpListener;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{advance, sleep};
 use tower::ServiceExt;
 
 pub(crate) const MINUTE: Duration = Duration::from_secs(60);
@@ -75,6 +77,27 @@ impl World {
 
     pub(crate) fn inbox(&self) -> RedisInboxBuilder {
         self.inbox_at(&format!("redis://{}", self.proxy.addr()))
+    }
+
+    /// An inbox without the proxy, as [`World::with_a_paced_clock`] needs it.
+    pub(crate) fn direct_inbox(&self) -> RedisInboxBuilder {
+        self.inbox_at(&self.redis.url())
+    }
+
+    /// Runs `work` with a clock that moves 10 ms for each round trip to the server. Redis answers its clients in turn, so the
+    /// inbox's own requests take a step or two, however busy the machine is.
+    pub(crate) async fn with_a_paced_clock<T>(&self, work: impl Future<Output = T>) -> T {
+        with_a_still_clock(async {
+            let mut work = pin!(work);
+            loop {
+                tokio::select! {
+                    biased;
+                    result = &mut work => return result,
+                    _ = self.ask(&["PING"]) => advance(Duration::from_millis(10)).await,
+                }
+            }
+        })
+        .await
     }
 
     pub(crate) fn inbox_at(&self, url: &str) -> RedisInboxBuilder {

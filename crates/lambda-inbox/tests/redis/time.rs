@@ -3,6 +3,7 @@
 use crate::support::*;
 use lambda_inbox::InboxService;
 use lambda_inbox::Outcome::*;
+use lambda_inbox::redis::RedisInboxBuilder;
 use lambda_inbox_testkit::event::{Record, event};
 use std::time::Duration;
 use tokio::runtime::Builder;
@@ -12,8 +13,16 @@ use tokio::time::timeout;
 const RECEIVES_MAX: u32 = 5;
 const MARGIN: Duration = Duration::from_millis(300);
 
-fn short_function(world: &World, concurrency: usize) -> InboxService {
-    let inbox = world.inbox().concurrency(concurrency);
+/// Which clock an invocation runs on.
+#[derive(Clone, Copy)]
+enum Time {
+    Paced,
+    /// For handlers that block the thread, whose claims only the server's own clock ends.
+    Real,
+}
+
+fn short_function(world: &World, inbox: RedisInboxBuilder, concurrency: usize) -> InboxService {
+    let inbox = inbox.concurrency(concurrency);
     world.serve(inbox.settle_margin(MARGIN).reserve(MARGIN))
 }
 
@@ -32,7 +41,7 @@ async fn invoke_apart(
 }
 
 /// Delivers what comes back in one batch, as a quiet queue does. Each message but `bad` must run once, and be acknowledged.
-async fn drain(concurrency: usize, milliseconds: u64, mut queue: Vec<Record>) {
+async fn drain(clock: Time, concurrency: usize, milliseconds: u64, mut queue: Vec<Record>) {
     let world = world!();
     let good = |queue: &[Record]| -> Vec<String> {
         let ids = queue.iter().map(|it| it.id().to_owned());
@@ -41,8 +50,16 @@ async fn drain(concurrency: usize, milliseconds: u64, mut queue: Vec<Record>) {
     let (mut sent, time) = (good(&queue), Duration::from_millis(milliseconds));
     for receives in 1..=RECEIVES_MAX {
         let batch = queue.iter().map(|it| it.clone().receive_count(receives));
-        let function = short_function(&world, concurrency);
-        if let Some(Ok(back)) = invoke_apart(function, time, batch.collect()).await {
+        let function = short_function(&world, world.direct_inbox(), concurrency);
+        let answer = match clock {
+            Time::Paced => {
+                let invocation = invoke(&function, Some(time), event(batch));
+                let in_time = async { timeout(time, invocation).await.ok() };
+                world.with_a_paced_clock(in_time).await
+            }
+            Time::Real => invoke_apart(function, time, batch.collect()).await,
+        };
+        if let Some(Ok(back)) = answer {
             queue.retain(|it| back.iter().any(|id| id == it.id()));
         }
         if good(&queue).is_empty() {
@@ -69,36 +86,30 @@ fn among_nine(position: usize, body: &str) -> Vec<Record> {
 
 #[tokio::test]
 async fn a_batch_that_does_not_fit_repeats_no_effect() {
-    tokio::join!(
-        drain(1, 2_300, mails(5, "600 ms")),
-        drain(100, 2_300, mails(210, "800 ms")),
-    );
+    drain(Time::Paced, 1, 2_300, mails(5, "600 ms")).await;
+    drain(Time::Paced, 100, 2_300, mails(210, "800 ms")).await;
 }
 
 #[tokio::test]
 async fn messages_that_each_need_most_of_the_time_run_once() {
     let group = ["1", "2", "3"].map(|id| in_group("g", id, "1200 ms"));
-    tokio::join!(
-        drain(1, 2_000, mails(3, "1200 ms")),
-        drain(100, 2_000, group.into()),
-    );
+    drain(Time::Paced, 1, 2_000, mails(3, "1200 ms")).await;
+    drain(Time::Paced, 100, 2_000, group.into()).await;
 }
 
 #[tokio::test]
 async fn a_handler_that_hangs_leaves_no_good_dead_letter() {
-    tokio::join!(
-        drain(1, 2_000, among_nine(0, "wait")),
-        drain(1, 2_000, among_nine(4, "wait")),
-        drain(100, 2_000, among_nine(4, "wait")),
-    );
+    drain(Time::Paced, 1, 2_000, among_nine(0, "wait")).await;
+    drain(Time::Paced, 1, 2_000, among_nine(4, "wait")).await;
+    drain(Time::Paced, 100, 2_000, among_nine(4, "wait")).await;
 }
 
 #[tokio::test]
 async fn a_handler_that_blocks_the_thread_leaves_no_good_dead_letter() {
     tokio::join!(
-        drain(1, 1_500, among_nine(0, "block")),
-        drain(1, 1_500, among_nine(4, "block")),
-        drain(100, 1_500, among_nine(4, "block")),
+        drain(Time::Real, 1, 1_500, among_nine(0, "block")),
+        drain(Time::Real, 1, 1_500, among_nine(4, "block")),
+        drain(Time::Real, 100, 1_500, among_nine(4, "block")),
     );
 }
 
@@ -126,19 +137,22 @@ async fn only_a_finished_message_that_has_come_back_twice_holds_others() {
 #[tokio::test]
 async fn a_duplicate_needs_no_place_and_a_message_that_waits_holds_no_claim() {
     let world = world!();
-    let function = short_function(&world, 1);
-    deliver(&function, one("done", "hello")).await.unwrap();
-    let batch = event([mail("1", "wait"), mail("2", "hello"), mail("done", "hello")]);
-    let invocation = world.begin(&function, Duration::from_secs(2), batch).await;
-    assert_eq!(world.state("2").await, "");
-    assert_eq!(invocation.await.unwrap(), failed(&["1", "2"]));
+    let function = short_function(&world, world.direct_inbox(), 1);
+    let check = async {
+        deliver(&function, one("done", "hello")).await.unwrap();
+        let batch = event([mail("1", "wait"), mail("2", "hello"), mail("done", "hello")]);
+        let invocation = world.begin(&function, Duration::from_secs(2), batch).await;
+        assert_eq!(world.state("2").await, "");
+        assert_eq!(invocation.await.unwrap(), failed(&["1", "2"]));
+    };
+    world.with_a_paced_clock(check).await;
     assert_eq!(world.ask(&["DBSIZE"]).await, "1");
 }
 
 #[tokio::test]
 async fn a_slow_server_is_not_taken_for_a_silent_one() {
     let world = world!();
-    let function = short_function(&world, 1);
+    let function = short_function(&world, world.inbox(), 1);
     deliver(&function, one("connects", "hello")).await.unwrap();
     world.proxy.set_delay(Duration::from_millis(150));
     // If each message gave its place to the next, all would be claimed before the second one runs.

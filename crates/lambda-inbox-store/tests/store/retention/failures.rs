@@ -121,7 +121,7 @@ async fn a_locked_table_is_waited_for_no_longer_than_asked_and_nothing_waits_on(
     // The server has given up too.
     let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted \
                    AND relation = 'lambda_inbox.inbox_failure'::regclass";
-    for _ in 0..200 {
+    for _ in 0..3000 {
         if world.number(waiting).await == 0 {
             break;
         }

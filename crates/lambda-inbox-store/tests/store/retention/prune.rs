@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 #[tokio::test]
 async fn a_key_goes_once_its_retention_and_the_longest_visibility_are_over() {
+    let mut world = World::new().await;
     for (age, stays) in [
         (0.0, 1),
         (14.0 * DAY, 1),
@@ -15,7 +16,7 @@ async fn a_key_goes_once_its_retention_and_the_longest_visibility_are_over() {
         (14.0 * DAY + 12.1 * HOUR, 0),
         (400.0 * DAY, 0),
     ] {
-        let mut world = World::new().await;
+        world.run("DELETE FROM lambda_inbox.inbox").await;
         world.keys("payments", 1, age).await;
         let report = world.prune(usual()).await;
         assert!(report.finished);

@@ -1,6 +1,7 @@
 //! Keys, envelopes, mismatches, groups, time and the response are the same on each engine.
 
 use super::stage::{Stage, Store, message, start_dynamodb};
+use crate::clock::with_a_still_clock;
 use crate::support::{MINUTE, World, invoke};
 use lambda_inbox::MismatchPolicy;
 use lambda_inbox::Outcome::*;
@@ -121,7 +122,7 @@ async fn envelopes_are_removed_and_s3s_test_is_ignored(mut stage: Stage) {
 
 async fn a_message_that_hangs_leaves_time_for_the_others(stage: Stage) {
     let function = stage.function();
-    let deliver = |batch| invoke(&function, Duration::from_secs(6), batch);
+    let deliver = |batch| with_a_still_clock(invoke(&function, Duration::from_secs(6), batch));
     deliver(event([message("connects", "hello")]))
         .await
         .unwrap();

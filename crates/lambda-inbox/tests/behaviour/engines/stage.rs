@@ -1,5 +1,6 @@
 //! A real store of any engine, and a handler that does what its message's body says.
 
+use crate::clock::hang;
 use crate::support::{Answer, MINUTE, World, invoke};
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::config::{Builder, Credentials};
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::types::{AttributeValue, Update};
@@ -153,7 +154,7 @@ impl Actor {
             "fail" => return Err("the bank is closed".into()),
             "poison" => return Err(HandlerError::permanent("there is no such account")),
             "panic" => panic!("a bug"),
-            "hang" => std::future::pending().await,
+            "hang" => hang().await,
             "meet" => _ = self.meeting.wait().await,
             _ => {}
         }
