@@ -16,8 +16,9 @@ use tokio::time::Instant;
 const WITHOUT_PARTITIONS: &str = include_str!("../formats/2-without-partitions.sql");
 const VERSION_10: &str = include_str!("../formats/10.sql");
 const VERSION_18: &str = include_str!("../formats/18.sql");
+const VERSION_23: &str = include_str!("../formats/23.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
-const TABLES: [&str; 7] = [
+const TABLES: [&str; 8] = [
     "inbox",
     "inbox_by_time",
     "inbox_failure",
@@ -25,6 +26,7 @@ const TABLES: [&str; 7] = [
     "inbox_reader",
     "inbox_parked",
     "outbox_salt",
+    "inbox_retention",
 ];
 
 #[tokio::test]
@@ -49,7 +51,12 @@ async fn a_database_of_version_10_opens_whole() {
 
 #[tokio::test]
 async fn a_database_of_version_18_opens_whole() {
-    opens_whole(VERSION_18, &TABLES).await;
+    opens_whole(VERSION_18, &TABLES[..7]).await;
+}
+
+#[tokio::test]
+async fn a_database_of_version_23_opens_whole() {
+    opens_whole(VERSION_23, &TABLES).await;
 }
 
 #[tokio::test]
@@ -59,7 +66,16 @@ async fn each_record_that_version_10_has_kept_runs_once() {
 
 #[tokio::test]
 async fn each_record_that_version_18_has_kept_runs_once_and_in_order() {
-    let world = World::on(restore(VERSION_18).await).await;
+    each_record_runs_once_and_in_order(VERSION_18).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_23_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_23).await;
+}
+
+async fn each_record_runs_once_and_in_order(dump: &str) {
+    let world = World::on(restore(dump).await).await;
     run(
         &mut world.admin().await,
         "ALTER TABLE effect ADD place serial",
@@ -74,11 +90,21 @@ async fn each_record_that_version_18_has_kept_runs_once_and_in_order() {
 
 #[tokio::test]
 async fn what_version_18_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_18).await;
+}
+
+/// The packages have published with a `traceparent`, which is no part of a lasting id.
+#[tokio::test]
+async fn what_version_23_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_23).await;
+}
+
+async fn published_messages_keep_their_order_and_ids(dump: &str) {
     async fn invoice(record: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         publish(tx, Outgoing::text(INVOICES, &record.body).group("shop")).await?;
         Ok(())
     }
-    let world = World::on(restore(VERSION_18).await).await;
+    let world = World::on(restore(dump).await).await;
     let mut admin = world.admin().await;
     let group =
         "SELECT id::text FROM lambda_inbox.outbox WHERE group_id = 'shop' ORDER BY published_at";
@@ -162,6 +188,24 @@ async fn a_reader_that_version_10_has_noted_is_named_to_the_next() {
     run(&mut world.admin().await, recently).await;
     let warned = "SELECT count(*) WHERE lambda_inbox.note_reader('payments', 'receipts', 'copies') LIKE '%till reads arn:%'";
     assert_eq!(world.count(warned).await, 1);
+}
+
+#[tokio::test]
+async fn a_prune_of_all_consumers_keeps_the_retention_that_version_23_has_declared() {
+    let world = World::on(restore(VERSION_23).await).await;
+    let mut admin = world.admin().await;
+    // The dump declares 28 days, and the default is 14.
+    let age = "UPDATE lambda_inbox.inbox SET processed_at = now() - interval '20 days' WHERE message_id = 'from-sql'";
+    assert_eq!(run(&mut admin, age).await, 1);
+    let pruner = Pruner::builder(Schema::default(), Retention::default());
+    let deadline = Instant::now() + MINUTE;
+    pruner
+        .build()
+        .unwrap()
+        .run(&mut admin, deadline)
+        .await
+        .unwrap();
+    assert_eq!(world.keys().await, 1);
 }
 
 #[tokio::test]
