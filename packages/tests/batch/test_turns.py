@@ -19,7 +19,8 @@ class Turns(unittest.TestCase):
                 hanging = [record(body, receives=3) for _ in range(20)]
                 good = [record("nothing", receives=3) for _ in range(100)]
                 for _ in range(3):
-                    failed = consumer.deliver(hanging + good, seconds=5, still_clock=True)
+                    # A third receive runs backwards, so the messages that hang start first.
+                    failed = consumer.deliver(good + hanging, seconds=5, still_clock=True)
                     self.assertLessEqual({message["messageId"] for message in hanging}, set(failed))
                     good = [message for message in good if message["messageId"] in failed]
                     if not good:
