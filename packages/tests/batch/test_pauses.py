@@ -83,5 +83,5 @@ class Pauses(unittest.TestCase):
 
         publisher.gateway.fault = hang
         batch = [record, order() | {"eventSourceARN": record["eventSourceARN"]}]
-        self.assertEqual(publisher.deliver(batch, seconds=2, still_clock=True), [record["messageId"]])
+        self.assertEqual(publisher.deliver(batch, seconds=2), [record["messageId"]])
         self.assertRegex(publisher.logged(), "not when they should.*AWS does not answer")

@@ -13,7 +13,7 @@ from uuid import UUID
 from support import MODULES, emulator
 from support.commands import INBOXCTL
 from support.emulator import Queue
-from support.publishers import Publisher, order, shared, with_each_publisher, with_each_publisher_alone
+from support.publishers import Publisher, order, shared, with_each_publisher
 
 TRACE = "Root=1-67891233-abcdef012345678912345678;Sampled=1"
 
@@ -115,7 +115,7 @@ class Outbox(unittest.TestCase):
             self.assertIn(fix, publisher.logged())
         self.assertNotRegex(publisher.logged(), "secret|c2VjcmV0")
 
-    @with_each_publisher_alone
+    @with_each_publisher
     def test_requests_are_as_full_as_their_number_and_their_size_allow(self, publisher):
         small, large = Queue(), Queue()
         publisher.deliver([order(*[(small.url, n) for n in range(105)], *3 * [(large.url, 400_000 * "x")])])
@@ -132,7 +132,7 @@ class Outbox(unittest.TestCase):
         self.assertEqual((tea["body"], attributes), ("tea", {"cups": "2", "inbox-id": self.rows(topic, "id")[0]}))
         self.assertEqual(bodies(fifo), ["0", "1", "2"])
 
-    @with_each_publisher_alone
+    @with_each_publisher
     def test_a_group_keeps_its_order_and_what_waited_goes_first(self, publisher):
         queue = Queue(is_fifo=True)
         self.database.connection.execute("SELECT lambda_inbox.publish(%s, 'earlier', group_id => 'a')", [queue.arn])
@@ -176,7 +176,7 @@ class Outbox(unittest.TestCase):
         @with_each_publisher
         def hang(self, publisher):
             publisher.gateway.fault = lambda _: "hangs"
-            self.assertEqual(publisher.deliver([order((queue.url, publisher.name))]), [])
+            self.assertEqual(publisher.deliver([order((queue.url, publisher.name))], still_clock=False), [])
             self.assertIn("AWS does not answer", publisher.logged())
 
         self.database.connection.execute("TRUNCATE lambda_inbox.outbox")

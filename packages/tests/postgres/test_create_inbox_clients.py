@@ -1,6 +1,5 @@
 """The short form with each client. Whatever a handler does, a message is acknowledged only if its effect and its key have committed."""
 
-import threading
 import time
 
 import psycopg
@@ -13,8 +12,6 @@ UNFENCED = {
     "node": ["prisma", "kysely", "own"],
     "python": [],
 }
-# A function sends for 2 s at most. That is too little if twenty processes load the AWS SDK at once.
-SENDERS = threading.Semaphore(2)
 
 
 def is_fenced(function):
@@ -207,8 +204,7 @@ class EachClient(SideBySide):
         # Each of these means something to one of the clients.
         text = "it's \\? ?? $1 $$ $name :name %s %(a)s {0} \u20ac; --"
         bad, good = message("publishes and fails", to=queue.arn, text="lost"), message("publishes", to=queue.arn, text=text)
-        with SENDERS:
-            self.assert_back(function, [bad, good, good], [bad], options={"sqs": True})
+        self.assert_back(function, [bad, good, good], [bad], options={"sqs": True}, still_clock=True)
         self.assert_booked(function, good)
         self.assertEqual([it["body"] for it in queue.drain()], [text], function.logged())
         self.assertEqual(function.sql("SELECT status FROM lambda_inbox.outbox").fetchall(), [("sent",)])

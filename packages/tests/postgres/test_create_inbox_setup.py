@@ -59,7 +59,9 @@ class Setup(SideBySide):
             own.send(message("fails")["body"])
             (bad,) = own.receive()
             bad["attributes"]["ApproximateReceiveCount"] = "3"
-            self.assert_back(other, [bad, message("publishes", to=next_one.arn, text="hello")], [bad], options={"sqs": True})
+            self.assert_back(
+                other, [bad, message("publishes", to=next_one.arn, text="hello")], [bad], options={"sqs": True}, still_clock=True
+            )
             self.assertEqual([it["body"] for it in next_one.drain()], expected)
             pauses = [it["VisibilityTimeout"] for entries in gateway.entries("ChangeMessageVisibilityBatch") for it in entries]
             # Without the limit it would be 360 s at least.

@@ -106,9 +106,9 @@ handler = inbox.handler(handle_async if is_async else handle)
 for line in sys.stdin:
     call = json.loads(line)
     response = {"batchItemFailures": []}
-    if plan := call["event"].get("outside"):
-        asyncio.run(outside_async(plan)) if is_async else outside(plan)
-    else:
-        with still_clock.invocation(call) as context:
+    with still_clock.invocation(call) as context:
+        if plan := call["event"].get("outside"):
+            asyncio.run(outside_async(plan)) if is_async else outside(plan)
+        else:
             response = handler(call["event"], context)
     print(json.dumps(response), file=answers, flush=True)

@@ -66,6 +66,10 @@ class Publisher(Consumer):
         super().__init__(language, client, url, options, program="publisher", variables=emulator.variables(self.gateway.url))
         self.log_start = 0
 
+    def invoke(self, event, seconds=30, still_clock=True):
+        """On the real clock a publisher stops sending after two seconds, which a busy machine may need."""
+        return super().invoke(event, seconds, still_clock)
+
     def forget(self):
         """Begins a test."""
         self.gateway.fault, self.gateway.requests, self.log_start = None, [], len(super().logged())
@@ -103,14 +107,14 @@ def shared():
     return database, publishers
 
 
-def with_each_publisher(test, at_once=None):
+def with_each_publisher(test):
     """Runs a test for all shared publishers, side by side."""
 
     def run(self):
         publishers = shared()[1]
         for publisher in publishers:
             publisher.forget()
-        with ThreadPoolExecutor(at_once) as threads:
+        with ThreadPoolExecutor() as threads:
             runs = [threads.submit(test, self, publisher) for publisher in publishers]
         for publisher, done in zip(publishers, runs):
             with self.subTest(publisher.name):
@@ -119,8 +123,3 @@ def with_each_publisher(test, at_once=None):
                 done.result()
 
     return run
-
-
-def with_each_publisher_alone(test):
-    """For a test with many requests. A publisher stops sending after two seconds, also on a busy machine."""
-    return with_each_publisher(test, at_once=1)
