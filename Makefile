@@ -5,7 +5,13 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-last-release test-runtimes test-ui test-install test-deploy torture dist localstack deploy package bench docs lint format generate audit
+
+# Builds the programs that the packages' tests start, and runs the script that has the target's name.
+define run-package-tests
+@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl --bin orders --bin payments
+@scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/$@ $(ARGS)
+endef
 
 demo: ## A thousand payments through crashes and duplicates, each processed once (ARGS=--no-inbox shows it without; ARGS="--source kafka"; ARGS="--store dynamodb")
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
@@ -17,8 +23,11 @@ else
 	@"$${CARGO_TARGET_DIR:-target}/debug/examples/demo" $(ARGS)
 endif
 
-test: ## Rust, Node and Python, on a real Postgres and real processes; it names what it leaves out (ARGS=word: the Rust tests with that word)
+test: ## Rust, Node and Python, on a real Postgres and real processes; it names what it leaves out (ALL_TESTS=on: with all database clients; ARGS=word: the Rust tests with that word)
 	@scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
+
+test-core: ## The main job in all three languages: SQS, Postgres, the partial batch response and the prune (about a minute after the build)
+	@scripts/with-postgres scripts/test --core
 
 test-rust: ## Only the tests of Rust
 	@scripts/with-postgres --pgbouncer --redis scripts/test --rust $(ARGS)
@@ -50,8 +59,13 @@ test-localstack: ## The real binaries on LocalStack: queues, mappings, the templ
 	@scripts/with-postgres scripts/dev/localstack test $(ARGS)
 
 test-packages: ## Only the packages for Node and Python, with more kills (needs npm; ARGS=bulk CLIENT=knex runs one file with one client)
-	@cargo build --quiet --workspace --all-features --example with_postgres --example redis_mailer --bin inboxctl --bin orders --bin payments
-	@scripts/with-postgres --pgbouncer --redis "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/test-packages $(ARGS)
+	$(run-package-tests)
+
+test-last-release: ## The last release's package tests, unchanged, against the current code (needs npm; ARGS=bulk runs one file)
+	$(run-package-tests)
+
+test-runtimes: ## The packages' main tests on the Node and Python that generated projects deploy (needs micromamba)
+	$(run-package-tests)
 
 test-ui: ## `inboxctl ui` in Chromium, in front of a real consumer (needs npm)
 	@scripts/with-postgres scripts/dev/test-ui $(ARGS)

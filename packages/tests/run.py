@@ -1,8 +1,10 @@
 """Runs the tests of the packages, and those of their releases. scripts/dev/test-packages first installs what they need."""
 
 import argparse
+import compileall
 import importlib.util
 import os
+import random
 import shutil
 import subprocess
 import sys
@@ -12,6 +14,8 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
+# These files start first, so that the run does not end by waiting for one of them.
+SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_failures", "test_released"]
 
 
 def all_files() -> list[str]:
@@ -40,6 +44,8 @@ def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
 
 
 def run_here(files: list[str], names: list[str], is_verbose: bool) -> bool:
+    # Tests that shuffle messages or choose moments to kill a process draw the same numbers in every run.
+    random.seed(1)
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{name}*" for name in names] or None
     suite = unittest.TestSuite(load(file, loader) for file in files)
@@ -48,10 +54,19 @@ def run_here(files: list[str], names: list[str], is_verbose: bool) -> bool:
     return unittest.TextTestRunner(verbosity=1 + is_verbose, warnings="default").run(suite).wasSuccessful()
 
 
+def speed_up_process_starts() -> None:
+    """The tests start thousands of short processes, and most of those run with -B, so they would compile the sources each time."""
+    for folder in ROOT / "packages/python/lambda_inbox", TESTS / "support", TESTS / "python":
+        compileall.compile_dir(folder, quiet=2)
+    # With this variable, Node 20 parses all root certificates at each start. The tests only connect to their own servers.
+    os.environ.pop("NODE_EXTRA_CA_CERTS", None)
+
+
 def run_in_processes(files: list[str]) -> bool:
-    """The tests mostly wait for deadlines, so two files run at once. Each prints its output in one piece."""
+    """Tests spend much of their time waiting, so more files run at once than there are cores. Each prints its output in one piece."""
     failed = []
-    threads = ThreadPoolExecutor(2)
+    files = sorted(files, key=lambda file: Path(file).stem not in SLOWEST)
+    threads = ThreadPoolExecutor((os.cpu_count() or 1) + 2)
     output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "errors": "replace"}
     runs = {threads.submit(subprocess.run, [sys.executable, "-B", __file__, file], **output): file for file in files}
     try:
@@ -81,6 +96,7 @@ def main() -> bool:
         with open(left_out, "a") as lines:
             lines.writelines(f"{file} needs redis-server\n" for file in files if lacks_redis(file))
         files = [file for file in files if not lacks_redis(file)]
+    speed_up_process_starts()
     if len(files) == 1 or given.names or given.is_verbose:
         return run_here(files, given.names, given.is_verbose)
     return run_in_processes(files)

@@ -66,7 +66,7 @@ class Proxy(ThreadingHTTPServer):
     def __init__(self, emulator: int) -> None:
         super().__init__(("127.0.0.1", 0), Link)
         self.emulator = emulator
-        self.lock = threading.Lock()
+        self.lock = threading.Condition()
         self.plans: dict[str, Plan] = {}
         # The items of the transactions that are under way.
         self.held: set[str] = set()
@@ -87,13 +87,17 @@ class Proxy(ThreadingHTTPServer):
         with self.lock:
             if not self.held.isdisjoint(items):
                 plan.faults["conflict"] += 1
-                return cancelled(request, ["TransactionConflict" if item in self.held else "None" for item in items])
+                answer = cancelled(request, ["TransactionConflict" if item in self.held else "None" for item in items])
+                # The emulator can be much slower than DynamoDB, so a client could use up its repeats on one conflict.
+                self.lock.wait_for(lambda: self.held.isdisjoint(items), timeout=30)
+                return answer
             self.held.update(items)
         try:
             return self.forward("TransactWriteItems", request)
         finally:
             with self.lock:
                 self.held.difference_update(items)
+                self.lock.notify_all()
 
 
 class Link(BaseHTTPRequestHandler):

@@ -3,6 +3,7 @@
 use crate::process::local_function;
 use crate::wait::eventually;
 use lambda_inbox::tables::{Schema, migrate};
+use lambda_inbox_store::migration_script;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use lambda_inbox_testkit::proxy::Proxy;
 use lambda_inbox_testkit::runtime::LocalRuntimeBuilder;
@@ -23,13 +24,20 @@ pub struct World {
 impl World {
     /// `schema` is the SQL that makes the example's tables.
     pub async fn open(schema: &str) -> Self {
-        Self::open_in(TestDatabase::create().await.unwrap(), schema).await
+        let script = migration_script(&Schema::default());
+        let database = TestDatabase::from_template(&script).await.unwrap();
+        Self::open_migrated(database, schema).await
     }
 
     /// The same in a database of the test's own choice.
     pub async fn open_in(database: TestDatabase, schema: &str) -> Self {
         let mut connection = database.connect().await.unwrap();
         migrate(&mut connection, &Schema::default()).await.unwrap();
+        Self::open_migrated(database, schema).await
+    }
+
+    async fn open_migrated(database: TestDatabase, schema: &str) -> Self {
+        let connection = database.connect().await.unwrap();
         let options = database.options();
         let proxy = Proxy::start(options.get_host(), options.get_port()).await;
         let mut world = Self {

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bad_days.gaps import GAPS, UNREACHABLE
 from support import Database, emulator, is_chosen
-from support.clients import EACH_CLIENT
+from support.clients import included_clients
 from support.cluster import Cluster, wait_until
 from support.create_inbox import Function, SideBySide, ids, message, with_tables
 from support.wire import Wire
@@ -101,7 +101,7 @@ class Stage(unittest.TestCase):
             sqs = threads.submit(emulator.client, "sqs")
             cls.cluster.start()
             sqs.result()
-            cls.functions = list(threads.map(cls.deploy, [it for it in EACH_CLIENT if is_chosen(*it)]))
+            cls.functions = list(threads.map(cls.deploy, [client for client in included_clients() if is_chosen(*client)]))
         cls.cluster.catch_up()
 
     @classmethod

@@ -5,10 +5,12 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 import uuid
@@ -16,11 +18,15 @@ from urllib.parse import urlsplit
 
 import psycopg
 
+from support.template import copy_template
+
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 ROOT = TESTS.parents[1]
 SERVER = os.environ["DATABASE_URL"]
 # Where scripts/dev/test-packages installs what the clients need.
 MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
+MIGRATIONS = [file.read_text() for file in sorted((ROOT / "migrations").glob("*.sql"))]
+ACCOUNT = "CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL); INSERT INTO account VALUES (1, 0)"
 
 
 def is_chosen(language, client):
@@ -43,16 +49,21 @@ class Database:
 
     def __init__(self, dump=None, encoding=None, server_url=SERVER):
         self.name, self.server_url = f"packages_{uuid.uuid4().hex}", server_url
-        with psycopg.connect(server_url, autocommit=True) as server:
-            server.execute(f"CREATE DATABASE {self.name}" + (f" ENCODING {encoding} LOCALE 'C' TEMPLATE template0" if encoding else ""))
         self.url = urlsplit(server_url)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
+        if dump or encoding:
+            self.create_and_migrate(dump, encoding)
+        else:
+            copy_template(server_url, self.name, ["CREATE SCHEMA lambda_inbox", *MIGRATIONS, ACCOUNT])
+            self.connection = psycopg.connect(self.url, autocommit=True)
+
+    def create_and_migrate(self, dump, encoding):
+        with psycopg.connect(self.server_url, autocommit=True) as server:
+            server.execute(f"CREATE DATABASE {self.name}" + (f" ENCODING {encoding} LOCALE 'C' TEMPLATE template0" if encoding else ""))
         self.connection = psycopg.connect(self.url, autocommit=True)
         self.connection.execute(dump.read_text() + "RESET ALL" if dump else "CREATE SCHEMA lambda_inbox")
         version = self.one("SELECT max(version) FROM lambda_inbox.migration") if dump else 0
-        for migration in sorted((ROOT / "migrations").glob("*.sql"))[version:]:
-            self.connection.execute(migration.read_text())
-        self.connection.execute("CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL)")
-        self.connection.execute("INSERT INTO account VALUES (1, 0)")
+        for script in [*MIGRATIONS[version:], ACCOUNT]:
+            self.connection.execute(script)
 
     def one(self, sql):
         return self.connection.execute(sql).fetchone()[0]
@@ -80,23 +91,36 @@ class Consumer:
             text=True,
         )
 
-    def deliver(self, records, seconds=30):
+    def deliver(self, records, seconds=30, **clock):
         """Returns the ids that go back to the queue, or None if the process has died."""
-        answer = self.invoke({"Records": records}, seconds)
+        answer = self.invoke({"Records": records}, seconds, **clock)
         return answer and [failure["itemIdentifier"] for failure in answer["batchItemFailures"]]
 
-    def invoke(self, event, seconds=30):
-        """Returns the response, or None if the process has died."""
+    def invoke(self, event, seconds=30, still_clock=False, idle=0):
+        """Returns the response, or None if the process has died. `seconds` is the function's timeout.
+
+        With `still_clock`, time passes only when a handler says so, and `idle` seconds pass before the invocation."""
         try:
-            self.process.stdin.write(json.dumps({"event": event, "seconds": seconds}) + "\n")
+            self.process.stdin.write(json.dumps({"event": event, "seconds": seconds, "still_clock": still_clock, "idle": idle}) + "\n")
             self.process.stdin.flush()
         except BrokenPipeError:
             return None
-        answer = self.process.stdout.readline()
-        # A client may print something too.
-        while answer and not answer.startswith(('{"batchItemFailures', '{"error')):
+        is_stuck = threading.Event()
+        watchdog = threading.Timer(seconds + 120, lambda: (is_stuck.set(), self.process.kill()))
+        watchdog.start()
+        try:
             answer = self.process.stdout.readline()
+            # A client may print something too.
+            while answer and not answer.startswith(('{"batchItemFailures', '{"error')):
+                answer = self.process.stdout.readline()
+        finally:
+            watchdog.cancel()
+        assert not is_stuck.is_set(), f"the process was killed because it did not answer: {self.logged()[-3000:]}"
         return json.loads(answer) if answer else None
+
+    def end_wait(self):
+        """Moves the still clock of a running invocation to the package's next timer, for example because a server stays silent."""
+        self.process.send_signal(signal.SIGUSR2)
 
     def logged(self):
         self.log.seek(0)

@@ -42,21 +42,26 @@ class Function:
     def __init__(self, language, client, database, variables=None):
         self.language, self.client, self.database = language, client, database
         # An empty variable is as none, and so causes no warning.
-        variables = {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | emulator.variables() | (variables or {})
+        variables = (
+            {name: "" for name in os.environ if name.startswith("LAMBDA_INBOX_")} | emulator.variables(emulator.URL) | (variables or {})
+        )
         self.consumer = Consumer(language, client, database.url, program="short", variables=variables)
         self.printed, self.log_begins = [], 0
 
-    def invoke(self, event, seconds=30, options=None, **setup):
-        """Returns the response, or the error as {"error": text}. Without an event it only creates the handler."""
+    def invoke(self, event, seconds=30, options=None, still_clock=False, idle=0, **setup):
+        """Returns the response, or the error as {"error": text}. Without an event it only creates the handler.
+
+        Consumer.invoke explains `still_clock` and `idle`."""
         usual = {"client": self.client, "url": self.database.url, "pool": 3, "consumer": "payments", "form": "short"}
         process = self.consumer.process
         if process.poll() is not None:
             raise AssertionError(f"the process has ended: {self.consumer.logged()[-1500:]}")
         # Lambda would do it earlier.
-        timeout = threading.Timer(seconds + 20, process.kill)
+        timeout = threading.Timer(seconds + (60 if still_clock else 20), process.kill)
         timeout.start()
         try:
-            print(json.dumps({"setup": usual | setup | {"options": options or {}}, "event": event, "seconds": seconds}), file=process.stdin)
+            clock = {"seconds": seconds, "still_clock": still_clock, "idle": idle}
+            print(json.dumps({"setup": usual | setup | {"options": options or {}}, "event": event} | clock), file=process.stdin)
             process.stdin.flush()
             for line in process.stdout:
                 if line.startswith('{"answer"'):
@@ -112,8 +117,6 @@ class SideBySide(unittest.TestCase):
     def setUpClass(cls):
         cls.clients = [it for it in cls.clients if is_chosen(*it)]
         cls.functions = []
-        # Threads may share a client of boto3, but must not create it.
-        emulator.client("sqs")
         for language, client in cls.clients:
             database = with_tables(Database())
             cls.addClassCleanup(database.drop)

@@ -8,25 +8,38 @@ import shutil
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 import uuid
-
-import boto3
 
 from support import ROOT
 
 REGION = "eu-central-1"
 
+# This socket reserves the emulator's port, and refuses connections until the emulator starts.
+_reservation = socket.socket()
+_reservation.bind(("127.0.0.1", 0))
+atexit.register(_reservation.close)
+PORT = _reservation.getsockname()[1]
+URL = f"http://127.0.0.1:{PORT}"
+# Threads may share the emulator and a client of boto3, but only one may create them.
+_creation = threading.RLock()
+
+
+def endpoint():
+    """Starts the emulator if it is not running yet, and returns its URL."""
+    with _creation:
+        _start()
+    return URL
+
 
 @functools.cache
-def endpoint():
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
+def _start():
+    _reservation.close()
     folder = pathlib.Path(tempfile.mkdtemp())
     # It gets nothing of ours but what a program needs to run at all.
     environment = {name: os.environ[name] for name in ("PATH", "CARGO_TARGET_DIR") if name in os.environ}
-    environment |= {"HOME": str(folder), "TMPDIR": str(folder), "BIND_HOST": "127.0.0.1", "GATEWAY_PORT": str(port)}
+    environment |= {"HOME": str(folder), "TMPDIR": str(folder), "BIND_HOST": "127.0.0.1", "GATEWAY_PORT": str(PORT)}
     environment |= {"AWS_EC2_METADATA_DISABLED": "true"}
     with (folder / "log").open("w") as log:
         process = subprocess.Popen([ROOT / "scripts/tool", "ministack"], env=environment, stdout=log, stderr=log)
@@ -39,8 +52,8 @@ def endpoint():
 
     for _ in range(1200):
         with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)) == 0:
-                return f"http://127.0.0.1:{port}"
+            if probe.connect_ex(("127.0.0.1", PORT)) == 0:
+                return
         if process.poll() is not None:
             break
         time.sleep(0.05)
@@ -58,8 +71,16 @@ def variables(url=None):
     }
 
 
-@functools.cache
 def client(service):
+    with _creation:
+        return _create_client(service)
+
+
+@functools.cache
+def _create_client(service):
+    # The import is slow, and many test files never call the emulator.
+    import boto3
+
     return boto3.client(service, REGION, endpoint_url=endpoint(), aws_access_key_id="test", aws_secret_access_key="test")
 
 

@@ -1,5 +1,6 @@
 //! Runs the program, and a database to run it on.
 
+use lambda_inbox_store::{Schema, create_time_ordered, migration_script};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
@@ -125,8 +126,12 @@ impl World {
     }
 
     pub(crate) async fn migrated() -> Self {
-        let world = Self::empty().await;
-        world.run(&["migrate", "--yes", "--time-ordered"]).good();
+        let schema = Schema::default();
+        let script = migration_script(&schema);
+        let mut world = Self::on(TestDatabase::from_template(&script).await.unwrap()).await;
+        create_time_ordered(&mut world.connection, &schema)
+            .await
+            .unwrap();
         world
     }
 

@@ -1,6 +1,6 @@
 //! A database, the two functions, and what they answer.
 
-use lambda_inbox_store::{Schema, create_time_ordered, migrate};
+use lambda_inbox_store::{Schema, create_time_ordered, migration_script};
 use lambda_inbox_testkit::consumer::Invocation;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use lambda_inbox_testkit::runtime::{LocalRuntime, LocalRuntimeBuilder, Sink};
@@ -18,7 +18,10 @@ pub(crate) struct World {
 impl World {
     /// Without tables.
     pub(crate) async fn empty() -> Self {
-        let database = TestDatabase::create().await.unwrap();
+        Self::on(TestDatabase::create().await.unwrap()).await
+    }
+
+    async fn on(database: TestDatabase) -> Self {
         let connection = database.connect().await.unwrap();
         Self {
             database,
@@ -27,11 +30,8 @@ impl World {
     }
 
     pub(crate) async fn migrated() -> Self {
-        let mut world = Self::empty().await;
-        migrate(&mut world.connection, &Schema::default())
-            .await
-            .unwrap();
-        world
+        let script = migration_script(&Schema::default());
+        Self::on(TestDatabase::from_template(&script).await.unwrap()).await
     }
 
     pub(crate) async fn with_partitions() -> Self {

@@ -10,7 +10,7 @@ use super::PostgresError;
 use super::error::has_code;
 use super::{server, shared};
 
-const NAME_PREFIX: &str = "lambda_inbox_test_";
+pub(super) const NAME_PREFIX: &str = "lambda_inbox_test_";
 /// Timeout for the clean-up when a value is dropped, so that a lost server cannot hang a test run.
 const DROP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to retry if somebody else is connected to the template.
@@ -53,13 +53,24 @@ impl TestDatabase {
     /// [`PostgresError::Connect`], [`PostgresError::MayNotCreate`] and
     /// [`PostgresError::Statement`].
     pub async fn create_on(admin: &PgConnectOptions) -> Result<Self, PostgresError> {
-        let name = format!("{NAME_PREFIX}{}", random());
         let mut connection = server::connect(admin).await?;
+        // The server refuses to copy a template while a session is open on it, and nobody may connect to this one.
+        let database = Self::copy(&mut connection, admin, "template0").await?;
+        close(connection).await;
+        Ok(database)
+    }
+
+    /// Copies a database. `template` is the SQL that follows the keyword TEMPLATE.
+    pub(super) async fn copy(
+        connection: &mut PgConnection,
+        admin: &PgConnectOptions,
+        template: &str,
+    ) -> Result<Self, PostgresError> {
+        let name = format!("{NAME_PREFIX}{}", random());
         let role = admin.get_username();
-        create_database(&mut connection, &name)
+        create_database(connection, &name, template)
             .await
             .map_err(|source| PostgresError::creation("create a test database", role, source))?;
-        close(connection).await;
         Ok(Self {
             name,
             admin: admin.clone(),
@@ -196,12 +207,15 @@ impl Drop for TestDatabase {
     }
 }
 
-/// Copies `template0`, because the server refuses to copy a template while a session is open on it, and nobody
-/// may connect to that one. Autovacuum may still visit it, so we retry.
-async fn create_database(connection: &mut PgConnection, name: &str) -> Result<(), sqlx::Error> {
+/// Retries while the template is in use, because autovacuum also visits databases that allow no connections.
+async fn create_database(
+    connection: &mut PgConnection,
+    name: &str,
+    template: &str,
+) -> Result<(), sqlx::Error> {
     let began = Instant::now();
     loop {
-        let statement = format!("CREATE DATABASE {} TEMPLATE template0", identifier(name));
+        let statement = format!("CREATE DATABASE {} TEMPLATE {template}", identifier(name));
         match execute(connection, statement).await {
             Err(error) if has_code(&error, "55006") && began.elapsed() < CREATE_TIMEOUT => {
                 tokio::time::sleep(CREATE_RETRY_INTERVAL).await;
@@ -211,7 +225,10 @@ async fn create_database(connection: &mut PgConnection, name: &str) -> Result<()
     }
 }
 
-async fn execute(connection: &mut PgConnection, statement: String) -> Result<(), sqlx::Error> {
+pub(super) async fn execute(
+    connection: &mut PgConnection,
+    statement: String,
+) -> Result<(), sqlx::Error> {
     sqlx::raw_sql(AssertSqlSafe(statement))
         .execute(connection)
         .await

@@ -34,6 +34,7 @@ mod power;
 mod server;
 mod shared;
 mod supervisor;
+mod template;
 
 pub use activity::OpenTransaction;
 pub use cluster::{Cluster, ClusterBuilder};

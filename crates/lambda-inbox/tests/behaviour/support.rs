@@ -9,6 +9,7 @@ use lambda_inbox::{
     Outcome, Report,
     tables::{Schema, migrate},
 };
+use lambda_inbox_store::migration_script;
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use lambda_inbox_testkit::proxy::Proxy;
@@ -23,6 +24,10 @@ use tower::{Service, ServiceExt};
 /// their deadline the server ends an idle transaction by itself.
 const QUIET_WITHIN: Duration = Duration::from_secs(2);
 
+/// The deferred constraint lets a handler fail at COMMIT alone.
+const EFFECT_TABLE: &str = "CREATE TABLE effect (message_id text NOT NULL, body text, \
+                            CONSTRAINT later UNIQUE (body) DEFERRABLE INITIALLY DEFERRED)";
+
 pub(crate) struct World {
     pub(crate) database: TestDatabase,
     reports: Arc<Mutex<Vec<Report>>>,
@@ -33,17 +38,18 @@ pub(crate) type Answer = Result<Vec<String>, String>;
 
 impl World {
     pub(crate) async fn new() -> Self {
-        Self::on(TestDatabase::create().await.unwrap()).await
+        let script = migration_script(&Schema::default()) + EFFECT_TABLE;
+        Self::unmigrated(TestDatabase::from_template(&script).await.unwrap())
     }
 
     /// On a database of a server of the test's own.
     pub(crate) async fn on(database: TestDatabase) -> Self {
         let mut admin = database.connect().await.unwrap();
         migrate(&mut admin, &Schema::default()).await.unwrap();
-        // The deferred constraint lets a handler fail at COMMIT alone.
-        let business = "CREATE TABLE effect (message_id text NOT NULL, body text, \
-                        CONSTRAINT later UNIQUE (body) DEFERRABLE INITIALLY DEFERRED)";
-        sqlx::raw_sql(business).execute(&mut admin).await.unwrap();
+        sqlx::raw_sql(EFFECT_TABLE)
+            .execute(&mut admin)
+            .await
+            .unwrap();
         Self::unmigrated(database)
     }
 

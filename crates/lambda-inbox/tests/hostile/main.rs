@@ -2,7 +2,7 @@
 //! Each message must have exactly one effect, and no handler may harm another message. What is published goes out if and
 //! only if it has committed.
 //!
-//! `make hostile` runs the same for as long as one likes.
+//! `make test` runs fixed seeds. `make hostile` searches with new seeds, for as long as one likes.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -30,6 +30,7 @@ mod published;
 mod redis;
 #[cfg(feature = "redis")]
 mod redis_polled;
+mod seeds;
 mod service;
 mod shrink;
 mod steps;
@@ -39,12 +40,12 @@ mod world;
 use crate::case::Case;
 use crate::finding::{Finding, Rule};
 use crate::menu::{Arguments, Menu};
+use crate::seeds::{Budget, first_patience};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use lambda_inbox_testkit::source::Source;
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use tokio::time::Instant;
 
 /// Cases mostly wait, so more of them run at once than there are cores.
@@ -80,7 +81,7 @@ async fn search(arguments: Arguments) {
         menu,
         sources,
         seed,
-        time,
+        budget,
         end,
     } = arguments;
     let ended = match seed {
@@ -91,7 +92,7 @@ async fn search(arguments: Arguments) {
         Some(seed) => try_join_all(sources.iter().map(|it| run(seed, *it, &menu)))
             .await
             .map(drop),
-        None => hunt(&sources, &menu, began + time).await,
+        None => hunt(&sources, &menu, budget).await,
     };
     let Err(Failed {
         seed,
@@ -129,15 +130,15 @@ async fn run(seed: u64, source: Option<Source>, menu: &Menu) -> Result<(), Faile
         true => generate::with_bad_releases(seed, source, menu),
         false => generate::case(seed, source, menu),
     };
+    let mut patience = first_patience();
     let result = match source.is_none() && menu.has("poll") && seed.is_multiple_of(POLLED_EVERY) {
         true => apart::run(seed, &case).await,
-        false => deliver::run(&case, 1).await,
+        false => deliver::run(&case, patience).await,
     };
     let Err(mut finding) = result else {
         return Ok(());
     };
-    let mut patience = 1;
-    if finding.rule.takes_time() {
+    if patience < PATIENCE && finding.rule.takes_time() {
         patience = PATIENCE;
         match deliver::run(&case, patience).await {
             Ok(()) => {
@@ -155,9 +156,10 @@ async fn run(seed: u64, source: Option<Source>, menu: &Menu) -> Result<(), Faile
     })
 }
 
-/// Starts new cases, on each source in turn, until the time is up or one has failed.
-async fn hunt(sources: &[Option<Source>], menu: &Menu, deadline: Instant) -> Result<(), Failed> {
-    let (mut running, mut turns) = (FuturesUnordered::new(), sources.iter().copied().cycle());
+/// Runs cases, on each source in turn, until the budget is used up or a case has failed.
+async fn hunt(sources: &[Option<Source>], menu: &Menu, budget: Budget) -> Result<(), Failed> {
+    let mut running = FuturesUnordered::new();
+    let mut waiting = budget.seeds().zip(sources.iter().copied().cycle());
     let (mut cases, mut ended) = (BTreeMap::new(), Ok(()));
     // Cases with bad releases do not wait.
     let at_once = if menu.bad_releases {
@@ -166,9 +168,8 @@ async fn hunt(sources: &[Option<Source>], menu: &Menu, deadline: Instant) -> Res
         AT_ONCE
     };
     while ended.is_ok() {
-        while running.len() < at_once && (Instant::now() < deadline || cases.is_empty()) {
-            let source = turns.next().unwrap();
-            running.push(async move { (source, run(random_seed(), source, menu).await) });
+        for (seed, source) in waiting.by_ref().take(at_once - running.len()) {
+            running.push(async move { (source, run(seed, source, menu).await) });
         }
         let Some((source, result)) = running.next().await else {
             break;
@@ -178,9 +179,4 @@ async fn hunt(sources: &[Option<Source>], menu: &Menu, deadline: Instant) -> Res
     }
     println!("cases: {cases:?}");
     ended
-}
-
-/// The standard library has no other source of random numbers.
-fn random_seed() -> u64 {
-    RandomState::new().hash_one(())
 }

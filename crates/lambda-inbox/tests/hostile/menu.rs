@@ -1,6 +1,7 @@
 //! What the run was asked for, by environment variables that `scripts/dev/hostile` sets.
 
 use crate::act::ACTS;
+use crate::seeds::Budget;
 use lambda_inbox_testkit::source::Source;
 use std::env;
 use std::time::Duration;
@@ -50,15 +51,21 @@ pub(crate) struct Arguments {
     pub(crate) sources: Vec<Option<Source>>,
     /// Runs this one case.
     pub(crate) seed: Option<u64>,
-    /// How long new cases are started.
-    pub(crate) time: Duration,
+    pub(crate) budget: Budget,
     /// When the test must be over, counted from its start: a failing case is made shorter until then.
     pub(crate) end: Duration,
 }
 
-/// `make test` starts cases for this long: on SQS, and on the other sources together.
-const SECONDS: u64 = 40;
-const SECONDS_OF_OTHERS: u64 = 4;
+const ON_SQS: Budget = Budget {
+    fixed_seeds: 96,
+    search_seconds: 40,
+};
+
+/// The other sources share this budget.
+const ON_OTHER_SOURCES: Budget = Budget {
+    fixed_seeds: 20,
+    search_seconds: 4,
+};
 
 /// The test runner stops a test after three minutes.
 const END: Duration = Duration::from_secs(150);
@@ -70,7 +77,6 @@ impl Arguments {
     /// For the test of SQS, or for that of the other sources.
     pub(crate) fn from_env(of_sqs: bool) -> Self {
         let steps: Vec<&str> = ACTS.iter().map(|act| act.name).chain(STEPS).collect();
-        let minutes = number("minutes");
         let seed = number("seed");
         let all = Source::ALL.iter().copied().map(Some).chain([None]);
         let name = |source: Option<Source>| source.map_or("sqs", Source::name);
@@ -83,10 +89,13 @@ impl Arguments {
             .filter(|it| it.is_none() == of_sqs)
             .filter(is_chosen)
             .collect();
-        let seconds = if of_sqs { SECONDS } else { SECONDS_OF_OTHERS };
-        let time = Duration::from_secs(minutes.map_or(seconds, |minutes| minutes * 60));
+        let budget = if of_sqs { ON_SQS } else { ON_OTHER_SOURCES };
         // As a part of `make test` it must end before the test runner stops it.
-        let in_haste = minutes.is_none() && seed.is_none();
+        let end = if is_search() {
+            budget.search_time() + SHRINK_TIME
+        } else {
+            END
+        };
         Self {
             menu: Menu {
                 only: names("only", &steps),
@@ -97,8 +106,8 @@ impl Arguments {
             },
             sources,
             seed,
-            end: if in_haste { END } else { time + SHRINK_TIME },
-            time,
+            budget,
+            end,
         }
     }
 }
@@ -143,6 +152,11 @@ fn names(option: &str, known: &[&str]) -> Vec<String> {
         );
     }
     names
+}
+
+/// Whether `make hostile` has started this run, as opposed to `make test`.
+pub(crate) fn is_search() -> bool {
+    text("search").is_some()
 }
 
 pub(crate) fn number(option: &str) -> Option<u64> {

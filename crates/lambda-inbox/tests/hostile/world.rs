@@ -2,8 +2,9 @@
 
 use crate::finding::{Finding, Rule};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, PgConnection};
-use lambda_inbox::tables::{Schema, migrate};
+use lambda_inbox::tables::Schema;
 use lambda_inbox_store::inspect::forget;
+use lambda_inbox_store::migration_script;
 use lambda_inbox_testkit::postgres::TestDatabase;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -53,11 +54,10 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn new() -> Self {
-        let database = TestDatabase::create().await.unwrap();
+        let script = migration_script(&Schema::default()) + TABLES;
+        let database = TestDatabase::from_template(&script).await.unwrap();
         let mut admin = database.connect().await.unwrap();
         let mut holder = database.connect().await.unwrap();
-        migrate(&mut admin, &Schema::default()).await.unwrap();
-        run(&mut admin, TABLES).await;
         run(&mut holder, "BEGIN; SELECT 1 FROM locked FOR UPDATE").await;
         let mut own = Vec::new();
         for connection in [&mut admin, &mut holder] {

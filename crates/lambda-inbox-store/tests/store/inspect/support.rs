@@ -1,6 +1,6 @@
 //! A database with the inbox's tables, and rows to ask about.
 
-use lambda_inbox_store::{Schema, create_time_ordered, migrate};
+use lambda_inbox_store::{Schema, create_time_ordered, migration_script};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::{AssertSqlSafe, PgConnection};
 use std::time::Duration;
@@ -15,10 +15,10 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn new() -> Self {
-        let database = TestDatabase::create().await.unwrap();
-        let mut connection = database.connect().await.unwrap();
         let schema = Schema::default();
-        migrate(&mut connection, &schema).await.unwrap();
+        let script = migration_script(&schema);
+        let database = TestDatabase::from_template(&script).await.unwrap();
+        let connection = database.connect().await.unwrap();
         Self {
             database,
             connection,

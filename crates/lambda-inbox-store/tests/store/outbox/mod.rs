@@ -5,7 +5,7 @@ mod plans;
 use lambda_inbox_store::outbox::{
     Decision, Fate, Noted, OutboxRow, Search, backlog, decide, due, note, publish, unsent,
 };
-use lambda_inbox_store::{Schema, Table, migrate};
+use lambda_inbox_store::{Schema, Table, migration_script};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::{Connection, PgConnection};
 use std::time::Duration;
@@ -19,9 +19,9 @@ struct World {
 
 impl World {
     async fn new() -> Self {
-        let database = TestDatabase::create().await.unwrap();
-        let mut connection = database.connect().await.unwrap();
-        migrate(&mut connection, &Schema::default()).await.unwrap();
+        let script = migration_script(&Schema::default());
+        let database = TestDatabase::from_template(&script).await.unwrap();
+        let connection = database.connect().await.unwrap();
         Self {
             database,
             connection,

@@ -2,7 +2,7 @@
 
 use lambda_inbox_store::{
     Consumer, PruneError, PruneReport, Pruner, PrunerBuilder, Retention, Schema,
-    create_time_ordered, migrate,
+    create_time_ordered, migrate, migration_script,
 };
 use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::{AssertSqlSafe, PgConnection};
@@ -19,7 +19,13 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn new() -> Self {
-        Self::on(TestDatabase::create().await.unwrap()).await
+        let script = migration_script(&Schema::default());
+        let database = TestDatabase::from_template(&script).await.unwrap();
+        let connection = database.connect().await.unwrap();
+        Self {
+            database,
+            connection,
+        }
     }
 
     pub(crate) async fn on(database: TestDatabase) -> Self {

@@ -10,6 +10,7 @@ use crate::finding::{Finding, Rule};
 use crate::generate::sample;
 use crate::plain::case::{self, Case, Sent, Spoiler, Step};
 use crate::plain::{Store, hunt};
+use crate::seeds::Budget;
 use crate::silence_the_log;
 use lambda_inbox_testkit::dynamodb::TestDynamoDb;
 use proptest::sample::select;
@@ -62,6 +63,10 @@ async fn each_judgement_finds_its_planted_fault() {
 impl Store for &TestDynamoDb {
     const NAME: &'static str = "dynamodb";
     const AT_ONCE: usize = 4;
+    const BUDGET: Budget = Budget {
+        fixed_seeds: 8,
+        search_seconds: 6,
+    };
 
     fn generate(seed: u64) -> Case {
         use Spoiler::*;

@@ -7,7 +7,7 @@ use crate::plain::case::Case;
 use crate::plain::deliver::{FUNCTION_TIMEOUT, RESERVE, SETTLE_MARGIN, deliver};
 use crate::plain::handler::{Journal, Performer};
 use crate::plain::judge::{Delivered, judge_batch};
-use crate::random_seed;
+use crate::seeds::random_seed;
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::config::{Builder, Credentials};
 use lambda_inbox::dynamodb::{Client, DynamoDbInbox};
 use lambda_inbox::key::JsonPointer;

@@ -8,14 +8,13 @@ pub(crate) mod judge;
 use self::case::Case;
 use crate::finding::Finding;
 use crate::menu::number;
-use crate::{PATIENCE, random_seed, silence_the_log};
-use std::sync::OnceLock;
+use crate::seeds::{Budget, first_patience};
+use crate::{PATIENCE, silence_the_log};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::runtime::Builder;
 
-/// `make test` starts cases for this long.
-const SECONDS: u64 = 6;
 const SHRINK_TIME: Duration = Duration::from_secs(60);
 
 pub(crate) trait Store {
@@ -23,6 +22,7 @@ pub(crate) trait Store {
     const NAME: &str;
     /// Cases mostly wait. Each has a thread of its own, because its handlers may block the thread.
     const AT_ONCE: usize;
+    const BUDGET: Budget;
 
     fn generate(seed: u64) -> Case;
 
@@ -30,19 +30,21 @@ pub(crate) trait Store {
     async fn play(&self, case: &Case, seed: u64, patience: u32) -> Result<(), Finding>;
 }
 
-/// Starts new cases until the time is up or one has failed. Each thread calls `start` once.
+/// Runs cases until the budget is used up or a case has failed. Each thread calls `start` once.
 pub(crate) fn hunt<S: Store>(start: impl AsyncFn() -> S + Sync) {
     silence_the_log();
-    let seconds = number("minutes").map_or(SECONDS, |minutes| minutes * 60);
-    let (until, chosen) = (
-        Instant::now() + Duration::from_secs(seconds),
-        number("seed"),
-    );
+    let chosen = number("seed");
+    let seeds = Mutex::new(match chosen {
+        Some(seed) => Box::new(std::iter::once(seed)),
+        None => S::BUDGET.seeds(),
+    });
+    let next_seed = || seeds.lock().unwrap().next();
     let (failed, cases) = (OnceLock::new(), AtomicUsize::new(0));
     let hunt = async || {
         let store = start().await;
-        while failed.get().is_none() {
-            let seed = chosen.unwrap_or_else(random_seed);
+        while failed.get().is_none()
+            && let Some(seed) = next_seed()
+        {
             let case = S::generate(seed);
             cases.fetch_add(1, Ordering::Relaxed);
             if let Err(finding) = run(&store, &case, seed).await
@@ -55,9 +57,6 @@ pub(crate) fn hunt<S: Store>(start: impl AsyncFn() -> S + Sync) {
                     S::NAME
                 );
             }
-            if chosen.is_some() || Instant::now() > until {
-                break;
-            }
         }
     };
     std::thread::scope(|scope| {
@@ -69,10 +68,11 @@ pub(crate) fn hunt<S: Store>(start: impl AsyncFn() -> S + Sync) {
     println!("cases on {}: {}", S::NAME, cases.into_inner());
 }
 
-/// Gives a case more time if it may have failed because the machine is busy.
+/// In a search, gives a case more time if it may have failed because the machine is busy.
 async fn run(store: &impl Store, case: &Case, seed: u64) -> Result<(), Finding> {
-    match store.play(case, seed, 1).await {
-        Err(finding) if finding.rule.takes_time() => {
+    let patience = first_patience();
+    match store.play(case, seed, patience).await {
+        Err(finding) if patience < PATIENCE && finding.rule.takes_time() => {
             store.play(case, seed, PATIENCE).await?;
             println!("seed {seed} works with more time only: {finding}");
             Ok(())

@@ -10,6 +10,7 @@ use crate::plain::deliver::{FUNCTION_TIMEOUT, RESERVE, SETTLE_MARGIN, deliver};
 use crate::plain::handler::{Journal, Performer};
 use crate::plain::judge::{Delivered, judge_batch};
 use crate::plain::{Store, hunt};
+use crate::seeds::Budget;
 use lambda_inbox::key::JsonPointer;
 use lambda_inbox::redis::{Handler, RedisInbox};
 use lambda_inbox::{HandlerError, InboxService, Message};
@@ -34,6 +35,10 @@ fn whatever_a_handler_does_no_message_runs_after_it_is_done_and_no_other_is_harm
 impl Store for Redis {
     const NAME: &str = "redis";
     const AT_ONCE: usize = 8;
+    const BUDGET: Budget = Budget {
+        fixed_seeds: 24,
+        search_seconds: 6,
+    };
 
     fn generate(seed: u64) -> Case {
         case::generate(seed)

@@ -1,0 +1,79 @@
+//! Template databases, so that a long setup script runs once per server instead of once per test.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use sqlx::PgConnection;
+use sqlx::postgres::PgConnectOptions;
+
+use super::database::{NAME_PREFIX, close, execute};
+use super::error::has_code;
+use super::{PostgresError, TestDatabase, server, shared};
+
+/// The first version whose CREATE DATABASE has the option STRATEGY. Earlier versions always copy files.
+const STRATEGY_SINCE: u32 = 150_000;
+
+impl TestDatabase {
+    /// Creates a database that contains what `script` creates. For this project's own tests, and not stable.
+    ///
+    /// The first call runs the script in a template database, which stays on the server. Later calls from any
+    /// process copy that template, so values such as `now()` in the script are the same in all copies.
+    #[doc(hidden)]
+    pub async fn from_template(script: &str) -> Result<Self, PostgresError> {
+        let admin = shared::options().await?;
+        let template = template_name(&admin, script);
+        let mut connection = server::connect(&admin).await?;
+        if !exists(&mut connection, &template).await? {
+            create_template(&mut connection, &admin, &template, script).await?;
+        }
+        // The default strategy writes every page to the WAL, which is slower on a server without fsync.
+        let source = if connection.server_version_num() >= Some(STRATEGY_SINCE) {
+            format!("{template} STRATEGY FILE_COPY")
+        } else {
+            template
+        };
+        let database = Self::copy(&mut connection, &admin, &source).await?;
+        close(connection).await;
+        Ok(database)
+    }
+}
+
+/// The name depends on the role too, because only its owner may copy a database.
+fn template_name(admin: &PgConnectOptions, script: &str) -> String {
+    let mut hasher = DefaultHasher::new();
+    (admin.get_username(), script).hash(&mut hasher);
+    format!("{NAME_PREFIX}template_{:016x}", hasher.finish())
+}
+
+async fn exists(connection: &mut PgConnection, name: &str) -> Result<bool, PostgresError> {
+    sqlx::query_scalar("SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)")
+        .bind(name)
+        .fetch_one(connection)
+        .await
+        .map_err(PostgresError::statement("look for the template database"))
+}
+
+/// Runs the script in a draft and then renames the draft, so that no test can copy an incomplete template.
+async fn create_template(
+    connection: &mut PgConnection,
+    admin: &PgConnectOptions,
+    name: &str,
+    script: &str,
+) -> Result<(), PostgresError> {
+    let draft = TestDatabase::copy(connection, admin, "template0").await?;
+    let mut setup = draft.connect().await?;
+    execute(&mut setup, script.to_owned())
+        .await
+        .map_err(PostgresError::statement("run the template's script"))?;
+    close(setup).await;
+
+    // Postgres refuses to copy a database while a session is connected to it.
+    let publish = format!(
+        "ALTER DATABASE {0} ALLOW_CONNECTIONS false; ALTER DATABASE {0} RENAME TO {name}",
+        draft.name()
+    );
+    match execute(connection, publish).await {
+        // Another test has created the same template in the meantime.
+        Err(error) if has_code(&error, "42P04") || has_code(&error, "23505") => Ok(()),
+        result => result.map_err(PostgresError::statement("rename the template database")),
+    }
+}

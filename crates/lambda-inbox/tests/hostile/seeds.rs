@@ -1,0 +1,47 @@
+//! Chooses the seeds that a generator runs.
+//!
+//! `make test` runs a fixed list, so that the same commit always gets the same cases. `make hostile` searches with new seeds.
+
+use crate::PATIENCE;
+use crate::menu::{is_search, number};
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, Instant};
+
+/// How much work one generator does.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    /// `make test` runs the seeds from 1 to this number.
+    pub(crate) fixed_seeds: u64,
+    /// `make hostile` starts new cases for this long, unless it has the option `--minutes`.
+    pub(crate) search_seconds: u64,
+}
+
+impl Budget {
+    pub(crate) fn search_time(self) -> Duration {
+        let chosen = number("minutes").map(|minutes| minutes * 60);
+        Duration::from_secs(chosen.unwrap_or(self.search_seconds))
+    }
+
+    /// The seeds to run. A search yields at least one, and ends when its time is up.
+    pub(crate) fn seeds(self) -> Box<dyn Iterator<Item = u64> + Send> {
+        if !is_search() {
+            return Box::new(1..=self.fixed_seeds);
+        }
+        let deadline = Instant::now() + self.search_time();
+        let more = std::iter::from_fn(move || (Instant::now() < deadline).then(random_seed));
+        Box::new(std::iter::once(random_seed()).chain(more))
+    }
+}
+
+/// The factor for a case's time limits in its first run.
+///
+/// A search starts with tight limits, which provoke more races, and confirms a finding with longer limits. The fixed seeds
+/// run only once, so they start with the longer limits.
+pub(crate) fn first_patience() -> u32 {
+    if is_search() { 1 } else { PATIENCE }
+}
+
+/// The standard library has no other source of random numbers.
+pub(crate) fn random_seed() -> u64 {
+    RandomState::new().hash_one(())
+}
