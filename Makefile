@@ -26,7 +26,7 @@ endif
 test: ## Rust, Node and Python, on a real Postgres and real processes; it names what it leaves out (ALL_TESTS=on: with all database clients; ARGS=word: the Rust tests with that word)
 	@scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
 
-test-core: ## The main job in all three languages: SQS, Postgres, the partial batch response and the prune (about a minute after the build)
+test-core: ## The core path in all three languages: SQS, Postgres, the partial batch response and the prune (about a minute after the build)
 	@scripts/with-postgres scripts/test --core
 
 test-rust: ## Only the tests of Rust

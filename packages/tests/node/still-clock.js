@@ -5,7 +5,7 @@
 //
 // A handler moves the clock in one of two ways. `endWait` fires exactly one timer, which is enough for a handler that hangs. `sleep` and
 // `passWhile` fire one timer after another, so they must know when the process is waiting for a server: see `stopWhile`.
-// On the real clock, `sleep` really waits and the other functions have no effect.
+// On the real clock, `sleep` and `block` really wait, and `endWait` has no effect.
 
 const { dirname, join } = require('node:path');
 const timersPromises = require('node:timers/promises');
@@ -124,7 +124,7 @@ function standStill(t) {
 }
 
 /**
- * Calls `handler` with Lambda's context, on the clock that a line of standard input asks for. On the still clock, `idle` seconds pass
+ * Calls `handler` with Lambda's context, using the real or the still clock, as the test requests. On the still clock, `idle` seconds pass
  * first, and the process exits if the invocation reaches its timeout.
  */
 async function invoke({ seconds, still_clock: wantsStill, idle }, handler) {

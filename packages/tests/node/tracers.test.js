@@ -53,11 +53,12 @@ const invoke = TRACERS[process.env.TRACER]();
 
 const { deliver } = require('lambda-inbox/testing');
 const { outcomes, shop } = require('./forms');
+const { included } = require('./included');
 const { inboxOn, insert, open, orders } = require('./opened');
 
 const UNFENCED = ['prisma', 'kysely'];
 
-for (const name of Object.keys(require('./short-clients')).filter((it) => it !== 'own')) {
+for (const name of included(Object.keys(require('./short-clients'))).filter((client) => client !== 'own')) {
   test(`${name} works, and so do its guards`, async (t) => {
     const { db, run } = await open(t, name);
     let earlier;

@@ -5,10 +5,11 @@ import threading
 
 import psycopg
 from support import PgBouncer
+from support.clients import included
 from support.events import PLAIN, WAKE_UP, WithJournal, activemq, encode, kafka, kinesis, packed, rabbitmq
 
-NODE = ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"]
-PYTHON = ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"]
+NODE = included("node", ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize"])
+PYTHON = included("python", ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"])
 BATCH = kinesis(("a1", "a", "?"), ("a2", "a", "?"), ("b1", "b", "?"), ("a3", "a", "?"))
 
 

@@ -8,10 +8,10 @@ import unittest
 
 import psycopg
 from support import Consumer, Database, PgBouncer, is_chosen, record
-from support.clients import is_included
+from support.clients import included
 
-NODE = ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize", "powertools"]
-PYTHON = ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg", "powertools"]
+NODE = included("node", ["pg", "postgres", "prisma", "knex", "drizzle", "typeorm", "sequelize", "powertools"])
+PYTHON = included("python", ["psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg", "powertools"])
 
 
 class EveryClient:
@@ -192,8 +192,6 @@ def test_case(language, client, behaviour):
 
 for language, clients in ("node", NODE), ("python", PYTHON):
     for client in clients:
-        # Powertools is middleware, which no other client stands in for.
-        if client == "powertools" or is_included(language, client):
-            test_case(language, client, EveryClient)
+        test_case(language, client, EveryClient)
 for language, client in ("node", "pg"), ("node", "postgres"), ("python", "psycopg"), ("python", "asyncpg"):
     test_case(language, client, BehindPgBouncer)

@@ -57,7 +57,7 @@ def book(record, claim):
         claim(tx)
         if record["bytes"] == b"waits before a slow query":
             still_clock.sleep(1.5)
-        with still_clock.blocked() if "pg_sleep" in sql else nullcontext():
+        with still_clock.blocked_in_pg_sleep() if "pg_sleep" in sql else nullcontext():
             getattr(tx, "execute", tx)(sql)
 
 

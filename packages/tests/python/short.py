@@ -198,7 +198,7 @@ class Handler:
         await self.ignore_the_stop()
 
     async def hangs_in_a_query(self):
-        with suppress(BaseException), still_clock.blocked():
+        with suppress(BaseException), still_clock.blocked_in_pg_sleep():
             await self.sql("SELECT pg_sleep(60)")
         await self.ignore_the_stop()
 
@@ -212,7 +212,7 @@ class Handler:
         for before in "SAVEPOINT s", "ROLLBACK TO SAVEPOINT s":
             with suppress(BaseException):
                 await self.sql(before)
-                with still_clock.blocked():
+                with still_clock.blocked_in_pg_sleep():
                     await self.sql("SELECT pg_sleep(60)")
 
     async def locks_and_fails_beside_a_query(self):

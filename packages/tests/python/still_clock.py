@@ -23,11 +23,11 @@ from lambda_inbox._core.ground import clock
 TIMED_OUT = 124
 
 # How long `blocked` waits in real seconds: for the call to begin, and then for the package to react to each timer.
-CALL_BEGINS = 0.1
-PACKAGE_REACTS = 2
+START_DELAY = 0.1
+REACTION_DELAY = 2
 
 # The thread that interrupts psycopg2 wakes up 0.01 s after the alarm. `blocked` fires both timers together.
-TOGETHER = 0.02
+COALESCE_WINDOW = 0.02
 
 # Enough iterations of the event loop for a timer to reach the task that it cancels.
 LOOP_ITERATIONS = 10
@@ -65,14 +65,14 @@ class StillClock:
         return self.epoch + self.time
 
     def set_alarm(self, seconds, interval=0):
-        def ring():
+        def fire():
             self.set_alarm(interval, interval)
             signal.pthread_kill(threading.main_thread().ident, signal.SIGALRM)
 
         with self.lock:
             if self.alarm:
                 self.alarm.cancel()
-            self.alarm = self.add_timer(seconds, ring) if seconds else None
+            self.alarm = self.add_timer(seconds, fire) if seconds else None
             self.interval = interval
 
     def get_alarm(self):
@@ -195,20 +195,23 @@ async def sleep_async(seconds):
 
 
 @contextmanager
-def blocked():
-    """Wraps a call that really blocks, such as a query, until the package interrupts it. Another thread fires the timers meanwhile."""
+def blocked(has_begun=lambda: True):
+    """Wraps a call that really blocks until the package interrupts it. Once the call has begun, another thread fires the timers."""
     ended = threading.Event()
     timeout_at = _still.timeout_at
 
     def fire_timers():
-        pause = CALL_BEGINS
+        while not has_begun():
+            if ended.wait(0.02):
+                return
+        pause = START_DELAY
         while not ended.wait(pause):
             with _still.lock:
                 # A task can stay blocked beyond its invocation.
                 if ended.is_set() or not _is_still() or _still.timeout_at != timeout_at:
                     return
-                _still.move_to(_still.next_due() + TOGETHER)
-            pause = PACKAGE_REACTS
+                _still.move_to(_still.next_due() + COALESCE_WINDOW)
+            pause = REACTION_DELAY
 
     try:
         threading.Thread(target=fire_timers, daemon=True).start()
@@ -216,6 +219,19 @@ def blocked():
     finally:
         with _still.lock:
             ended.set()
+
+
+def blocked_in_pg_sleep(url=None):
+    """Like `blocked`, for a query that calls pg_sleep in the database of `url` or of DATABASE_URL."""
+
+    def is_sleeping():
+        import psycopg
+
+        sleeping = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
+        with psycopg.connect(url or os.environ["DATABASE_URL"]) as observer:
+            return observer.execute(sleeping).rowcount > 0
+
+    return blocked(lambda: not _is_still() or is_sleeping())
 
 
 @contextmanager
@@ -231,7 +247,7 @@ def standing_still():
 
 @contextmanager
 def invocation(delivery, **fields):
-    """Yields Lambda's context with these additional fields, on the clock that a line of standard input asks for. On the still clock,
+    """Yields Lambda's context with these additional fields, using the real or the still clock, as the test requests. On the still clock,
     `idle` seconds pass first, and the process exits if the invocation reaches its timeout."""
     # See Consumer.end_wait.
     signal.signal(signal.SIGUSR2, lambda *_: end_wait())

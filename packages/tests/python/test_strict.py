@@ -128,7 +128,7 @@ class Strict(Existing):
     @still_clock.standing_still()
     def test_a_stop_names_the_second_connection(self):
         def handler(message, tx):
-            with still_clock.blocked():
+            with still_clock.blocked(has_begun=lambda: engine.pool._pool.not_empty._waiters):
                 engine.connect()
 
         engine = next(self.engines(pool_size=1, max_overflow=0))

@@ -187,7 +187,7 @@ class Stops(Case):
             await adapter.query(f"SELECT pg_advisory_xact_lock(2); INSERT INTO effect VALUES ('{message.id}')", tx)
             if message.body == "hangs":
                 await adapter.query("SET statement_timeout = '10s'", tx)
-                with still_clock.blocked():
+                with still_clock.blocked_in_pg_sleep(self.database.url):
                     await adapter.query("SELECT pg_sleep(60)", tx)
 
         self.assertEqual(self.deliver(function, "hangs", "")[1], BOOKED)

@@ -4,6 +4,7 @@ import unittest
 from dataclasses import replace
 
 from support import is_chosen
+from support.clients import included
 
 from services.generate import generate
 from services.judge import Delivery, judge
@@ -16,7 +17,9 @@ def drawn(language, each):
     programs = [generate(language, seed) for seed in range(400)]
     programs = [it for it in programs if it.is_plain or language == "python"]
     programs = [it for it in programs if all(fault["act"] != "kill" for fault in it.faults)]
-    return [program for client in CLIENTS[language] for program in [it for it in programs if it.client == client][:each]]
+    # The test without join needs psycopg2.
+    clients = [client for client in CLIENTS[language] if included(language, [client]) or client == "psycopg2"]
+    return [program for client in clients for program in [it for it in programs if it.client == client][:each]]
 
 
 def killed(language, client):

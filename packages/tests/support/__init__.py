@@ -27,6 +27,7 @@ SERVER = os.environ["DATABASE_URL"]
 MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 MIGRATIONS = [file.read_text() for file in sorted((ROOT / "migrations").glob("*.sql"))]
 ACCOUNT = "CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL); INSERT INTO account VALUES (1, 0)"
+INBOX = ("CREATE SCHEMA lambda_inbox", *MIGRATIONS, ACCOUNT)
 
 
 def is_chosen(language, client):
@@ -45,15 +46,17 @@ def find_program(*names):
 
 
 class Database:
-    """A database of its own, with the inbox and one account. The inbox is new, or migrated from a dump."""
+    """A database of its own, with the inbox and one account. The inbox is new, or migrated from a dump.
 
-    def __init__(self, dump=None, encoding=None, server_url=SERVER):
+    With `scripts`, it has only what these SQL scripts create."""
+
+    def __init__(self, dump=None, encoding=None, server_url=SERVER, scripts=INBOX):
         self.name, self.server_url = f"packages_{uuid.uuid4().hex}", server_url
         self.url = urlsplit(server_url)._replace(scheme="postgresql", path=f"/{self.name}", query="").geturl()
         if dump or encoding:
             self.create_and_migrate(dump, encoding)
         else:
-            copy_template(server_url, self.name, ["CREATE SCHEMA lambda_inbox", *MIGRATIONS, ACCOUNT])
+            copy_template(server_url, self.name, scripts)
             self.connection = psycopg.connect(self.url, autocommit=True)
 
     def create_and_migrate(self, dump, encoding):

@@ -19,24 +19,30 @@ PYTHON = [
     "django",
     "own",
 ]
-EACH_CLIENT = (*(("node", client) for client in NODE), *(("python", client) for client in PYTHON))
 
-# Every test that runs with each client applies to at least one of these. The tests of exactlyOnce have only one "sqlalchemy".
+# `make test` runs only these where a test repeats for each client. Every such test applies to at least one of them.
+# The consumers of exactlyOnce and the generator of services have a single "sqlalchemy". Powertools is middleware, not a client.
 REPRESENTATIVE = {
-    "node": {"pg", "postgres", "prisma"},
-    "python": {"psycopg", "asyncpg", "sqlalchemy on psycopg2", "sqlalchemy"},
+    "node": {"pg", "postgres", "prisma", "powertools"},
+    "python": {"psycopg", "asyncpg", "sqlalchemy on psycopg2", "sqlalchemy", "powertools"},
 }
 
 
-def is_included(language, client):
-    """Whether a test that runs with each client includes this one. `make test` includes only the representative clients."""
-    return client in REPRESENTATIVE[language] or os.environ.get("ALL_CLIENTS", "on") == "on"
+def left_out(language, clients):
+    """Those of the clients that this run leaves out: none, or all but the representative ones if ALL_CLIENTS is off."""
+    return [client for client in clients if os.environ.get("ALL_CLIENTS") == "off" and client not in REPRESENTATIVE[language]]
+
+
+def included(language, clients):
+    return [client for client in clients if client not in left_out(language, clients)]
 
 
 def included_clients():
-    """The included clients of createInbox. `make test` lists the others at its end."""
-    with open(os.environ.get("TESTS_LEFT_OUT", os.devnull), "a") as report:
-        for language, clients in ("node", NODE), ("python", PYTHON):
-            if left_out := [client for client in clients if not is_included(language, client)]:
-                print(f"{language} clients, which ALL_TESTS=on includes: {', '.join(left_out)}", file=report)
-    return [client for client in EACH_CLIENT if is_included(*client)]
+    """The language and name of each included client of createInbox. `make test` lists the others at its end."""
+    pairs = []
+    for language, clients in ("node", NODE), ("python", PYTHON):
+        pairs += [(language, client) for client in included(language, clients)]
+        if names := ", ".join(left_out(language, clients)):
+            with open(os.environ.get("TESTS_LEFT_OUT", os.devnull), "a") as report:
+                print(f"the per-client tests for these {language} clients (ALL_TESTS=on runs them): {names}", file=report)
+    return pairs

@@ -7,10 +7,11 @@ import tempfile
 from pathlib import Path
 
 from support import MODULES, ROOT
+from support.clients import included
 
 NODE_DRIVERS = ["pg", "postgres"]
 PYTHON_DRIVERS = ["psycopg", "psycopg2", "asyncpg"]
-DRIVERS = NODE_DRIVERS + PYTHON_DRIVERS
+DRIVERS = included("node", NODE_DRIVERS) + included("python", PYTHON_DRIVERS)
 INBOXCTL = Path(MODULES).parents[2] / "debug/inboxctl"
 # With these variables, a program finds both packages and all clients.
 PATHS = {"NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python"), "PYTHONDONTWRITEBYTECODE": "1"}

@@ -12,6 +12,7 @@ from contextlib import ExitStack, redirect_stdout
 import psycopg
 
 from support import ROOT, TESTS
+from support.clients import NODE, left_out
 from support.commands import PATHS
 
 sys.path.insert(0, str(ROOT / "packages/python"))
@@ -31,7 +32,8 @@ def outcomes(results):
 
 class InNode(unittest.TestCase):
     def passes(self, file):
-        ran = subprocess.run(["node", file], cwd=TESTS / "node", env=os.environ | PATHS, capture_output=True, text=True, timeout=120, check=False)
+        variables = os.environ | PATHS | {"LEFT_OUT_CLIENTS": ",".join(left_out("node", NODE))}
+        ran = subprocess.run(["node", file], cwd=TESTS / "node", env=variables, capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
 
 

@@ -10,7 +10,7 @@ def wait_until(condition):
     until = time.monotonic() + SECONDS_MAX
     while not condition():
         if time.monotonic() > until:
-            raise TimeoutError(f"it has not happened in {SECONDS_MAX} s")
+            raise TimeoutError(f"the condition was not met within {SECONDS_MAX} s")
         time.sleep(0.01)
 
 

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
-from support import ROOT, Consumer, Database, PgBouncer, record
+from support import ACCOUNT, ROOT, Consumer, Database, PgBouncer, record
 from support.commands import DRIVERS, command
 
 FILES = sorted((ROOT / "migrations").glob("*.sql"))
@@ -32,9 +32,8 @@ def migrate(way, url, **variables):
 
 class Migrate(unittest.TestCase):
     def database(self, sql=""):
-        database = Database()
+        database = Database(scripts=[ACCOUNT, f"{sql}; RESET ALL"])
         self.addCleanup(database.drop)
-        database.connection.execute(f"DROP SCHEMA lambda_inbox CASCADE; {sql}; RESET ALL")
         return database
 
     def says(self, ran, text, code=0):

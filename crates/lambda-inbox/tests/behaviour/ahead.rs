@@ -86,10 +86,9 @@ async fn a_message_that_is_claimed_ahead_and_has_no_time_left_goes_back_untouche
     let world = World::new().await;
     let inbox = world.inbox().reserve(Duration::from_secs(1));
     // `advance` moves the clock when it is first polled.
-    let inbox = inbox.on_outcome(|_| _ = advance(Duration::from_millis(1_200)).now_or_never());
+    let inbox = inbox.on_outcome(|_| _ = advance(Duration::from_millis(59_200)).now_or_never());
     let service = inbox.build().unwrap().text_handler(store_effect);
-    let time = Duration::from_secs(2);
-    let answer = with_a_still_clock(invoke(&service, time, many(["m-1", "m-2"]))).await;
+    let answer = with_a_still_clock(invoke(&service, MINUTE, many(["m-1", "m-2"]))).await;
     world.assert_quiet().await;
     assert_eq!(answer, Ok(vec!["m-2".to_owned()]));
     assert_eq!((world.keys().await, world.effects().await), (1, 1));

@@ -84,7 +84,7 @@ async fn a_text_body_reaches_the_handler_byte_for_byte() {
         Ok(vec![])
     );
     let bodies: Vec<String> = sqlx::query_scalar("SELECT body FROM effect ORDER BY message_id")
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap();
     assert_eq!(bodies, ["üüüüüüüüüü\u{1f600}", "line1\r\nline2\ttab"]);

@@ -48,7 +48,7 @@ async fn keys_are_stored_as_they_are_whatever_they_are_made_of() {
 
         let sql = "SELECT source, message_id FROM lambda_inbox.inbox";
         let mut stored: Vec<(String, String)> = sqlx::query_as(sql)
-            .fetch_all(&mut world.admin().await)
+            .fetch_all(&mut *world.shared().await)
             .await
             .unwrap();
         let mut expected = AWKWARD.map(|id| (format!("by body {id}"), id.to_owned()));

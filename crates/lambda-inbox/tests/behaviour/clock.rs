@@ -10,7 +10,8 @@ use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 use tokio::time::{advance, pause, resume};
 
-/// Runs `work` with tokio's clock paused. A `sleep` in it ends only if something else moves the clock.
+/// Runs `work` with tokio's clock paused. A `sleep` in it ends only if something else moves the clock, or
+/// after 60 real seconds, when tokio starts to advance the clock by itself.
 pub(crate) async fn with_a_still_clock<T>(work: impl Future<Output = T>) -> T {
     pause();
     // While a blocking task runs, tokio does not move a paused clock on by itself.
@@ -56,7 +57,7 @@ pub(crate) async fn hang<T>() -> T {
     }
 }
 
-/// A wall clock that stands at 0, so that a deadline is exactly the function's time.
+/// A wall clock that is fixed at the epoch, so that the deadline equals the function's timeout.
 pub(crate) struct Epoch;
 
 impl Clock for Epoch {

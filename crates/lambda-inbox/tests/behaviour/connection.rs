@@ -32,7 +32,7 @@ async fn a_connection_killed_between_invocations_costs_no_record() {
             Ok(vec![]),
             "round {round}"
         );
-        assert!(world.database.terminate_backends().await.unwrap() > 0);
+        assert!(world.terminate_backends().await > 0);
     }
     assert_eq!(world.effects().await, 15);
 }

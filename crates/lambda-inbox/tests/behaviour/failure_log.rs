@@ -52,7 +52,7 @@ async fn logged(world: &World) -> Vec<String> {
                  coalesce(sqlstate, '-'), receive_count, error) \
                FROM lambda_inbox.inbox_failure ORDER BY message_id";
     sqlx::query_scalar(sql)
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap()
 }

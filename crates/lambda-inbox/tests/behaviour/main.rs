@@ -25,6 +25,7 @@ mod fifo;
 mod formats;
 mod handlers;
 mod isolation;
+mod kept;
 mod keys;
 mod killers;
 mod kinds;

@@ -81,6 +81,6 @@ async fn a_published_message_has_the_trace_of_its_own_invocation() {
     join_all(invocations).await;
     let rows =
         sqlx::query_scalar("SELECT body || ' ' || trace FROM lambda_inbox.outbox ORDER BY 1");
-    let rows: Vec<String> = rows.fetch_all(&mut world.admin().await).await.unwrap();
+    let rows: Vec<String> = rows.fetch_all(&mut *world.shared().await).await.unwrap();
     assert_eq!(rows, ["a Root=a", "b Root=b"]);
 }

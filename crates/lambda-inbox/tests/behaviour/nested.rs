@@ -23,7 +23,7 @@ async fn take_rows(world: &World) -> String {
     let sql = "WITH gone AS (DELETE FROM effect RETURNING message_id) \
                SELECT coalesce(string_agg(message_id, ' ' ORDER BY message_id), '') FROM gone";
     let rows = sqlx::query_scalar(sql);
-    rows.fetch_one(&mut world.admin().await).await.unwrap()
+    rows.fetch_one(&mut *world.shared().await).await.unwrap()
 }
 
 /// Drops `work` when it has to wait for the `last` time. `None` if that has cancelled it.

@@ -120,7 +120,7 @@ impl World {
         let found: Option<i32> =
             sqlx::query_scalar("SELECT 1 FROM lambda_inbox.inbox WHERE message_id = $1")
                 .bind(id)
-                .fetch_optional(&mut self.admin().await)
+                .fetch_optional(&mut *self.shared().await)
                 .await
                 .unwrap();
         found.is_some()
@@ -130,7 +130,7 @@ impl World {
     async fn committed(&self) -> HashMap<String, Vec<String>> {
         let rows: Vec<(String, String)> =
             sqlx::query_as("SELECT group_id, message FROM ordered ORDER BY position")
-                .fetch_all(&mut self.admin().await)
+                .fetch_all(&mut *self.shared().await)
                 .await
                 .unwrap();
         let mut groups: HashMap<String, Vec<String>> = HashMap::new();

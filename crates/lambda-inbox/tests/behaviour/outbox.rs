@@ -25,7 +25,7 @@ async fn tell_the_next(
 
 async fn published(world: &World) -> Vec<String> {
     sqlx::query_scalar("SELECT body FROM lambda_inbox.outbox ORDER BY body")
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap()
 }
@@ -63,7 +63,7 @@ async fn a_message_carries_all_that_was_asked_for_and_the_trace_of_its_cause() {
         Ok(vec![])
     );
     let row = sqlx::query("SELECT *, attributes::text AS json FROM lambda_inbox.outbox");
-    let row = row.fetch_one(&mut world.admin().await).await.unwrap();
+    let row = row.fetch_one(&mut *world.shared().await).await.unwrap();
     let text = |name: &str| row.get::<Option<String>, _>(name);
     let arn = "arn:aws:sqs:eu-central-1:111122223333:invoices";
     assert_eq!(text("destination").as_deref(), Some(arn));
@@ -184,7 +184,7 @@ async fn a_published_message_keeps_the_count_by_which_lambda_stops_a_loop() {
         .await
         .unwrap();
     let trace = sqlx::query_scalar("SELECT trace FROM lambda_inbox.outbox");
-    let trace: String = trace.fetch_one(&mut world.admin().await).await.unwrap();
+    let trace: String = trace.fetch_one(&mut *world.shared().await).await.unwrap();
     assert_eq!(trace, "Root=1-a-b;Lineage=15:0a1b2c3d:14;Sampled=1");
 }
 

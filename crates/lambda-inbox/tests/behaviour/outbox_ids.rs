@@ -26,7 +26,7 @@ async fn ship(order: &Message<String>, connection: &mut PgConnection) -> Result<
 /// Ids by body, and how many rows still have to be sent.
 async fn outbox(world: &World) -> (BTreeMap<String, String>, i64) {
     let rows = sqlx::query_as("SELECT body, id::text FROM lambda_inbox.outbox")
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap();
     let count = rows.len();

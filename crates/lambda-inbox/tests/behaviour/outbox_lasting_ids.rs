@@ -52,7 +52,7 @@ async fn send(world: &World) -> Vec<(String, String)> {
     let sql = "WITH sent AS (UPDATE lambda_inbox.outbox SET status = 'sent', done_at = now() WHERE done_at IS NULL RETURNING *) \
                SELECT coalesce(attributes ->> 'inbox-id', id::text), body FROM sent ORDER BY body";
     sqlx::query_as(sql)
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap()
 }

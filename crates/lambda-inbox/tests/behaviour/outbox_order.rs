@@ -21,7 +21,7 @@ async fn in_order(world: &World) -> Vec<String> {
         0
     );
     sqlx::query_scalar("SELECT body FROM lambda_inbox.outbox ORDER BY position")
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap()
 }

@@ -31,7 +31,7 @@ pub(crate) async fn clear(world: &World) {
 
 pub(crate) async fn sql(world: &World, sql: &str) {
     sqlx::raw_sql(AssertSqlSafe(sql))
-        .execute(&mut world.admin().await)
+        .execute(&mut *world.shared().await)
         .await
         .unwrap();
 }
@@ -100,13 +100,13 @@ pub(crate) async fn booked(world: &World) -> String {
     let sql =
         "SELECT coalesce(string_agg(name, ' ' ORDER BY left(name, 1), place), '') FROM booked";
     sqlx::query_scalar(sql)
-        .fetch_one(&mut world.admin().await)
+        .fetch_one(&mut *world.shared().await)
         .await
         .unwrap()
 }
 
 pub(crate) async fn rows(world: &World) -> Vec<ParkedRecord> {
-    let mut admin = world.admin().await;
+    let mut admin = world.shared().await;
     parked(
         &mut admin,
         &Schema::default(),
@@ -128,10 +128,11 @@ pub(crate) async fn statuses(world: &World) -> Vec<(String, u32)> {
 }
 
 pub(crate) async fn run_again(world: &World, service: &InboxService) -> Answer {
-    let mut admin = world.admin().await;
+    let mut admin = world.shared().await;
     retry_parked(&mut admin, &Schema::default(), Which::default(), MINUTE)
         .await
         .unwrap();
+    drop(admin);
     world
         .deliver(service, MINUTE, json!({"lambdaInbox": "parked"}))
         .await

@@ -18,7 +18,7 @@ async fn found(world: &World, expected: &Value) -> Value {
     let query = "SELECT status, array_agg(name ORDER BY name) FROM lambda_inbox.inbox_parked, \
         substring(encode(decode(convert_from(record, 'UTF8')::json ->> 'data', 'base64'), 'escape'), '[a-z][0-9]!?') AS name GROUP BY 1";
     let rows: Vec<(String, Vec<String>)> = sqlx::query_as(query)
-        .fetch_all(&mut world.admin().await)
+        .fetch_all(&mut *world.shared().await)
         .await
         .unwrap();
     let mut found = json!({"booked": booked(world).await});

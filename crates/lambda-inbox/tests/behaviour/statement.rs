@@ -318,7 +318,7 @@ async fn a_database_that_is_down_fails_the_invocation() {
         world.deliver(&service, MINUTE, thousand.clone()).await,
         Ok(vec![])
     );
-    assert!(world.database.terminate_backends().await.unwrap() > 0);
+    assert!(world.terminate_backends().await > 0);
     assert_eq!(world.deliver(&service, MINUTE, thousand).await, Ok(vec![]));
     assert_eq!(world.effects().await, 1000);
 }

@@ -1,7 +1,8 @@
 //! One message that never ends must not take its neighbours along: with the defaults of the inbox, batches of ten and
 //! five receives, through the poller simulator. The function has six seconds.
 //!
-//! The first test runs in real time. The others use a still clock, except for statements, which can only wait in the server.
+//! The first test runs in real time. The others use a still clock and one connection, except for statements, which can only
+//! wait in the server, and for one case that shows an honest message with the default of two connections.
 
 use crate::clock::{OnAStillClock, take_in_transaction, with_a_still_clock};
 use crate::support::{World, invoke, store_id};
@@ -200,7 +201,7 @@ impl Shop {
     async fn effects(&self) -> HashMap<String, i64> {
         let sql = "SELECT message_id, count(*) FROM effect GROUP BY 1";
         let rows: Vec<(String, i64)> = sqlx::query_as(sql)
-            .fetch_all(&mut self.world.admin().await)
+            .fetch_all(&mut *self.world.shared().await)
             .await
             .unwrap();
         rows.into_iter().collect()
@@ -239,7 +240,8 @@ async fn nine_good_messages_are_booked_beside_one_that_never_ends() {
 
 #[tokio::test]
 async fn an_honest_message_that_needs_most_of_the_time_finishes_beside_nine_short_ones() {
-    for (kind, fifo, stuck) in CASES {
+    let with_two_connections = ("per message", false, Stuck::OutsideTheDatabase);
+    for (kind, fifo, stuck) in CASES.into_iter().chain([with_two_connections]) {
         let mut shop = Shop::open(kind, stuck, fifo).await;
         let mut bodies = [SHORT; 10];
         bodies[4] = LONG;

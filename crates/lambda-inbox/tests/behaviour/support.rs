@@ -1,6 +1,7 @@
 //! A database with an inbox and a table of effects, a consumer of it, and the questions that the
 //! tests ask. After every response it is checked that the function left no transaction open.
 
+use crate::kept::{Borrowed, KeptConnection};
 use futures_util::future::BoxFuture;
 use lambda_inbox::lambda_runtime::{Context, LambdaEvent};
 use lambda_inbox::sqlx::{self, PgConnection};
@@ -28,7 +29,16 @@ const QUIET_WITHIN: Duration = Duration::from_secs(2);
 const EFFECT_TABLE: &str = "CREATE TABLE effect (message_id text NOT NULL, body text, \
                             CONSTRAINT later UNIQUE (body) DEFERRABLE INITIALLY DEFERRED)";
 
+/// The open transactions in the database `$1`. The server clears xact_start when a transaction fails, though it stays open.
+const OPEN_TRANSACTIONS: &str = "SELECT pid, state, query FROM pg_stat_activity \
+    WHERE datname = $1 AND backend_type <> 'autovacuum worker' \
+    AND (xact_start IS NOT NULL OR state = 'idle in transaction (aborted)')";
+
 pub(crate) struct World {
+    /// To the test's database.
+    shared: KeptConnection,
+    /// To the server's own database, so that it also works while the test's database refuses connections.
+    monitor: KeptConnection,
     pub(crate) database: TestDatabase,
     reports: Arc<Mutex<Vec<Report>>>,
 }
@@ -56,6 +66,8 @@ impl World {
     /// On a database as it is.
     pub(crate) fn unmigrated(database: TestDatabase) -> Self {
         Self {
+            shared: KeptConnection::new(database.options()),
+            monitor: KeptConnection::new(database.admin_options()),
             database,
             reports: Arc::default(),
         }
@@ -64,13 +76,25 @@ impl World {
     /// Deletes all keys, effects, parked records and reports, so that the next row of a table of cases can use the database.
     pub(crate) async fn clear(&self) {
         let sql = "DELETE FROM effect; DELETE FROM lambda_inbox.inbox; DELETE FROM lambda_inbox.inbox_parked";
-        let mut admin = self.admin().await;
-        sqlx::raw_sql(sql).execute(&mut admin).await.unwrap();
+        let mut connection = self.shared().await;
+        sqlx::raw_sql(sql).execute(&mut *connection).await.unwrap();
         self.reports();
     }
 
+    /// A new connection, for a transaction or a session setting of the test's own.
     pub(crate) async fn admin(&self) -> PgConnection {
         self.database.connect().await.unwrap()
+    }
+
+    /// A reused connection, for single statements that do not wait and leave nothing in the session.
+    pub(crate) async fn shared(&self) -> Borrowed<'_> {
+        self.shared.get().await
+    }
+
+    /// Ends all sessions of the database, and returns how many there were besides the shared connection.
+    pub(crate) async fn terminate_backends(&self) -> u64 {
+        let _counted_too = self.shared().await;
+        self.database.terminate_backends().await.unwrap() - 1
     }
 
     /// A consumer on the database itself.
@@ -119,7 +143,11 @@ impl World {
         loop {
             // Before the look, which may be slow.
             let is_last = Instant::now() >= deadline;
-            let open = self.database.open_transactions().await.unwrap();
+            let open: Vec<(i32, Option<String>, String)> = sqlx::query_as(OPEN_TRANSACTIONS)
+                .bind(self.database.name())
+                .fetch_all(&mut *self.monitor.get().await)
+                .await
+                .unwrap();
             if open.is_empty() {
                 return;
             }
@@ -148,7 +176,7 @@ impl World {
 
     pub(crate) async fn count(&self, sql: &'static str) -> i64 {
         sqlx::query_scalar(sql)
-            .fetch_one(&mut self.admin().await)
+            .fetch_one(&mut *self.shared().await)
             .await
             .unwrap()
     }

@@ -243,7 +243,7 @@ async fn the_sql_functions_and_the_redrive_wait_only_if_they_find_a_key_and_ther
             question,
         ] {
             askers.push(Box::pin(async move {
-                sql(world, &text).await;
+                ask(&mut world.admin().await, &text).await.unwrap();
                 text
             }));
         }

@@ -40,7 +40,7 @@ mod world;
 use crate::case::Case;
 use crate::finding::{Finding, Rule};
 use crate::menu::{Arguments, Menu};
-use crate::seeds::{Budget, first_patience};
+use crate::seeds::{Budget, first_patience, replay};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
@@ -71,6 +71,8 @@ async fn on_the_other_sources_only_a_record_that_fails_is_parked_and_it_runs_onc
 async fn bad_releases_park_a_handful_or_one_type_and_a_retry_books_each_record_once() {
     let mut arguments = Arguments::from_env(false);
     arguments.menu.bad_releases = true;
+    // These cases are long, so each source gets one.
+    arguments.budget.fixed_seeds = Source::ALL.len() as u64;
     search(arguments).await;
 }
 
@@ -110,7 +112,7 @@ async fn search(arguments: Arguments) {
     };
     let source = short.source.map_or("sqs", Source::name);
     let arguments = format!(" --source {source}{}", menu.arguments());
-    panic!("{finding}\n{short}\nagain: make hostile ARGS=\"--seed {seed}{arguments}\"");
+    panic!("{finding}\n{short}\n{}", replay(seed, &arguments));
 }
 
 /// Handlers fail on purpose here, and their log would hide the findings.

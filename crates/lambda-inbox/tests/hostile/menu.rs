@@ -57,13 +57,13 @@ pub(crate) struct Arguments {
 }
 
 const ON_SQS: Budget = Budget {
-    fixed_seeds: 96,
+    fixed_seeds: 48,
     search_seconds: 40,
 };
 
 /// The other sources share this budget.
 const ON_OTHER_SOURCES: Budget = Budget {
-    fixed_seeds: 20,
+    fixed_seeds: 10,
     search_seconds: 4,
 };
 

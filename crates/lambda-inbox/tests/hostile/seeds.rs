@@ -41,6 +41,12 @@ pub(crate) fn first_patience() -> u32 {
     if is_search() { 1 } else { PATIENCE }
 }
 
+/// The command that runs a failed case again with the same time limits.
+pub(crate) fn replay(seed: u64, arguments: &str) -> String {
+    let mode = if is_search() { "" } else { "HOSTILE_SEARCH= " };
+    format!("again: {mode}make hostile ARGS=\"--seed {seed}{arguments}\"")
+}
+
 /// The standard library has no other source of random numbers.
 pub(crate) fn random_seed() -> u64 {
     RandomState::new().hash_one(())

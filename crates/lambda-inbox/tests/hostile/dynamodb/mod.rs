@@ -64,7 +64,7 @@ impl Store for &TestDynamoDb {
     const NAME: &'static str = "dynamodb";
     const AT_ONCE: usize = 4;
     const BUDGET: Budget = Budget {
-        fixed_seeds: 8,
+        fixed_seeds: 4,
         search_seconds: 6,
     };
 

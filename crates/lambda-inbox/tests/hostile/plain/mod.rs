@@ -8,7 +8,7 @@ pub(crate) mod judge;
 use self::case::Case;
 use crate::finding::Finding;
 use crate::menu::number;
-use crate::seeds::{Budget, first_patience};
+use crate::seeds::{Budget, first_patience, replay};
 use crate::{PATIENCE, silence_the_log};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -52,10 +52,8 @@ pub(crate) fn hunt<S: Store>(start: impl AsyncFn() -> S + Sync) {
             {
                 println!("seed {seed} failed: {finding}\n{case}\nshrinking ...");
                 let (case, finding) = shrink(&store, case, finding, seed).await;
-                panic!(
-                    "{finding}\n{case}\nagain: make hostile ARGS=\"--store {} --seed {seed}\"",
-                    S::NAME
-                );
+                let arguments = format!(" --store {}", S::NAME);
+                panic!("{finding}\n{case}\n{}", replay(seed, &arguments));
             }
         }
     };

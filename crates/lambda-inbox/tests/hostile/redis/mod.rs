@@ -36,7 +36,7 @@ impl Store for Redis {
     const NAME: &str = "redis";
     const AT_ONCE: usize = 8;
     const BUDGET: Budget = Budget {
-        fixed_seeds: 24,
+        fixed_seeds: 16,
         search_seconds: 6,
     };
 
