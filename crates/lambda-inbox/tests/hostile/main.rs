@@ -39,8 +39,8 @@ mod world;
 
 use crate::case::Case;
 use crate::finding::{Finding, Rule};
-use crate::menu::{Arguments, Menu};
-use crate::seeds::{Budget, first_patience, replay};
+use crate::menu::{Arguments, Budget, Menu};
+use crate::seeds::{first_patience, replay, seeds};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
@@ -161,7 +161,7 @@ async fn run(seed: u64, source: Option<Source>, menu: &Menu) -> Result<(), Faile
 /// Runs cases, on each source in turn, until the budget is used up or a case has failed.
 async fn hunt(sources: &[Option<Source>], menu: &Menu, budget: Budget) -> Result<(), Failed> {
     let mut running = FuturesUnordered::new();
-    let mut waiting = budget.seeds().zip(sources.iter().copied().cycle());
+    let mut waiting = seeds(budget).zip(sources.iter().copied().cycle());
     let (mut cases, mut ended) = (BTreeMap::new(), Ok(()));
     // Cases with bad releases do not wait.
     let at_once = if menu.bad_releases {

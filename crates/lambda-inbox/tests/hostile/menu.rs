@@ -1,7 +1,6 @@
 //! What the run was asked for, by environment variables that `scripts/dev/hostile` sets.
 
 use crate::act::ACTS;
-use crate::seeds::Budget;
 use lambda_inbox_testkit::source::Source;
 use std::env;
 use std::time::Duration;
@@ -54,6 +53,22 @@ pub(crate) struct Arguments {
     pub(crate) budget: Budget,
     /// When the test must be over, counted from its start: a failing case is made shorter until then.
     pub(crate) end: Duration,
+}
+
+/// How much work one generator does.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    /// `make test` runs the seeds from 1 to this number.
+    pub(crate) fixed_seeds: u64,
+    /// `make hostile` starts new cases for this long, unless it has the option `--minutes`.
+    pub(crate) search_seconds: u64,
+}
+
+impl Budget {
+    pub(crate) fn search_time(self) -> Duration {
+        let chosen = number("minutes").map(|minutes| minutes * 60);
+        Duration::from_secs(chosen.unwrap_or(self.search_seconds))
+    }
 }
 
 const ON_SQS: Budget = Budget {

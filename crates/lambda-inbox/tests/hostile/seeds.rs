@@ -3,34 +3,18 @@
 //! `make test` runs a fixed list, so that the same commit always gets the same cases. `make hostile` searches with new seeds.
 
 use crate::PATIENCE;
-use crate::menu::{is_search, number};
+use crate::menu::{Budget, is_search};
 use std::hash::{BuildHasher, RandomState};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// How much work one generator does.
-#[derive(Clone, Copy)]
-pub(crate) struct Budget {
-    /// `make test` runs the seeds from 1 to this number.
-    pub(crate) fixed_seeds: u64,
-    /// `make hostile` starts new cases for this long, unless it has the option `--minutes`.
-    pub(crate) search_seconds: u64,
-}
-
-impl Budget {
-    pub(crate) fn search_time(self) -> Duration {
-        let chosen = number("minutes").map(|minutes| minutes * 60);
-        Duration::from_secs(chosen.unwrap_or(self.search_seconds))
+/// The seeds to run. A search yields at least one, and ends when its time is up.
+pub(crate) fn seeds(budget: Budget) -> Box<dyn Iterator<Item = u64> + Send> {
+    if !is_search() {
+        return Box::new(1..=budget.fixed_seeds);
     }
-
-    /// The seeds to run. A search yields at least one, and ends when its time is up.
-    pub(crate) fn seeds(self) -> Box<dyn Iterator<Item = u64> + Send> {
-        if !is_search() {
-            return Box::new(1..=self.fixed_seeds);
-        }
-        let deadline = Instant::now() + self.search_time();
-        let more = std::iter::from_fn(move || (Instant::now() < deadline).then(random_seed));
-        Box::new(std::iter::once(random_seed()).chain(more))
-    }
+    let deadline = Instant::now() + budget.search_time();
+    let more = std::iter::from_fn(move || (Instant::now() < deadline).then(random_seed));
+    Box::new(std::iter::once(random_seed()).chain(more))
 }
 
 /// The factor for a case's time limits in its first run.

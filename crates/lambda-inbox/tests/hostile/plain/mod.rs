@@ -7,8 +7,8 @@ pub(crate) mod judge;
 
 use self::case::Case;
 use crate::finding::Finding;
-use crate::menu::number;
-use crate::seeds::{Budget, first_patience, replay};
+use crate::menu::{Budget, number};
+use crate::seeds::{first_patience, replay, seeds};
 use crate::{PATIENCE, silence_the_log};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -34,11 +34,11 @@ pub(crate) trait Store {
 pub(crate) fn hunt<S: Store>(start: impl AsyncFn() -> S + Sync) {
     silence_the_log();
     let chosen = number("seed");
-    let seeds = Mutex::new(match chosen {
+    let waiting = Mutex::new(match chosen {
         Some(seed) => Box::new(std::iter::once(seed)),
-        None => S::BUDGET.seeds(),
+        None => seeds(S::BUDGET),
     });
-    let next_seed = || seeds.lock().unwrap().next();
+    let next_seed = || waiting.lock().unwrap().next();
     let (failed, cases) = (OnceLock::new(), AtomicUsize::new(0));
     let hunt = async || {
         let store = start().await;

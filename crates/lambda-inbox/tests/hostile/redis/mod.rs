@@ -5,12 +5,12 @@ mod judge;
 
 use self::judge::{judge, judge_keys};
 use crate::finding::Finding;
+use crate::menu::Budget;
 use crate::plain::case::{self, Case};
 use crate::plain::deliver::{FUNCTION_TIMEOUT, RESERVE, SETTLE_MARGIN, deliver};
 use crate::plain::handler::{Journal, Performer};
 use crate::plain::judge::{Delivered, judge_batch};
 use crate::plain::{Store, hunt};
-use crate::seeds::Budget;
 use lambda_inbox::key::JsonPointer;
 use lambda_inbox::redis::{Handler, RedisInbox};
 use lambda_inbox::{HandlerError, InboxService, Message};
