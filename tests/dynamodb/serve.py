@@ -27,9 +27,7 @@ def ministack() -> Iterator[int]:
     target = os.environ.get("CARGO_TARGET_DIR", "target")
     if not (ROOT / target / "tools/emulator/bin/ministack").exists():
         subprocess.run([*tool, "--help"], stdout=subprocess.DEVNULL, check=True)
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
+    port = free_port()
     with tempfile.TemporaryDirectory() as home:
         log = Path(home, "log")
         env = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, "CARGO_TARGET_DIR": str(ROOT / target)}
@@ -44,6 +42,13 @@ def ministack() -> Iterator[int]:
                 yield port
             finally:
                 process.kill()
+
+
+def free_port() -> int:
+    """Leaves the port in the state TIME_WAIT, so that the system gives it to no other test while MiniStack starts."""
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
+        listener.accept()[0].close()
+        return listener.getsockname()[1]
 
 
 def listens(port: int) -> bool:

@@ -3,7 +3,8 @@
 import signal
 import time
 
-from support.redis_server import Server, free_port, wait_until
+from support.ports import free_port
+from support.redis_server import Server, wait_until
 
 from .history import Stored
 from .source import id_of

@@ -6,7 +6,6 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -18,6 +17,7 @@ from urllib.parse import urlsplit
 
 import psycopg
 
+from support.ports import free_port
 from support.template import copy_template
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
@@ -171,9 +171,7 @@ class PgBouncer:
 
     def __init__(self, database):
         program = find_program("pgbouncer")
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            port = free.getsockname()[1]
+        port = free_port()
         server = urlsplit(database.url)
         self.folder = pathlib.Path(tempfile.mkdtemp())
         password = f" password={server.password}" if server.password else ""

@@ -4,7 +4,6 @@ import glob
 import os
 import pwd
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
@@ -14,6 +13,7 @@ from pathlib import Path
 import psycopg
 
 from support import find_program
+from support.ports import free_port
 
 PLACES = ["/usr/lib/postgresql/*", "/usr/pgsql-*", "/opt/homebrew/opt/postgresql*", "/usr/local/opt/postgresql*", "/usr/local/pgsql"]
 SETTINGS = """
@@ -79,9 +79,7 @@ class Cluster(ExitStack):
         self.follow(self.primary_url)
 
     def serve(self, name):
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            port = free.getsockname()[1]
+        port = free_port()
         url, log = f"postgresql://postgres@127.0.0.1:{port}/postgres", self.folder / f"{name}.log"
         command = ["sh", "-c", SUPERVISOR, "sh", self.programs / "postgres", "-D", name, "-p", str(port)]
         with log.open("w") as output:

@@ -13,12 +13,12 @@ import time
 import uuid
 
 from support import ROOT
+from support.ports import release_port, reserve_port
 
 REGION = "eu-central-1"
 
 # This socket reserves the emulator's port, and refuses connections until the emulator starts.
-_reservation = socket.socket()
-_reservation.bind(("127.0.0.1", 0))
+_reservation = reserve_port()
 atexit.register(_reservation.close)
 PORT = _reservation.getsockname()[1]
 URL = f"http://127.0.0.1:{PORT}"
@@ -35,7 +35,7 @@ def endpoint():
 
 @functools.cache
 def _start():
-    _reservation.close()
+    release_port(_reservation)
     folder = pathlib.Path(tempfile.mkdtemp())
     # It gets nothing of ours but what a program needs to run at all.
     environment = {name: os.environ[name] for name in ("PATH", "CARGO_TARGET_DIR") if name in os.environ}

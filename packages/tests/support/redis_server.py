@@ -11,12 +11,7 @@ from contextlib import suppress
 import redis
 
 from support import find_program
-
-
-def free_port():
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return free.getsockname()[1]
+from support.ports import free_port
 
 
 def wait_until(condition):

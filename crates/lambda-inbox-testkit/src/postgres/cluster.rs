@@ -1,6 +1,6 @@
 //! A private server, so that a clean clone can be tested on a machine with nothing but the PostgreSQL package.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -221,10 +221,16 @@ impl ClusterBuilder {
     }
 }
 
+/// Finds a free port and leaves it in the state TIME_WAIT. For the next minute, the system gives that port to
+/// nobody who asks for a free one, but our server can bind it, because it sets SO_REUSEADDR.
 pub(super) fn free_port() -> std::io::Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
-        .local_addr()?
-        .port())
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let address = listener.local_addr()?;
+    let client = TcpStream::connect(address)?;
+    // The side that closes first keeps the state TIME_WAIT.
+    drop(listener.accept()?);
+    drop(client);
+    Ok(address.port())
 }
 
 fn wait_until_ready(

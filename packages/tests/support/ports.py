@@ -1,0 +1,26 @@
+"""Ports for servers that run in another process, and that cannot report a port of their own choice."""
+
+import socket
+
+
+def reserve_port():
+    """A socket that holds a free port and refuses connections."""
+    reservation = socket.socket()
+    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reservation.bind(("127.0.0.1", 0))
+    return reservation
+
+
+def release_port(reservation):
+    """Closes the socket and returns its port, which it leaves in the state TIME_WAIT.
+
+    For the next minute, the system gives that port to nobody who asks for a free one, but a server with SO_REUSEADDR can bind it."""
+    with reservation:
+        reservation.listen()
+        with socket.create_connection(reservation.getsockname()):
+            reservation.accept()[0].close()
+        return reservation.getsockname()[1]
+
+
+def free_port():
+    return release_port(reserve_port())
