@@ -63,10 +63,10 @@ def speed_up_process_starts() -> None:
 
 
 def run_in_processes(files: list[str]) -> bool:
-    """Tests spend much of their time waiting, so more files run at once than there are cores. Each prints its output in one piece."""
+    """Tests spend much of their time waiting, so four files run at once. Each prints its output in one piece."""
     failed = []
     files = sorted(files, key=lambda file: Path(file).stem not in SLOWEST)
-    threads = ThreadPoolExecutor((os.cpu_count() or 1) + 2)
+    threads = ThreadPoolExecutor(4)
     output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "errors": "replace"}
     runs = {threads.submit(subprocess.run, [sys.executable, "-B", __file__, file], **output): file for file in files}
     try:

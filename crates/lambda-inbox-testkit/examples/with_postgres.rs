@@ -55,7 +55,9 @@ async fn run(command: &[OsString]) -> Result<u8, Box<dyn Error>> {
     let cluster = if given {
         None
     } else {
-        Some(Cluster::start().await?)
+        // Four of the packages' test files run at once, and some have a connection pool for each of 25 clients.
+        let builder = Cluster::builder().setting("max_connections", "500");
+        Some(builder.start().await?)
     };
 
     let [program, arguments @ ..] = command else {
