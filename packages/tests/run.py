@@ -12,6 +12,8 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
+from forking import start_python
+
 TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
@@ -62,17 +64,23 @@ def speed_up_process_starts() -> None:
     os.environ.pop("NODE_EXTRA_CA_CERTS", None)
 
 
+def run_in_a_process(file: str) -> tuple[bool, str]:
+    process = start_python("psycopg", [__file__, file], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+    output, _ = process.communicate()
+    return process.returncode == 0, output
+
+
 def run_in_processes(files: list[str]) -> bool:
     """Tests spend much of their time waiting, so four files run at once. Each prints its output in one piece."""
     failed = []
     files = sorted(files, key=lambda file: Path(file).stem not in SLOWEST)
     threads = ThreadPoolExecutor(4)
-    output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "errors": "replace"}
-    runs = {threads.submit(subprocess.run, [sys.executable, "-B", __file__, file], **output): file for file in files}
+    runs = {threads.submit(run_in_a_process, file): file for file in files}
     try:
         for run in as_completed(runs):
-            print(f"-- {runs[run]}\n{run.result().stdout}", flush=True)
-            if run.result().returncode:
+            has_passed, output = run.result()
+            print(f"-- {runs[run]}\n{output}", flush=True)
+            if not has_passed:
                 failed.append(runs[run])
     finally:
         # After Ctrl-C, no other file starts.

@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 from bad_days.stage import batch, is_plain, row
 from support import emulator
-from support.cluster import wait_until
 from support.create_inbox import ids, message
+from support.waiting import wait_until
 
 GATE = "SELECT gate()"
 FIRST, SECOND = (f"UPDATE account SET balance = balance + 1 WHERE id = {id}" for id in (1, 2))

@@ -10,8 +10,9 @@ from pathlib import Path
 from bad_days.gaps import GAPS, UNREACHABLE
 from support import Database, emulator, is_chosen
 from support.clients import included_clients
-from support.cluster import Cluster, wait_until
+from support.cluster import Cluster
 from support.create_inbox import Function, SideBySide, ids, message, with_tables
+from support.waiting import wait_until
 from support.wire import Wire
 
 # For an invocation that will wait in vain. No test needs one of these to succeed, so a slow machine fails none.

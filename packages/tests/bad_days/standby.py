@@ -5,7 +5,7 @@ from contextlib import closing
 
 import psycopg
 from bad_days.stage import FEW_SECONDS, batch, is_plain
-from support.cluster import wait_until
+from support.waiting import wait_until
 
 SESSIONS = "pg_stat_activity WHERE datname = current_database()"
 WAITING = f"{SESSIONS} AND wait_event = 'SyncRep'"

@@ -76,12 +76,7 @@ class Pauses(unittest.TestCase):
     @with_each_publisher
     def test_if_sqs_hangs_the_response_still_names_the_failure(self, publisher):
         [record] = received(Queue(), 90)
-
-        def hang(_):
-            publisher.end_wait()
-            return "hangs"
-
-        publisher.gateway.fault = hang
+        publisher.never_answer()
         batch = [record, order() | {"eventSourceARN": record["eventSourceARN"]}]
         self.assertEqual(publisher.deliver(batch, seconds=2), [record["messageId"]])
         self.assertRegex(publisher.logged(), "not when they should.*AWS does not answer")

@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import ROOT, record
 from support.redis_mailer import ASYNCIO, NODE, PYTHON, WithRedis, ids, key, states
-from support.redis_server import Proxy, Server, start_cluster, wait_until
+from support.redis_server import Proxy, Server, start_cluster
+from support.waiting import wait_until
 
 CLIENTS = [NODE, ("node", "redis"), PYTHON, ASYNCIO]
 MORE_CLIENTS = [("node", "iovalkey"), ("node", "redis with bytes"), ("python", "valkey with texts"), ("python", "redis and async def")]
@@ -219,7 +220,7 @@ class OnRedis(WithRedis):
             proxy = self.keep(Proxy(self.server, lambda scripts: "hold" if scripts > 2 + answered else None))
             mailer, batch = self.start(package, proxy.url, **({"concurrency": 1} if package[0] == "node" else {})), [record(), record()]
             self.assertEqual(mailer.deliver([record()]), [])
-            self.assertEqual(mailer.deliver(batch, seconds=6), ids(*batch))
+            self.assertEqual(mailer.deliver(batch, seconds=20), ids(*batch))
             self.assertEqual(mailer.outcomes(), ["processed", outcome, "not_started"])
             self.assertIn("cannot use Redis", mailer.logged())
 

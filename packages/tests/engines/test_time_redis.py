@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import record
 from support.redis_mailer import NODE, PYTHON, WithRedis, ids, key, states
-from support.redis_server import Proxy, start_cluster, wait_until
+from support.redis_server import Proxy, start_cluster
+from support.waiting import wait_until
 
 ONE_AT_A_TIME = [(NODE, {"concurrency": 1}), (PYTHON, {})]
 
@@ -95,7 +96,7 @@ class Time(WithRedis):
         # The node falls silent while the first handlers run, so the first mark gets no answer.
         batch = [it for pair in zip(far, near) for it in pair]
         with ThreadPoolExecutor() as pool:
-            answer = pool.submit(mailer.deliver, batch, 8)
+            answer = pool.submit(mailer.deliver, batch, 24)
             wait_until(lambda: len(mailer.sent()) > 20)
             silent.process.send_signal(signal.SIGSTOP)
             mailer.go_on()

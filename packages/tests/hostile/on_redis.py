@@ -4,7 +4,8 @@ import signal
 import time
 
 from support.ports import free_port
-from support.redis_server import Server, wait_until
+from support.redis_server import Server
+from support.waiting import wait_until
 
 from .history import Stored
 from .source import id_of

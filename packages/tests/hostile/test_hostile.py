@@ -50,7 +50,8 @@ class Hostile(unittest.TestCase):
         cases += [generate(seed, Choices(language, bad_releases=True)) for language, seeds in SEEDS_OF_RELEASES.items() for seed in seeds]
         cases += [generate(seed, Choices(language, ("dynamodb",))) for language, seeds in SEEDS_ON_DYNAMODB.items() for seed in seeds]
         cases += [generate(seed, Choices(language, ("bulk",), bad_releases=True)) for language, seeds in SEEDS_IN_BULK.items() for seed in seeds]
-        with ThreadPoolExecutor(len(cases)) as threads:
+        # The judge skips a check if a process got too little CPU time, so only a few cases run at once.
+        with ThreadPoolExecutor(6) as threads:
             histories = list(threads.map(play, cases))
         for case, history in zip(cases, histories):
             option = " --bad-releases" if case.releases else " --store dynamodb" * (case.form == "dynamodb")

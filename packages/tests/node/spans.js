@@ -21,6 +21,8 @@ const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
 const { Pool } = require('pg');
 const clients = require('./short-clients');
 
+require('./still-clock').standStill();
+
 function fail(text) {
   throw new Error(text);
 }

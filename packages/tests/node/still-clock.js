@@ -117,10 +117,10 @@ function reset() {
   for (const pending of [timers, sleepers, requests]) pending.clear();
 }
 
-/** Stops the clock until the end of a test that runs in this process. */
+/** Stops the clock until the end of the test `t`, or without a test until the process ends. */
 function standStill(t) {
   Object.assign(clock, stillClock);
-  t.after(() => Object.assign(clock, realClock));
+  t?.after(() => Object.assign(clock, realClock));
 }
 
 /**

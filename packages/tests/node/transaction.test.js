@@ -253,10 +253,16 @@ test('a pg that does not tell its status refuses a write after a ROLLBACK too', 
 });
 
 test("Drizzle's connection is not used again if its ROLLBACK has timed out", async (t) => {
-  const pool = new Pool({ connectionString: shop.database.url, max: 1, query_timeout: 1000 });
+  const pool = new Pool({ connectionString: shop.database.url, max: 1 });
   t.after(() => pool.end());
+  let first;
+  pool.once('connect', (client) => (first = client));
   const db = require('drizzle-orm/node-postgres').drizzle(pool);
-  const handler = inboxOn(db).handler(({ body }, tx) => tx.execute(body.id === 'slow' ? 'SELECT pg_sleep(5)' : insert(body.id)));
+  const handler = inboxOn(db).handler(({ body }, tx) => {
+    if (body.id !== 'slow') return tx.execute(insert(body.id));
+    first.connectionParameters.query_timeout = 200;
+    return tx.execute('SELECT pg_sleep(20)');
+  });
   assert.deepEqual(outcomes(await deliver(handler, orders('slow', 'next'))), ['failed, retried', 'processed']);
 });
 

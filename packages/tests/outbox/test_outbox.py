@@ -21,7 +21,10 @@ BUNDLED = """
 import { SQSClient } from '@aws-sdk/client-sqs';
 import { createInbox } from 'lambda-inbox';
 import pg from 'pg';
+import { clock } from './node_modules/lambda-inbox/core/ground/clock.js';
 
+// Loading the SDK may take longer than the two seconds for sending.
+Object.assign(clock, { now: () => 0, setTimer: () => () => {}, timeoutSignal: () => new AbortController().signal });
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 const inbox = createInbox('orders', pool, { sqs: new SQSClient() });
 pool.connect().then(async (client) => {
@@ -175,8 +178,8 @@ class Outbox(unittest.TestCase):
 
         @with_each_publisher
         def hang(self, publisher):
-            publisher.gateway.fault = lambda _: "hangs"
-            self.assertEqual(publisher.deliver([order((queue.url, publisher.name))], still_clock=False), [])
+            publisher.never_answer()
+            self.assertEqual(publisher.deliver([order((queue.url, publisher.name))]), [])
             self.assertIn("AWS does not answer", publisher.logged())
 
         self.database.connection.execute("TRUNCATE lambda_inbox.outbox")

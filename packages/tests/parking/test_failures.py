@@ -72,8 +72,9 @@ class Errors(WithJournal):
             with self.subTest(package):
                 self.setUp()
                 consumer = self.start(*package, patience="0")
-                self.fails(consumer, event)
-                self.fails(consumer, event)
+                for _ in range(2):
+                    self.fails(consumer, event)
+                    wait_for_transactions(self.database)
                 self.succeeds(consumer, event)
                 self.assertEqual((self.booked(), self.rows()), (["a2"], [("a1", "parked", 3)]))
 

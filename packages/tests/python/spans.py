@@ -9,6 +9,7 @@ import boto3
 import psycopg
 import redis
 import sqlalchemy
+import still_clock
 from lambda_inbox import create_inbox, exactly_once, once_on_redis
 from lambda_inbox.dynamodb import create_dynamodb_inbox
 from opentelemetry.instrumentation.psycopg import PsycopgInstrumentor
@@ -140,7 +141,8 @@ def shown(span):
 for line in sys.stdin:
     event = json.loads(line)["event"]
     try:
-        answer = FORMS[event.pop("form")](tracer=TRACERS.get(event.pop("tracer")))(event, None)
+        with still_clock.standing_still():
+            answer = FORMS[event.pop("form")](tracer=TRACERS.get(event.pop("tracer")))(event, None)
     except Exception as error:  # noqa: BLE001 - the test shows it
         answer = {"error": str(error)}
     print(json.dumps({**answer, "spans": [shown(it) for it in ended]}), flush=True)

@@ -52,6 +52,7 @@ class StillClock:
         self.time = time.monotonic()
         self.epoch = time.time() - self.time
         self.timers = set()
+        self.awaited_threads = set()
         self.alarm = None
         self.interval = 0
         self.timeout_at = math.inf
@@ -82,7 +83,15 @@ class StillClock:
         return self.poll(event.wait, seconds)
 
     def wait_for_thread(self, thread, seconds):
-        self.poll(lambda pause: thread.join(pause) or not thread.is_alive(), seconds)
+        def has_ended(pause):
+            self.awaited_threads.add(thread)
+            thread.join(pause)
+            return not thread.is_alive()
+
+        try:
+            self.poll(has_ended, seconds)
+        finally:
+            self.awaited_threads.discard(thread)
 
     def call_later(self, loop, seconds, callback):
         timer = self.add_timer(seconds, lambda: loop.call_soon_threadsafe(lambda: timer.is_cancelled or callback()))
@@ -159,10 +168,25 @@ def now():
     return clock.now()
 
 
+def count_timers():
+    return len(_still.timers)
+
+
 def end_wait():
     """Moves the clock to the package's next timer and fires it. Called at the start of a handler, this ends the handler's turn."""
     if _is_still():
         _still.move_to(_still.next_due())
+
+
+def _end_wait_for_aws(*_):
+    """A request can reach the test before the package has set the timer for its answer, so this first waits for that timer."""
+
+    def end_when_begun():
+        while not any(thread.is_alive() for thread in _still.awaited_threads.copy()):
+            time.sleep(0.005)
+        end_wait()
+
+    threading.Thread(target=end_when_begun, daemon=True).start()
 
 
 def advance(seconds):
@@ -250,7 +274,7 @@ def invocation(delivery, **fields):
     """Yields Lambda's context with these additional fields, using the real or the still clock, as the test requests. On the still clock,
     `idle` seconds pass first, and the process exits if the invocation reaches its timeout."""
     # See Consumer.end_wait.
-    signal.signal(signal.SIGUSR2, lambda *_: end_wait())
+    signal.signal(signal.SIGUSR2, _end_wait_for_aws)
     _use(is_still=delivery.get("still_clock"))
     sleep(delivery.get("idle", 0))
     ends = now() + delivery["seconds"]

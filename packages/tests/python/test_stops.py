@@ -187,6 +187,7 @@ class Stops(Case):
 
         is_late = []
         with Pool(self.database.url, min_size=1, max_size=1, timeout=2) as pool:
+            pool.wait()
 
             @create_inbox("payments", pool).handler
             def handler(message, tx):

@@ -165,6 +165,8 @@ class Stops(Case):
     def test_a_connection_that_has_died_without_a_sign_costs_no_message(self):
         def wait_out_the_silence():
             wait_until(lambda: wire.ignores is None)
+            # For psycopg2, another thread sets a timer besides the alarm.
+            wait_until(lambda: driver != "psycopg2" or still_clock.count_timers() > 1)
             # The package waits for 10 s.
             still_clock.advance(10.1)
 

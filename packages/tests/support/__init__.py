@@ -7,18 +7,20 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import unittest
 import uuid
+from functools import partial
 from urllib.parse import urlsplit
 
 import psycopg
+from forking import start_python
 
 from support.ports import free_port
 from support.template import copy_template
+from support.waiting import wait_until
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 ROOT = TESTS.parents[1]
@@ -81,11 +83,14 @@ class Consumer:
     """A process that takes events, as a function's environment does."""
 
     def __init__(self, language, client, url, options=None, function=None, program="consumer", variables=None):
-        program = ["node", f"{program}.js"] if language == "node" else [sys.executable, f"{program}.py"]
+        arguments = [client, json.dumps(options or {})]
+        if language == "node":
+            start = partial(subprocess.Popen, ["node", f"{program}.js", *arguments])
+        else:
+            start = partial(start_python, client, [f"{program}.py", *arguments])
         self.log = tempfile.TemporaryFile("w+")  # noqa: SIM115 - stop() closes it
         variables = os.environ | (variables or {}) | ({"AWS_LAMBDA_FUNCTION_NAME": function} if function else {})
-        self.process = subprocess.Popen(
-            [*program, client, json.dumps(options or {})],
+        self.process = start(
             cwd=TESTS / language,
             env=variables | {"DATABASE_URL": url, "NODE_PATH": MODULES, "PYTHONPATH": str(ROOT / "packages/python")},
             stdin=subprocess.PIPE,
@@ -122,12 +127,13 @@ class Consumer:
         return json.loads(answer) if answer else None
 
     def end_wait(self):
-        """Moves the still clock of a running invocation to the package's next timer, for example because a server stays silent."""
+        """Ends a running invocation's wait for an answer from AWS, by moving its still clock to the package's next timer."""
         self.process.send_signal(signal.SIGUSR2)
 
     def logged(self):
-        self.log.seek(0)
-        return self.log.read()
+        # The process shares the file's offset, so a seek would make it overwrite its own log.
+        file = self.log.fileno()
+        return os.pread(file, os.fstat(file).st_size, 0).decode(errors="replace")
 
     def stop(self):
         self.process.kill()
@@ -200,13 +206,7 @@ class PgBouncer:
             shutil.chown(self.folder, "nobody")
         self.process = subprocess.Popen([program, "--quiet", *user, self.folder / "pgbouncer.ini"])
         self.url = server._replace(netloc=f"{server.username}@127.0.0.1:{port}").geturl()
-        for _ in range(100):
-            try:
-                psycopg.connect(self.url).close()
-                return
-            except psycopg.OperationalError:
-                time.sleep(0.1)
-        raise TimeoutError("PgBouncer does not answer")
+        wait_until(lambda: psycopg.connect(self.url), "PgBouncer answers", psycopg.OperationalError).close()
 
     def stop(self):
         self.process.kill()

@@ -6,14 +6,14 @@ import pwd
 import shutil
 import subprocess
 import tempfile
-import time
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import psycopg
 
 from support import find_program
 from support.ports import free_port
+from support.waiting import wait_until
 
 PLACES = ["/usr/lib/postgresql/*", "/usr/pgsql-*", "/opt/homebrew/opt/postgresql*", "/usr/local/opt/postgresql*", "/usr/local/pgsql"]
 SETTINGS = """
@@ -31,15 +31,6 @@ wal_retrieve_retry_interval = '100ms'
 """
 # The server ends when its standard input does, so it cannot outlive the tests.
 SUPERVISOR = '"$@" & read -r _; kill -s QUIT $!; wait'
-
-
-def wait_until(is_true, what):
-    ends = time.monotonic() + 60
-    while not (found := is_true()):
-        if time.monotonic() > ends:
-            raise TimeoutError(f"waited in vain until {what}")
-        time.sleep(0.05)
-    return found
 
 
 def find_programs():
@@ -86,15 +77,11 @@ class Cluster(ExitStack):
             self.enter_context(
                 subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True, **self.how)
             )
-
-        def connect():
-            with suppress(psycopg.OperationalError):
-                return psycopg.connect(url, autocommit=True)
-
         try:
-            return url, self.enter_context(wait_until(connect, f"the {name} answers"))
+            connection = wait_until(lambda: psycopg.connect(url, autocommit=True), f"the {name} answers", psycopg.OperationalError)
         except TimeoutError as error:
             raise TimeoutError(log.read_text()) from error
+        return url, self.enter_context(connection)
 
     def follow(self, url):
         self.standby.execute(f"ALTER SYSTEM SET primary_conninfo = '{url}'")

@@ -2,9 +2,11 @@
 
 import os
 import subprocess
-import sys
 import tempfile
+from functools import partial
 from pathlib import Path
+
+from forking import start_python
 
 from support import MODULES, ROOT
 from support.clients import included
@@ -24,11 +26,15 @@ def command(way, *arguments, cwd=None, **variables):
     elif way in ["node", *NODE_DRIVERS]:
         start = ["node", ROOT / "packages/node/cli/main.js"]
     else:
-        start = [sys.executable, "-B", "-m", "lambda_inbox"]
+        return run(way, partial(start_python, way, ["-m", "lambda_inbox", *arguments]), cwd, variables)
     return program(way, [*start, *arguments], cwd, **variables)
 
 
 def program(way, arguments, cwd=None, **variables):
+    return run(way, partial(subprocess.Popen, arguments), cwd, variables)
+
+
+def run(way, start, cwd, variables):
     with tempfile.TemporaryDirectory() as libraries:
         if way in ["node", *NODE_DRIVERS]:
             for name in way, "lambda-inbox":
@@ -38,4 +44,9 @@ def program(way, arguments, cwd=None, **variables):
                 Path(libraries, f"{other}.py").write_text("raise ImportError")
         variables |= {"PATH": os.environ["PATH"], "NODE_PATH": libraries, "PYTHONPATH": f"{libraries}:{ROOT}/packages/python"}
         variables["POSTGRES_BIN"] = os.environ.get("POSTGRES_BIN", "")
-        return subprocess.run(arguments, cwd=cwd or libraries, env=variables, capture_output=True, text=True, timeout=120, check=False)
+        with start(cwd=cwd or libraries, env=variables, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            try:
+                stdout, stderr = process.communicate(timeout=120)
+            finally:
+                process.kill()
+        return subprocess.CompletedProcess(process.args, process.returncode, stdout, stderr)

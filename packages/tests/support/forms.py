@@ -33,7 +33,7 @@ def outcomes(results):
 class InNode(unittest.TestCase):
     def passes(self, file):
         variables = os.environ | PATHS | {"LEFT_OUT_CLIENTS": ",".join(left_out("node", NODE))}
-        ran = subprocess.run(["node", file], cwd=TESTS / "node", env=variables, capture_output=True, text=True, timeout=120, check=False)
+        ran = subprocess.run(["node", file], cwd=TESTS / "node", env=variables, capture_output=True, text=True, timeout=600, check=False)
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
 
 

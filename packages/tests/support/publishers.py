@@ -70,6 +70,15 @@ class Publisher(Consumer):
         """On the real clock a publisher stops sending after two seconds, which a busy machine may need."""
         return super().invoke(event, seconds, still_clock)
 
+    def never_answer(self):
+        """Makes AWS hang, and lets the time for each request run out."""
+
+        def hang(_request):
+            self.end_wait()
+            return "hangs"
+
+        self.gateway.fault = hang
+
     def forget(self):
         """Begins a test."""
         self.gateway.fault, self.gateway.requests, self.log_start = None, [], len(super().logged())

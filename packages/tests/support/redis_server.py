@@ -5,22 +5,13 @@ import socket
 import subprocess
 import tempfile
 import threading
-import time
 from contextlib import suppress
 
 import redis
 
 from support import find_program
 from support.ports import free_port
-
-
-def wait_until(condition):
-    for _ in range(3000):
-        with suppress(redis.ConnectionError):
-            if condition():
-                return
-        time.sleep(0.01)
-    raise TimeoutError("it has not happened in 30 s")
+from support.waiting import wait_until
 
 
 class Server:
@@ -33,7 +24,7 @@ class Server:
         command = [program, "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--dir", self.folder.name, *options]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
         self.client = redis.Redis.from_url(self.url, decode_responses=True, protocol=2)
-        wait_until(self.client.ping)
+        wait_until(self.client.ping, "Redis answers", redis.ConnectionError)
 
     def stop(self):
         self.client.close()

@@ -1,17 +1,22 @@
 """Waits for an event instead of a fixed time."""
 
 import time
+from contextlib import suppress
 
 # Only a failing test waits this long, so the limit can be generous.
 SECONDS_MAX = 60
 
 
-def wait_until(condition):
-    until = time.monotonic() + SECONDS_MAX
-    while not condition():
-        if time.monotonic() > until:
-            raise TimeoutError(f"the condition was not met within {SECONDS_MAX} s")
-        time.sleep(0.01)
+def wait_until(condition, event="the condition is met", ignore=()):
+    """Returns the first true result of `condition`. The errors in `ignore` count as a false result."""
+    deadline = time.monotonic() + SECONDS_MAX
+    while True:
+        with suppress(ignore):
+            if result := condition():
+                return result
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"gave up after waiting {SECONDS_MAX} s until {event}")
+        time.sleep(0.02)
 
 
 def wait_for_transactions(database):

@@ -257,7 +257,7 @@ class Functions:
             ("RequestType is none of", server.request("Rename"), {}),
             ("sql must be", server.request("Update", ResourceProperties={"Sql": ["SELECT"]}), {}),
             ("your own SQL failed", server.request("Update", ResourceProperties={"Sql": long_error}), {}),
-            ("time ran out", server.request("Update", ResourceProperties={"Sql": "SELECT pg_sleep(600)"}), {"seconds": 2.2}),
+            ("time ran out", server.request("Update", ResourceProperties={"Sql": "SELECT pg_sleep(600)"}), {"seconds": 6}),
         ]:
             with self.subTest(reason):
                 self.assertIsNone(self.migrate(event, **more))

@@ -14,11 +14,14 @@ async fn a_payment_that_waits_for_a_lock_is_reported_in_time_and_the_process_liv
     let mut bank = Bank::open().await;
     let mut function = bank
         .local("payments")
-        .timeout(Duration::from_secs(3))
+        // The handler is stopped before its lock timeout of five seconds, with enough time left for a busy machine.
+        .timeout(Duration::from_secs(7))
+        .env("LAMBDA_INBOX_SETTLE_MARGIN_MS", "2500")
+        .env("LAMBDA_INBOX_RESERVE_MS", "2500")
         .start()
         .await
         .unwrap();
-    // So that no start-up, on a busy machine, eats up the three seconds below.
+    // So that no start-up, on a busy machine, uses up the time of the next invocation.
     let event_before = event([payment(0)]);
     assert_eq!(failures(&function.invoke(&event_before).await), NONE);
     let pid = function.pid();

@@ -24,10 +24,7 @@ impl Emulator {
         let root = folders.find(|it| it.join("Cargo.lock").exists()).unwrap();
         let tool = root.join("scripts/tool");
         install(root, &tool);
-        let address = TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap();
+        let address = reserve_address();
         let state = tempfile::tempdir().unwrap();
         let shell = Command::new("/bin/sh")
             .args([
@@ -130,4 +127,13 @@ fn install(root: &Path, tool: &Path) {
         "the emulator of Secrets Manager (ministack, from PyPI) cannot be installed: python3 with venv and \
          pip are needed"
     );
+}
+
+/// Leaves a free port in the state TIME_WAIT, so that the system gives it to no other test while MiniStack starts.
+fn reserve_address() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let _client = std::net::TcpStream::connect(address).unwrap();
+    drop(listener.accept().unwrap());
+    address
 }

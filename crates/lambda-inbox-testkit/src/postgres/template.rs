@@ -71,7 +71,10 @@ async fn create_template(
         "ALTER DATABASE {0} ALLOW_CONNECTIONS false; ALTER DATABASE {0} RENAME TO {name}",
         draft.name()
     );
-    match execute(connection, publish).await {
+    let published = execute(connection, publish).await;
+    // An implicit drop would block the thread, and with it the caller's other tasks.
+    draft.drop_now().await?;
+    match published {
         // Another test has created the same template in the meantime.
         Err(error) if has_code(&error, "42P04") || has_code(&error, "23505") => Ok(()),
         result => result.map_err(PostgresError::statement("rename the template database")),

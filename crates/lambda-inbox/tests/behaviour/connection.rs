@@ -207,6 +207,8 @@ async fn a_cancelled_begin_leaves_no_transaction_to_the_next_invocation() {
     let proxy = world.proxy().await;
     let service = world
         .inbox_behind(&proxy)
+        // The session of a cancelled invocation holds its key until the server notices.
+        .claim_wait(MINUTE / 2)
         .build()
         .unwrap()
         .text_handler(store_effect);

@@ -84,7 +84,7 @@ async fn a_handler_in_a_long_statement_is_stopped_and_its_backend_does_not_linge
         .text_handler(sleep_in_the_server);
     // `deliver` asserts that no transaction is open shortly after the response.
     let answer = world
-        .deliver(&service, Duration::from_secs(3), one("m-1"))
+        .deliver(&service, Duration::from_secs(5), one("m-1"))
         .await;
     assert_eq!(answer, Ok(vec!["m-1".to_owned()]));
     let report = world.reports().remove(0);

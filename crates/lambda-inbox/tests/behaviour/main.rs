@@ -25,7 +25,6 @@ mod fifo;
 mod formats;
 mod handlers;
 mod isolation;
-mod kept;
 mod keys;
 mod killers;
 mod kinds;

@@ -93,7 +93,8 @@ async fn a_handler_that_blocks_the_thread_takes_no_good_message_along_with_five_
 async fn messages_that_keep_coming_back_do_not_run_beside_each_other() {
     let world = World::new().await;
     let service = KINDS[0](world.inbox().connections(2));
-    let sessions = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()";
+    let sessions = "SELECT count(*) FROM pg_stat_activity \
+                    WHERE datname = current_database() AND backend_type = 'client backend'";
     let mut counts = Vec::new();
     for receives in [6, 10] {
         let batch = event([(); 4].map(|()| Record::new("0").receive_count(receives)));

@@ -64,7 +64,7 @@ async fn a_first_message_takes_one_round_trip_more_for_its_connection() {
     let world = World::new().await;
     let proxy = world.proxy().await;
     // What is sent in a row counts as one.
-    proxy.set_delay(Duration::from_millis(20));
+    proxy.set_delay(Duration::from_millis(250));
     let _connection = PgConnection::connect_with(&proxy.options(&world.database.options()))
         .await
         .unwrap();

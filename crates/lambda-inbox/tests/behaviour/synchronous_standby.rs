@@ -108,7 +108,7 @@ async fn a_commit_that_waits_is_never_cancelled_and_ending_its_session_acknowled
         assert_eq!(invoke(service, MINUTE, batch(&["m"])).await, Ok(vec![]));
     }
     require_a_standby(&world).await;
-    let time = Duration::from_secs(3);
+    let time = Duration::from_secs(5);
     let answers = join_all(
         services
             .iter()

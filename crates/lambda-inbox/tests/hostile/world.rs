@@ -83,6 +83,8 @@ impl World {
     pub(crate) async fn assert_quiet(&mut self, patience: u32) -> Result<(), Finding> {
         let deadline = Instant::now() + QUIET_WITHIN * patience;
         loop {
+            // Read before the query, which may be slow.
+            let is_last = Instant::now() > deadline;
             let left: Vec<String> = sqlx::query_scalar(LEFT)
                 .bind(&self.own)
                 .fetch_all(&mut self.admin)
@@ -91,7 +93,7 @@ impl World {
             if left.is_empty() {
                 return Ok(());
             }
-            if Instant::now() > deadline {
+            if is_last {
                 let text = format!("after the response there still is {}", left.join(", "));
                 return Err(Finding::new(Rule::LeftBehind, text));
             }

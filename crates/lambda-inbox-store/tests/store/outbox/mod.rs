@@ -193,7 +193,8 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
     let mut other = world.connect().await;
     let second = tokio::spawn(async move { publish_on(&mut other, "x/2").await });
     let mut sender = world.connect().await;
-    let waits = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
+    let waits = "SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid) \
+                 WHERE datname = current_database() AND locktype = 'advisory' AND NOT granted";
     while sqlx::query_scalar::<_, i64>(waits)
         .fetch_one(&mut sender)
         .await

@@ -5,7 +5,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::io::{Cursor, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
@@ -19,10 +19,7 @@ pub struct Emulator {
 impl Emulator {
     /// Starts the emulator, and points the shop's programs to it.
     pub async fn start(shop: &mut Shop) -> Self {
-        let address = TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap();
+        let address = reserve_address();
         shop.endpoint = format!("http://{address}");
         let state = tempfile::tempdir().unwrap();
         // The pipe closes even if the test is killed, and the shell then stops the emulator.
@@ -120,4 +117,13 @@ impl Drop for Emulator {
         drop(self.shell.stdin.take());
         let _ = self.shell.wait();
     }
+}
+
+/// Leaves a free port in the state TIME_WAIT, so that the system gives it to no other test while MiniStack starts.
+fn reserve_address() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let _client = TcpStream::connect(address).unwrap();
+    drop(listener.accept().unwrap());
+    address
 }

@@ -1,13 +1,16 @@
 //! A database with an inbox and a table of effects, a consumer of it, and the questions that the
 //! tests ask. After every response it is checked that the function left no transaction open.
 
-use crate::kept::{Borrowed, KeptConnection};
-use futures_util::future::BoxFuture;
+mod handlers;
+mod kept;
+
+pub(crate) use handlers::*;
+
+use kept::{Borrowed, KeptConnection};
 use lambda_inbox::lambda_runtime::{Context, LambdaEvent};
 use lambda_inbox::sqlx::{self, PgConnection};
 use lambda_inbox::{
-    Connector, Handler, HandlerError, Inbox, InboxBuilder, InboxError, InboxEvent, Message,
-    Outcome, Report,
+    Connector, Inbox, InboxBuilder, InboxError, InboxEvent, Outcome, Report,
     tables::{Schema, migrate},
 };
 use lambda_inbox_store::migration_script;
@@ -17,7 +20,6 @@ use lambda_inbox_testkit::proxy::Proxy;
 use serde_json::Value;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tower::{Service, ServiceExt};
 
@@ -29,7 +31,8 @@ const QUIET_WITHIN: Duration = Duration::from_secs(2);
 const EFFECT_TABLE: &str = "CREATE TABLE effect (message_id text NOT NULL, body text, \
                             CONSTRAINT later UNIQUE (body) DEFERRABLE INITIALLY DEFERRED)";
 
-/// The open transactions in the database `$1`. The server clears xact_start when a transaction fails, though it stays open.
+/// The open transactions in the database `$1`. `TestDatabase::open_transactions` would connect anew after each response.
+/// The server clears xact_start when a transaction fails, though it stays open.
 const OPEN_TRANSACTIONS: &str = "SELECT pid, state, query FROM pg_stat_activity \
     WHERE datname = $1 AND backend_type <> 'autovacuum worker' \
     AND (xact_start IS NOT NULL OR state = 'idle in transaction (aborted)')";
@@ -141,7 +144,7 @@ impl World {
     pub(crate) async fn assert_quiet(&self) {
         let deadline = Instant::now() + QUIET_WITHIN;
         loop {
-            // Before the look, which may be slow.
+            // Read before the query, which may be slow.
             let is_last = Instant::now() >= deadline;
             let open: Vec<(i32, Option<String>, String)> = sqlx::query_as(OPEN_TRANSACTIONS)
                 .bind(self.database.name())
@@ -234,58 +237,6 @@ pub(crate) fn many<'a>(ids: impl IntoIterator<Item = &'a str>) -> Value {
     )
 }
 
-/// The effect that every handler of the tests has.
-pub(crate) async fn store_effect(
-    message: &Message<String>,
-    connection: &mut PgConnection,
-) -> Result<(), HandlerError> {
-    sqlx::query("INSERT INTO effect (message_id, body) VALUES ($1, $2)")
-        .bind(message.message_id())
-        .bind(&message.body)
-        .execute(connection)
-        .await?;
-    Ok(())
-}
-
-/// An effect of a message of any kind, which nothing keeps from standing there twice.
-pub(crate) async fn store_id<T: Sync>(
-    message: &Message<T>,
-    connection: &mut PgConnection,
-) -> Result<(), HandlerError> {
-    sqlx::query("INSERT INTO effect (message_id) VALUES ($1)")
-        .bind(message.message_id())
-        .execute(connection)
-        .await?;
-    Ok(())
-}
-
-/// A handler that stores its effect and then does something of the test's.
-pub(crate) struct After(pub(crate) Act);
-
-pub(crate) type Act = for<'a> fn(&'a mut PgConnection) -> BoxFuture<'a, Result<(), HandlerError>>;
-
-impl Handler<String> for After {
-    type Error = HandlerError;
-
-    async fn handle(
-        &self,
-        message: &Message<String>,
-        connection: &mut PgConnection,
-    ) -> Result<(), HandlerError> {
-        store_effect(message, connection).await?;
-        (self.0)(connection).await
-    }
-}
-
-/// Sends `sql`, and says that all is well whatever comes of it.
-pub(crate) async fn swallow(
-    connection: &mut PgConnection,
-    sql: &'static str,
-) -> Result<(), HandlerError> {
-    let _ = sqlx::raw_sql(sql).execute(connection).await;
-    Ok(())
-}
-
 /// Holds the key of one message as another delivery would, until it is dropped.
 pub(crate) struct Holder {
     _connection: PgConnection,
@@ -310,71 +261,6 @@ impl World {
         Holder {
             _connection: connection,
         }
-    }
-}
-
-/// A handler that stores its effect, does `sql`, says that it has arrived, waits to be let go, and
-/// ends with `result`.
-pub(crate) struct Meeting {
-    sql: &'static str,
-    result: Result<(), &'static str>,
-    arrived: Arc<Notify>,
-    go_on: Arc<Notify>,
-}
-
-/// The test's side of a [`Meeting`].
-pub(crate) struct Rendezvous {
-    arrived: Arc<Notify>,
-    go_on: Arc<Notify>,
-}
-
-pub(crate) fn meeting(result: Result<(), &'static str>) -> (Rendezvous, Meeting) {
-    meeting_after("", result)
-}
-
-pub(crate) fn meeting_after(
-    sql: &'static str,
-    result: Result<(), &'static str>,
-) -> (Rendezvous, Meeting) {
-    let (arrived, go_on) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-    let here = Rendezvous {
-        arrived: Arc::clone(&arrived),
-        go_on: Arc::clone(&go_on),
-    };
-    (
-        here,
-        Meeting {
-            sql,
-            result,
-            arrived,
-            go_on,
-        },
-    )
-}
-
-impl Rendezvous {
-    pub(crate) async fn arrived(&self) {
-        self.arrived.notified().await;
-    }
-
-    pub(crate) fn go_on(&self) {
-        self.go_on.notify_one();
-    }
-}
-
-impl Handler<String> for Meeting {
-    type Error = HandlerError;
-
-    async fn handle(
-        &self,
-        message: &Message<String>,
-        connection: &mut PgConnection,
-    ) -> Result<(), HandlerError> {
-        store_effect(message, connection).await?;
-        sqlx::raw_sql(self.sql).execute(connection).await?;
-        self.arrived.notify_one();
-        self.go_on.notified().await;
-        Ok(self.result?)
     }
 }
 
