@@ -17,7 +17,7 @@ from forking import start_python
 TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
-SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_failures", "test_released"]
+SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_market", "test_released"]
 
 
 def all_files() -> list[str]:

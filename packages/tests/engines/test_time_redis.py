@@ -96,7 +96,7 @@ class Time(WithRedis):
         # The node falls silent while the first handlers run, so the first mark gets no answer.
         batch = [it for pair in zip(far, near) for it in pair]
         with ThreadPoolExecutor() as pool:
-            answer = pool.submit(mailer.deliver, batch, 24)
+            answer = pool.submit(mailer.deliver, batch, 16)
             wait_until(lambda: len(mailer.sent()) > 20)
             silent.process.send_signal(signal.SIGSTOP)
             mailer.go_on()

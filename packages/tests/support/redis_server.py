@@ -36,7 +36,8 @@ class Server:
 def start_cluster(keep):
     """Two nodes, of which the first has the slots below 8192. `keep` gets each, and returns it."""
     bus = [str(free_port()) for _ in range(2)]
-    nodes = [keep(Server("--cluster-enabled", "yes", "--cluster-port", port)) for port in bus]
+    # By default, one node would declare the whole cluster down after the other has been silent for 15 s.
+    nodes = [keep(Server("--cluster-enabled", "yes", "--cluster-port", port, "--cluster-node-timeout", "120000")) for port in bus]
     for number, node in enumerate(nodes):
         node.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 8192 * number, 8192 * number + 8191)
     nodes[0].client.execute_command("CLUSTER", "MEET", "127.0.0.1", nodes[1].port, bus[1])

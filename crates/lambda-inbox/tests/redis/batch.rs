@@ -34,7 +34,7 @@ async fn a_batch_claims_in_one_round_trip_and_marks_in_one() {
     let function = world.function();
     deliver(&function, one("connects", "hello")).await.unwrap();
     // Marks are sent one by one. Without a delay, an answer could pass between two, and count as a round trip.
-    world.proxy.set_delay(Duration::from_millis(150));
+    world.proxy.set_delay(Duration::from_millis(40));
     let some_fail = event([mail("a0", "hello"), mail("x", "fail"), mail("y", "hello")]);
     let group = event(["g1", "g2", "g3"].map(|id| in_group("g", id, "hello")));
     for (name, batch, round_trips) in [
