@@ -263,7 +263,9 @@ test("Drizzle's connection is not used again if its ROLLBACK has timed out", asy
     first.connectionParameters.query_timeout = 200;
     return tx.execute('SELECT pg_sleep(20)');
   });
-  assert.deepEqual(outcomes(await deliver(handler, orders('slow', 'next'))), ['failed, retried', 'processed']);
+  const results = await deliver(handler, orders('slow', 'next'));
+  assert.deepEqual(outcomes(results), ['failed, retried', 'processed']);
+  assert.match(results[0].reason, /Query read timeout/);
 });
 
 test('a subscriber of TypeORM may write before the COMMIT', async (t) => {

@@ -132,8 +132,8 @@ class WholeWay(unittest.TestCase):
         shop.drain()
         # A function that is killed after its COMMIT leaves its messages to the relay.
         left = shop.database.one("SELECT count(*) FROM lambda_inbox.outbox WHERE done_at IS NULL")
-        # A send that ran out of time would be due only later.
-        shop.database.connection.execute("UPDATE lambda_inbox.outbox SET due_at = now() WHERE done_at IS NULL")
+        # Skip the retry delay of sends that timed out.
+        shop.database.connection.execute("UPDATE lambda_inbox.outbox SET due_at = now() WHERE done_at IS NULL AND error IS NOT NULL")
         run(INBOXCTL, "relay", env=shop.variables)
         sent = int(payments.queue.attribute("ApproximateNumberOfMessages"))
         payments.drain()

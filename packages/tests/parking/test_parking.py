@@ -4,7 +4,7 @@ import random
 import threading
 
 import psycopg
-from support import PgBouncer
+from support import ALL_CASES, PgBouncer
 from support.clients import included
 from support.events import PLAIN, WAKE_UP, WithJournal, activemq, encode, kafka, kinesis, packed, rabbitmq
 
@@ -276,8 +276,9 @@ class Deaths(WithJournal):
 class Kills(WithJournal):
     def check(self, language, client, options=None):
         # Each record is packed, and has five parts.
-        stream = [(f"{n:03}", [(random.choice("abcdefg"), str(5 * n + part)) for part in range(5)]) for n in range(60)]
-        poison = {f"{n:03}/2" for n in range(7, 60, 15)}
+        length = 60 if ALL_CASES else 24
+        stream = [(f"{n:03}", [(random.choice("abcdefg"), str(5 * n + part)) for part in range(5)]) for n in range(length)]
+        poison = {f"{n:03}/2" for n in range(7, length, 15)}
         self.refuse(*poison)
         at = kills = 0
         while at < len(stream):

@@ -180,13 +180,17 @@ def end_wait():
 
 def _end_wait_for_aws(*_):
     """A request can reach the test before the package has set the timer for its answer, so this first waits for that timer."""
+    timeout_at = _still.timeout_at
 
-    def end_when_begun():
-        while not any(thread.is_alive() for thread in _still.awaited_threads.copy()):
+    def fire_once_waiting():
+        # The signal applies only to the running invocation.
+        while _still.timeout_at == timeout_at < math.inf:
+            if any(thread.is_alive() for thread in _still.awaited_threads.copy()):
+                end_wait()
+                return
             time.sleep(0.005)
-        end_wait()
 
-    threading.Thread(target=end_when_begun, daemon=True).start()
+    threading.Thread(target=fire_once_waiting, daemon=True).start()
 
 
 def advance(seconds):

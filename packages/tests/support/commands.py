@@ -26,15 +26,15 @@ def command(way, *arguments, cwd=None, **variables):
     elif way in ["node", *NODE_DRIVERS]:
         start = ["node", ROOT / "packages/node/cli/main.js"]
     else:
-        return run(way, partial(start_python, way, ["-m", "lambda_inbox", *arguments]), cwd, variables)
+        return run_with_one_driver(way, partial(start_python, way, ["-m", "lambda_inbox", *arguments]), cwd, variables)
     return program(way, [*start, *arguments], cwd, **variables)
 
 
 def program(way, arguments, cwd=None, **variables):
-    return run(way, partial(subprocess.Popen, arguments), cwd, variables)
+    return run_with_one_driver(way, partial(subprocess.Popen, arguments), cwd, variables)
 
 
-def run(way, start, cwd, variables):
+def run_with_one_driver(way, popen, cwd, variables):
     with tempfile.TemporaryDirectory() as libraries:
         if way in ["node", *NODE_DRIVERS]:
             for name in way, "lambda-inbox":
@@ -44,7 +44,7 @@ def run(way, start, cwd, variables):
                 Path(libraries, f"{other}.py").write_text("raise ImportError")
         variables |= {"PATH": os.environ["PATH"], "NODE_PATH": libraries, "PYTHONPATH": f"{libraries}:{ROOT}/packages/python"}
         variables["POSTGRES_BIN"] = os.environ.get("POSTGRES_BIN", "")
-        with start(cwd=cwd or libraries, env=variables, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        with popen(cwd=cwd or libraries, env=variables, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
             try:
                 stdout, stderr = process.communicate(timeout=120)
             finally:

@@ -14,7 +14,7 @@ def reserve_port():
 def release_port(reservation):
     """Closes the socket and returns its port, which it leaves in the state TIME_WAIT.
 
-    For the next minute, the system gives that port to nobody who asks for a free one, but a server with SO_REUSEADDR can bind it."""
+    For the next minute, the system does not assign it as an ephemeral port, but a server with SO_REUSEADDR can bind it."""
     with reservation:
         reservation.listen()
         with socket.create_connection(reservation.getsockname()):

@@ -15,7 +15,7 @@ def wait_until(condition, event="the condition is met", ignore=()):
             if result := condition():
                 return result
         if time.monotonic() > deadline:
-            raise TimeoutError(f"gave up after waiting {SECONDS_MAX} s until {event}")
+            raise TimeoutError(f"timed out after {SECONDS_MAX} s while waiting until {event}")
         time.sleep(0.02)
 
 

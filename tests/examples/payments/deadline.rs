@@ -12,10 +12,14 @@ use super::support::{assert_booked_once, payment};
 #[tokio::test]
 async fn a_payment_that_waits_for_a_lock_is_reported_in_time_and_the_process_lives_on() {
     let mut bank = Bank::open().await;
+    // Only the deadline may end the wait for the lock.
+    let name = bank.database.name();
+    let patient = format!("ALTER DATABASE {name} SET lock_timeout = '60s'");
+    bank.execute(&patient).await;
     let mut function = bank
         .local("payments")
-        // The handler is stopped before its lock timeout of five seconds, with enough time left for a busy machine.
         .timeout(Duration::from_secs(7))
+        // On a busy machine, the rollback may need more than the default.
         .env("LAMBDA_INBOX_SETTLE_MARGIN_MS", "2500")
         .env("LAMBDA_INBOX_RESERVE_MS", "2500")
         .start()

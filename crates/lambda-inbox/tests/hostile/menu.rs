@@ -58,7 +58,7 @@ pub(crate) struct Arguments {
 /// How much work one generator does.
 #[derive(Clone, Copy)]
 pub(crate) struct Budget {
-    /// `make test` runs the seeds from 1 to this number.
+    /// `.ci/run` runs the seeds from 1 to this number.
     pub(crate) fixed_seeds: u64,
     /// `make hostile` starts new cases for this long, unless it has the option `--minutes`.
     pub(crate) search_seconds: u64,

@@ -19,7 +19,7 @@ pub(crate) async fn store_effect(
     Ok(())
 }
 
-/// An effect of a message of any kind, which nothing keeps from standing there twice.
+/// Inserts the message id. No constraint prevents duplicates.
 pub(crate) async fn store_id<T: Sync>(
     message: &Message<T>,
     connection: &mut PgConnection,
@@ -49,7 +49,7 @@ impl Handler<String> for After {
     }
 }
 
-/// Sends `sql`, and says that all is well whatever comes of it.
+/// Runs `sql` and ignores any error.
 pub(crate) async fn swallow(
     connection: &mut PgConnection,
     sql: &'static str,
