@@ -23,7 +23,7 @@ else
 	@"$${CARGO_TARGET_DIR:-target}/debug/examples/demo" $(ARGS)
 endif
 
-test: ## Rust, Node and Python, on a real Postgres and real processes; it names what it leaves out (ALL_TESTS=on: with all database clients; ARGS=word: the Rust tests with that word)
+test: ## Rust, Node and Python, on a real Postgres and real processes; it names what it leaves out (ALL_TESTS=on: with all clients and generated cases; ARGS=word: the Rust tests with that word)
 	@scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
 
 test-core: ## The core path in all three languages: SQS, Postgres, the partial batch response and the prune (about a minute after the build)

@@ -75,7 +75,7 @@ def _fork_and_watch(request):
         status_pipe = os.open(f"{files}/{request['status_pipe']}", os.O_WRONLY)
         pid = os.fork()
     except OSError as error:
-        # The caller waits for a process id, and fails with this text.
+        # The caller expects a process id, so its ValueError shows this message.
         print(error, flush=True)
         os._exit(1)
     if pid == 0:

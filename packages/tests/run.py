@@ -65,7 +65,7 @@ def speed_up_process_starts() -> None:
 
 
 def run_in_a_process(file: str) -> tuple[bool, str]:
-    # The harness imports psycopg.
+    # The test files import psycopg, so they are forked from that driver's server.
     process = start_python("psycopg", [__file__, file], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     output, _ = process.communicate()
     return process.returncode == 0, output

@@ -29,7 +29,7 @@ SERVER = os.environ["DATABASE_URL"]
 MODULES = os.environ["LAMBDA_INBOX_NODE_MODULES"]
 MIGRATIONS = [file.read_text() for file in sorted((ROOT / "migrations").glob("*.sql"))]
 ACCOUNT = "CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL); INSERT INTO account VALUES (1, 0)"
-# `make test` switches this off, and some tests then repeat less.
+# `make test` disables this, so some tests run fewer cases.
 ALL_CASES = os.environ.get("ALL_CASES") != "off"
 INBOX = ("CREATE SCHEMA lambda_inbox", *MIGRATIONS, ACCOUNT)
 

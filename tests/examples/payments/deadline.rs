@@ -14,8 +14,8 @@ async fn a_payment_that_waits_for_a_lock_is_reported_in_time_and_the_process_liv
     let mut bank = Bank::open().await;
     // Only the deadline may end the wait for the lock.
     let name = bank.database.name();
-    let patient = format!("ALTER DATABASE {name} SET lock_timeout = '60s'");
-    bank.execute(&patient).await;
+    let raise_lock_timeout = format!("ALTER DATABASE {name} SET lock_timeout = '60s'");
+    bank.execute(&raise_lock_timeout).await;
     let mut function = bank
         .local("payments")
         .timeout(Duration::from_secs(7))
