@@ -12,20 +12,13 @@ use super::support::{assert_booked_once, payment};
 #[tokio::test]
 async fn a_payment_that_waits_for_a_lock_is_reported_in_time_and_the_process_lives_on() {
     let mut bank = Bank::open().await;
-    // Only the deadline may end the wait for the lock.
-    let name = bank.database.name();
-    let raise_lock_timeout = format!("ALTER DATABASE {name} SET lock_timeout = '60s'");
-    bank.execute(&raise_lock_timeout).await;
     let mut function = bank
         .local("payments")
-        .timeout(Duration::from_secs(7))
-        // On a busy machine, the rollback may need more than the default.
-        .env("LAMBDA_INBOX_SETTLE_MARGIN_MS", "2500")
-        .env("LAMBDA_INBOX_RESERVE_MS", "2500")
+        .timeout(Duration::from_secs(3))
         .start()
         .await
         .unwrap();
-    // So that no start-up, on a busy machine, uses up the time of the next invocation.
+    // So that no start-up, on a busy machine, eats up the three seconds below.
     let event_before = event([payment(0)]);
     assert_eq!(failures(&function.invoke(&event_before).await), NONE);
     let pid = function.pid();

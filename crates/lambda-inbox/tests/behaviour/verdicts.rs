@@ -99,10 +99,9 @@ async fn a_statement_that_never_ends_is_stopped_in_time_for_the_next_set() {
     let records =
         ["m-2", "m-3"].map(|id| Record::new("1").message_id(id).receive_count(2).to_value());
     let (_, serve) = KINDS[2];
-    // On a busy machine, the first set's rollback needs the margin, and the second set needs the reserve.
-    let spare = Duration::from_secs(2);
-    let service = serve(world.inbox().reserve(spare).settle_margin(spare));
-    let answer = invoke(&service, Duration::from_secs(8), event(records)).await;
+    // The reserve is the time that the second set has, including its new connection.
+    let service = serve(world.inbox().reserve(Duration::from_secs(2)));
+    let answer = invoke(&service, Duration::from_secs(6), event(records)).await;
     assert_eq!(answer, Ok(vec!["m-2".to_owned()]));
     assert_eq!(world.outcomes(), [Failed, Processed]);
 }
