@@ -117,15 +117,20 @@ async fn cancelled_at_any_point_it_is_undone_or_whole_and_the_message_commits() 
         let then = if goes_on { " then" } else { "" };
         let (undone, whole) = (format!("before{then}"), format!("before one{then} two"));
         let mut cancelled = 0;
-        for last in 0.. {
-            let case = format!("[{last}, {succeeds}, {goes_on}]");
+        for _ in 0..1000 {
+            let case = format!("[{cancelled}, {succeeds}, {goes_on}]");
             let answer = world.deliver(&service, MINUTE, one(&case)).await;
             let runs = std::mem::take(&mut *runs.lock().unwrap());
             let rows = take_rows(&world).await;
             assert_eq!((answer, runs.len()), (Ok(vec![]), 1), "{case}");
             if runs[0] {
-                assert_eq!(rows, if succeeds { whole } else { undone }, "{case}");
-                break;
+                assert_eq!(&rows, if succeeds { &whole } else { &undone }, "{case}");
+                if cancelled >= 10 {
+                    break;
+                }
+                // On a busy machine an answer can arrive before we wait for it, so this run has missed the point to cancel at.
+                world.clear().await;
+                continue;
             }
             assert!(
                 rows == undone || succeeds && rows == whole,
