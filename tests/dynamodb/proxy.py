@@ -16,8 +16,10 @@ from typing import Any
 # A status and a body.
 Answer = tuple[int, bytes]
 
-# MiniStack keeps tables by account and region. All clients get the same ones, and a test needs no signature.
-AUTHORIZATION = "AWS4-HMAC-SHA256 Credential=test/20260101/eu-central-1/dynamodb/aws4_request, SignedHeaders=host, Signature=0"
+# MiniStack keeps tables by account and region. All clients of a proxy get the same ones, and a test needs no signature.
+# An access key of twelve digits is the account, so proxies that share a MiniStack do not see each other's tables.
+ACCOUNT = random.SystemRandom().randrange(10**11, 10**12)
+AUTHORIZATION = f"AWS4-HMAC-SHA256 Credential={ACCOUNT}/20260101/eu-central-1/dynamodb/aws4_request, SignedHeaders=host, Signature=0"
 # DynamoDB's texts can quote a value. Tests look for this word in the log.
 QUOTED = "QUOTED-FROM-THE-BODY"
 LATE_S = 0.3

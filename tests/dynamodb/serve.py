@@ -11,13 +11,14 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 from proxy import Proxy
 
 ROOT = Path(__file__).resolve().parents[2]
 START_MAX_S = 120
+SHARED_PORT = "SHARED_MINISTACK_PORT"
 
 
 @contextmanager
@@ -59,7 +60,10 @@ def listens(port: int) -> bool:
 def main() -> None:
     for stop in signal.SIGINT, signal.SIGTERM:
         signal.signal(stop, lambda *_: sys.exit())
-    with ministack() as port:
+    shared_port = os.environ.get(SHARED_PORT)
+    with nullcontext(int(shared_port)) if shared_port else ministack() as port:
+        if command := sys.argv[1:]:
+            sys.exit(subprocess.run(command, env=os.environ | {SHARED_PORT: str(port)}, check=False).returncode)
         proxy = Proxy(port)
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
         print(f"http://127.0.0.1:{proxy.server_port}", flush=True)
