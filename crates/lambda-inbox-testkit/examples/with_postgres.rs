@@ -56,7 +56,10 @@ async fn run(command: &[OsString]) -> Result<u8, Box<dyn Error>> {
         None
     } else {
         // Four of the packages' test files run at once, and some have a connection pool for each of 25 clients.
-        let builder = Cluster::builder().setting("max_connections", "500");
+        let builder = Cluster::builder()
+            .setting("max_connections", "500")
+            // Otherwise each of some ten thousand sessions loads this library.
+            .setting("shared_preload_libraries", "plpgsql");
         Some(builder.start().await?)
     };
 

@@ -128,11 +128,10 @@ impl World {
     pub(crate) async fn migrated() -> Self {
         let schema = Schema::default();
         let script = migration_script(&schema);
-        let mut world = Self::on(TestDatabase::from_template(&script).await.unwrap()).await;
-        create_time_ordered(&mut world.connection, &schema)
-            .await
-            .unwrap();
-        world
+        let database = TestDatabase::from_prepared_template(&script, async |connection| {
+            create_time_ordered(connection, &schema).await.unwrap();
+        });
+        Self::on(database.await.unwrap()).await
     }
 
     pub(crate) fn run(&self, arguments: &[&str]) -> Ended {

@@ -35,11 +35,12 @@ impl World {
     }
 
     pub(crate) async fn with_partitions() -> Self {
-        let mut world = Self::migrated().await;
-        create_time_ordered(&mut world.connection, &Schema::default())
-            .await
-            .unwrap();
-        world
+        let schema = Schema::default();
+        let script = migration_script(&schema);
+        let database = TestDatabase::from_prepared_template(&script, async |connection| {
+            create_time_ordered(connection, &schema).await.unwrap();
+        });
+        Self::on(database.await.unwrap()).await
     }
 
     pub(crate) fn prune_function(&self) -> LocalRuntimeBuilder {

@@ -1,6 +1,7 @@
 //! Template databases, so that a long setup script runs once per server instead of once per test.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::UNIX_EPOCH;
 
 use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
@@ -19,11 +20,34 @@ impl TestDatabase {
     /// process copy that template, so values such as `now()` in the script are the same in all copies.
     #[doc(hidden)]
     pub async fn from_template(script: &str) -> Result<Self, PostgresError> {
+        Self::copy_template(script, (), async |_| {}).await
+    }
+
+    /// Like [`from_template`](Self::from_template), and also runs `prepare` in the template. All calls in one test program
+    /// must pass the same `prepare`.
+    ///
+    /// Each day and each build of the test program gets a new template, because `prepare` may depend on both.
+    #[doc(hidden)]
+    pub async fn from_prepared_template(
+        script: &str,
+        prepare: impl AsyncFnOnce(&mut PgConnection),
+    ) -> Result<Self, PostgresError> {
+        let program = std::env::current_exe().unwrap_or_default();
+        let built_at = program.metadata().and_then(|file| file.modified()).ok();
+        let day = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / (24 * 60 * 60);
+        Self::copy_template(script, (program, built_at, day), prepare).await
+    }
+
+    async fn copy_template(
+        script: &str,
+        version: impl Hash,
+        prepare: impl AsyncFnOnce(&mut PgConnection),
+    ) -> Result<Self, PostgresError> {
         let admin = shared::options().await?;
-        let template = template_name(&admin, script);
+        let template = template_name(&admin, (script, version));
         let mut connection = server::connect(&admin).await?;
         if !exists(&mut connection, &template).await? {
-            create_template(&mut connection, &admin, &template, script).await?;
+            create_template(&mut connection, &admin, &template, script, prepare).await?;
         }
         // The default strategy writes every page to the WAL, which is slower on a server without fsync.
         let source = if connection.server_version_num() >= Some(STRATEGY_SINCE) {
@@ -38,9 +62,9 @@ impl TestDatabase {
 }
 
 /// The name depends on the role too, because only its owner may copy a database.
-fn template_name(admin: &PgConnectOptions, script: &str) -> String {
+fn template_name(admin: &PgConnectOptions, contents: impl Hash) -> String {
     let mut hasher = DefaultHasher::new();
-    (admin.get_username(), script).hash(&mut hasher);
+    (admin.get_username(), contents).hash(&mut hasher);
     format!("{NAME_PREFIX}template_{:016x}", hasher.finish())
 }
 
@@ -58,12 +82,14 @@ async fn create_template(
     admin: &PgConnectOptions,
     name: &str,
     script: &str,
+    prepare: impl AsyncFnOnce(&mut PgConnection),
 ) -> Result<(), PostgresError> {
     let draft = TestDatabase::copy(connection, admin, "template0").await?;
     let mut setup = draft.connect().await?;
     execute(&mut setup, script.to_owned())
         .await
         .map_err(PostgresError::statement("run the template's script"))?;
+    prepare(&mut setup).await;
     close(setup).await;
 
     // Postgres refuses to copy a database while a session is connected to it.

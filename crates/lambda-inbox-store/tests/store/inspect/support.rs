@@ -15,23 +15,26 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn new() -> Self {
-        let schema = Schema::default();
-        let script = migration_script(&schema);
-        let database = TestDatabase::from_template(&script).await.unwrap();
+        let script = migration_script(&Schema::default());
+        Self::connect(TestDatabase::from_template(&script).await.unwrap()).await
+    }
+
+    async fn connect(database: TestDatabase) -> Self {
         let connection = database.connect().await.unwrap();
         Self {
             database,
             connection,
-            schema,
+            schema: Schema::default(),
         }
     }
 
     pub(crate) async fn with_partitions() -> Self {
-        let mut world = Self::new().await;
-        create_time_ordered(&mut world.connection, &world.schema)
-            .await
-            .unwrap();
-        world
+        let schema = Schema::default();
+        let script = migration_script(&schema);
+        let database = TestDatabase::from_prepared_template(&script, async |connection| {
+            create_time_ordered(connection, &schema).await.unwrap();
+        });
+        Self::connect(database.await.unwrap()).await
     }
 
     pub(crate) async fn run(&mut self, sql: impl Into<String>) {

@@ -20,7 +20,10 @@ pub(crate) struct World {
 impl World {
     pub(crate) async fn new() -> Self {
         let script = migration_script(&Schema::default());
-        let database = TestDatabase::from_template(&script).await.unwrap();
+        Self::connect(TestDatabase::from_template(&script).await.unwrap()).await
+    }
+
+    async fn connect(database: TestDatabase) -> Self {
         let connection = database.connect().await.unwrap();
         Self {
             database,
@@ -38,11 +41,12 @@ impl World {
     }
 
     pub(crate) async fn time_ordered() -> Self {
-        let mut world = Self::new().await;
-        create_time_ordered(&mut world.connection, &Schema::default())
-            .await
-            .unwrap();
-        world
+        let schema = Schema::default();
+        let script = migration_script(&schema);
+        let database = TestDatabase::from_prepared_template(&script, async |connection| {
+            create_time_ordered(connection, &schema).await.unwrap();
+        });
+        Self::connect(database.await.unwrap()).await
     }
 
     /// Keys in the keyed table, processed `age` seconds ago.
