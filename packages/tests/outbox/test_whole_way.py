@@ -19,11 +19,11 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from support import MODULES, ROOT, TESTS, Database, emulator
+from support import ALL_CASES, MODULES, ROOT, TESTS, Database, emulator
 from support.commands import INBOXCTL
 from support.environment import Environment
 
-ORDERS = int(os.environ.get("ORDERS", "100"))
+ORDERS = int(os.environ.get("ORDERS", "100" if ALL_CASES else "50"))
 RECEIVES_MAX = 10
 # Each poller kills its function in one of so many invocations.
 KILL_EVERY = 12

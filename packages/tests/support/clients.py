@@ -43,6 +43,18 @@ def included_clients():
     for language, clients in ("node", NODE), ("python", PYTHON):
         pairs += [(language, client) for client in included(language, clients)]
         if names := ", ".join(left_out(language, clients)):
-            with open(os.environ.get("TESTS_LEFT_OUT", os.devnull), "a") as report:
-                print(f"the per-client tests for these {language} clients (ALL_TESTS=on runs them): {names}", file=report)
+            _report(f"the per-client tests for these {language} clients", names)
     return pairs
+
+
+def representative(tests, clients, others):
+    """For tests with clients of their own. If ALL_CLIENTS is off, `make test` lists the others at its end."""
+    if os.environ.get("ALL_CLIENTS") != "off":
+        return [*clients, *others]
+    _report(f"{tests} with these clients", ", ".join(name if isinstance(name, str) else " ".join(name) for name in others))
+    return list(clients)
+
+
+def _report(tests, names):
+    with open(os.environ.get("TESTS_LEFT_OUT", os.devnull), "a") as report:
+        print(f"{tests} (ALL_TESTS=on runs them): {names}", file=report)

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::Instant;
 
 /// With `ALL_CASES=off`, as in `make test`, no generator runs more seeds than this.
-const REDUCED_SEEDS_MAX: u64 = 12;
+const REDUCED_SEEDS_MAX: u64 = 6;
 
 /// The seeds to run. A search yields at least one, and ends when its time is up.
 pub(crate) fn seeds(budget: Budget) -> Box<dyn Iterator<Item = u64> + Send> {
