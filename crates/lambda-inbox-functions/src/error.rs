@@ -149,9 +149,9 @@ pub enum FunctionError {
     /// CloudFormation did not get an answer.
     #[error("CloudFormation could not be answered")]
     Answer(#[from] AnswerError),
-    /// A redrive was to skip letters that the queue does not have.
+    /// An id that a redrive was to skip is not a valid MessageId, and matches no message.
     #[error(
-        "no letter was moved, because none has the MessageId to skip: {0}; take the id from a dry run, or leave it out if its letter is gone"
+        "no message was moved, because an id to skip is not a valid MessageId: {0}; copy the id from a dry run"
     )]
     SkipsNothing(String),
 }

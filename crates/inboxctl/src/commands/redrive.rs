@@ -11,12 +11,13 @@ use lambda_inbox_functions::{IsDone, RedriveInput, Redriven, redrive};
 use lambda_inbox_store::{Consumer, Key};
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::io::{IsTerminal, stdin};
 use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub(crate) const HELP: &str = "Letters go back under their first MessageId, so nothing is processed twice. Those that had been processed are deleted. A letter stays if it is older than the keys' retention, as the prune has declared it or else as LAMBDA_INBOX_RETENTION says. If a --skip matches no letter of the queue, nothing is moved. But if SQS does not show all letters, a well-formed MessageId is accepted.
+pub(crate) const HELP: &str = "Letters go back under their first MessageId, so nothing is processed twice. Those that had been processed are deleted. A letter stays if it is older than the keys' retention, as the prune has declared it or else as LAMBDA_INBOX_RETENTION says. If a --skip value is not a valid MessageId, nothing is moved. If it matches no message in the queue, the command warns before it asks you; with --yes it redrives, and warns afterwards.
 
 For letters from an outbox, --key is message-id. --key other sends back a letter with ten attributes, which can then be processed twice if its key is the MessageId. On a FIFO queue, only --skip and --only let a letter pass an earlier one of its group.
 
@@ -61,11 +62,7 @@ pub(crate) async fn run(
         eprintln!("warning: the keys are not read: {error}. Processed letters go back too, and run again if the consumer ignores redrive stamps.");
         None
     });
-    let question = format!(
-        "Send the dead letters of {} back to {}?",
-        command.from, command.to
-    );
-    if !command.dry_run && !ask(&question, yes)? {
+    if !command.dry_run && !confirm(common, &input, is_done.as_deref(), yes).await? {
         return Ok(ExitCode::SUCCESS);
     }
     let progress = Progress::new("sending letters back");
@@ -74,6 +71,9 @@ pub(crate) async fn run(
     })
     .await?;
     drop(progress);
+    if !input.command.dry_run {
+        warn_of_unmatched_skips(&input, &all);
+    }
     let has_none = all.finished && all.sent + all.booked == 0 && all.reasons.is_empty();
     if input.command.only.is_some() && has_none {
         eprintln!("note: --only has matched no letter, so nothing was moved");
@@ -88,6 +88,58 @@ pub(crate) async fn run(
         false => tell(&all),
     }
     Ok(code.into())
+}
+
+/// Asks whether to redrive. Before that, a dry run looks for the messages to skip, because a mistyped id would let one through.
+async fn confirm(
+    common: &Common,
+    input: &RedriveInput,
+    is_done: Option<&IsDone>,
+    yes: bool,
+) -> Result<bool, Error> {
+    let command = &input.command;
+    let mut question = format!(
+        "Send the dead letters of {} back to {}",
+        command.from, command.to
+    );
+    if !yes && !command.skip.is_empty() && stdin().is_terminal() {
+        let mut dry_run = input.clone();
+        dry_run.command.dry_run = true;
+        dry_run.command.per_second = None;
+        let progress = Progress::new("looking for the messages to skip");
+        let seen = all(common, &dry_run, is_done, |_| {}).await?;
+        drop(progress);
+        if !seen.finished || seen.unseen > 0 {
+            eprintln!(
+                "warning: not all messages could be read, so the ids of --skip are not checked"
+            );
+        }
+        if warn_of_unmatched_skips(input, &seen) {
+            question += " anyway";
+        }
+    }
+    ask(&format!("{question}?"), yes)
+}
+
+/// Warns of each `--skip` id that has matched no message, and returns whether there was any. Only such skip ids have a reason.
+fn warn_of_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
+    // The message to skip may be among those that SQS has not shown.
+    if report.unseen > 0 {
+        return false;
+    }
+    let mut has_warned = false;
+    for id in report
+        .reasons
+        .keys()
+        .filter(|id| input.command.skip.contains(*id))
+    {
+        eprintln!(
+            "warning: --skip {} matches no message in the queue; if you have mistyped the id, that message is not skipped",
+            print::harmless(id)
+        );
+        has_warned = true;
+    }
+    has_warned
 }
 
 /// The way to the keys on DynamoDB or Redis, after one look-up has worked. `None` for Postgres.

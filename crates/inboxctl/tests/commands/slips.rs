@@ -17,6 +17,12 @@ const UNKNOWN: &str = "7c1de2aa-40bf-4e6d-9a3c-5f0b8d2e71c4";
 const SERVE: &str = "import serve, sys
 with serve.ministack() as port: print(f'http://127.0.0.1:{port}', flush=True); sys.stdin.read()";
 
+/// Runs a command whose standard input is a terminal, into which the first argument is typed.
+const AT_A_TERMINAL: &str = "import os, subprocess, sys
+keyboard, terminal = os.openpty()
+os.write(keyboard, sys.argv[1].encode() + b'\\n')
+subprocess.run(sys.argv[2:], stdin=terminal)";
+
 /// The queues `dead` and `shop`, and the variables that lead to the keys.
 struct Shop {
     emulator: Child,
@@ -94,6 +100,22 @@ impl Shop {
     fn redrive(&self, flags: &str) -> Ended {
         let line =
             format!("redrive --from {ARN}:dead --to {ARN}:shop --yes --json --consumer {flags}");
+        with_variables(&Vec::from_iter(line.split(' ')), &self.all_variables())
+    }
+
+    /// Types the answer into a terminal. Returns what the command wrote to standard error.
+    fn redrive_at_a_terminal(&self, flags: &str, answer: &str) -> String {
+        let line = format!("redrive --from {ARN}:dead --to {ARN}:shop --consumer {flags}");
+        let mut command = Command::new("python3");
+        command.args(["-c", AT_A_TERMINAL, answer, env!("CARGO_BIN_EXE_inboxctl")]);
+        let output = command
+            .args(line.split(' '))
+            .envs(self.all_variables())
+            .output();
+        String::from_utf8(output.unwrap().stderr).unwrap()
+    }
+
+    fn all_variables(&self) -> Vec<(&str, &str)> {
         let mut variables = vec![
             ("AWS_ENDPOINT_URL", self.url.as_str()),
             ("AWS_REGION", "us-east-1"),
@@ -102,7 +124,7 @@ impl Shop {
             ("AWS_EC2_METADATA_DISABLED", "true"),
         ];
         variables.extend(self.variables.iter().map(|it| (it.0, it.1.as_str())));
-        with_variables(&Vec::from_iter(line.split(' ')), &variables)
+        variables
     }
 
     /// Checks how many letters were sent, deleted and left. Returns the reasons.
@@ -144,11 +166,10 @@ async fn a_wrong_consumer_neither_deletes_a_letter_nor_sends_back_a_processed_on
 }
 
 #[tokio::test]
-async fn a_skip_that_matches_nothing_moves_nothing_and_a_right_command_can_be_repeated() {
+async fn a_dry_run_names_a_skip_that_matches_nothing_and_a_right_command_can_be_repeated() {
     let (shop, _world) = Shop::on_postgres().await;
     let (good, bad) = (shop.letter("a", "b").await, shop.letter("a", "b").await);
     let wrong = format!("shop --skip {UNKNOWN}");
-    assert!(shop.redrive(&wrong).failed(3).contains(UNKNOWN));
     assert!(shop.assert_moves(&format!("{wrong} --dry-run"), [2, 0, 0])[UNKNOWN].is_string());
     let right = format!("shop --skip {}", bad.to_uppercase());
     assert_eq!(shop.assert_moves(&right, [1, 0, 1]), json!({}));
@@ -159,6 +180,24 @@ async fn a_skip_that_matches_nothing_moves_nothing_and_a_right_command_can_be_re
     let again = shop.redrive(&format!("shop --only {good}"));
     assert!(again.log.contains("matched no letter"));
     again.good();
+}
+
+#[tokio::test]
+async fn a_skip_whose_message_is_gone_asks_a_person_and_only_warns_a_script() {
+    let (shop, _world) = Shop::on_postgres().await;
+    shop.letter("a", "b").await;
+    let flags = format!("shop --skip {UNKNOWN}");
+    let warning = format!("warning: --skip {UNKNOWN} matches no message");
+
+    let asked = shop.redrive_at_a_terminal(&flags, "n");
+    assert!(
+        asked.contains(&warning) && asked.contains("anyway? [y/N] Nothing was changed"),
+        "{asked}"
+    );
+
+    let ended = shop.redrive(&flags);
+    assert!(ended.log.contains(&warning), "{}", ended.log);
+    assert_eq!(ended.json()["sent"], 1);
 }
 
 #[tokio::test]

@@ -175,7 +175,7 @@ pub async fn redrive(
     keys.safe_age.take_if(|_| input.older_than_keys);
     let mut from = Pass::new(from, HIDDEN);
     if !command.dry_run {
-        skip::check(&command, &mut from, before.visible + before.hidden, until).await?;
+        skip::check(&command, &mut from, until).await?;
     }
     let mut run = Run {
         key,
