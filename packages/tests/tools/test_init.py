@@ -9,6 +9,7 @@ import tarfile
 import tempfile
 import unittest
 from pathlib import Path
+from urllib.parse import unquote, urlsplit
 
 from support import ROOT
 from support.commands import INBOXCTL, command
@@ -54,6 +55,24 @@ class Case(unittest.TestCase):
 class EachProgram(Case):
     def test_the_bundle_has_todays_templates(self):
         subprocess.run([ROOT / "scripts/dev/bundle-init", "--check"], check=True)
+
+    def test_a_clone_may_be_in_a_folder_with_any_name(self):
+        clone = self.root / "Büro's [50%] (alt) #2 @home"
+        (clone / ".git").mkdir(parents=True)
+        for program in PROGRAMS:
+            self.init(program, folder := self.folder(), "--language", "typescript", "--from", str(clone))
+            url = urlsplit(json.loads((folder / "package.json").read_text())["dependencies"]["lambda-inbox"])
+            self.assertEqual((url.scheme, unquote(url.path)), ("git+file", str(clone.resolve())), program)
+
+    def test_a_file_url_may_have_unencoded_characters(self):
+        for program in PROGRAMS:
+            self.init(program, folder := self.folder(), "--language", "typescript", "--from", "file:///home/zoë/inbox%20(old)#1a2b")
+            self.assertIn("file:///home/zo%C3%AB/inbox%20%28old%29#1a2b", (folder / "package.json").read_text())
+
+    def test_the_user_of_an_ssh_url_cannot_break_a_manifest(self):
+        for program in PROGRAMS:
+            ran = self.init(program, self.folder(), "--from", 'ssh://me"x@127.0.0.1/inbox.git', code=3)
+            self.assertIn("the user in an SSH URL", ran.stderr)
 
     def test_all_write_the_same_bytes_and_name_the_next_commands(self):
         dist = str(self.dist())

@@ -20,15 +20,22 @@ function findOrigin(from) {
   return isRepository ? fromGit(pathToFileURL(place).href) : { dist: place };
 }
 
+/** Percent-encodes the characters of a folder's name that GIT_URL refuses, such as accents and brackets. @type {(url: string) => string} */
+function encodeFileUrl(url) {
+  return url.replace(/[^\w.:~%+/?#=-]+/g, (text) => Buffer.from(text).toString('hex').toUpperCase().replace(/../g, '%$&'));
+}
+
 /**
  * Drops the login, which may be a password or a token. Only SSH keeps its user.
  * @type {(place: string) => Origin}
  */
 function fromGit(place) {
-  const match = GIT_URL.exec(place.replace(/^([\w.-]+@[\w.-]+):/, 'ssh://$1/'));
+  const url = /^(git\+)?file:/.test(place) ? encodeFileUrl(place) : place.replace(/^([\w.-]+@[\w.-]+):/, 'ssh://$1/');
+  const match = GIT_URL.exec(url);
   if (!match) throw new Error('--from and INBOX_REPO take a git URL, with #COMMIT if you like, or a folder that exists');
   const [, scheme, login, address, commit] = match;
   const user = scheme === 'ssh' && login ? `${login.split(':')[0]}@` : '';
+  if (!/^[\w.~%+@-]*$/.test(user)) throw new Error('the user in an SSH URL may have only letters, digits and . _ ~ % + @ -');
   return { url: `${scheme}://${user}${address}`, commit };
 }
 

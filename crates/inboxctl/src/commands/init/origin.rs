@@ -28,7 +28,8 @@ impl Origin {
             return Self::from_git(&place);
         };
         if folder.join(".git").exists() || folder.join("HEAD").exists() {
-            return Self::from_git(&format!("file://{}", folder.display()).replace(' ', "%20"));
+            let path = percent_encode(folder.as_os_str().as_encoded_bytes(), b"");
+            return Self::from_git(&format!("file://{path}"));
         }
         Ok(Self {
             dist: place,
@@ -38,7 +39,11 @@ impl Origin {
 
     /// Drops the login, which may be a password or a token. Only SSH keeps its user.
     fn from_git(place: &str) -> Result<Self, Error> {
-        let place = Regex::new(r"^([\w.-]+@[\w.-]+):")?.replace(place, "ssh://$1/");
+        // Package managers leave characters such as brackets in a folder's name unencoded.
+        let place = match place.trim_start_matches("git+").starts_with("file:") {
+            true => percent_encode(place.as_bytes(), b"%?#=").into(),
+            false => Regex::new(r"^([\w.-]+@[\w.-]+):")?.replace(place, "ssh://$1/"),
+        };
         let groups = Regex::new(GIT_URL)?.captures(&place).ok_or(
             "--from and INBOX_REPO take a git URL, with #COMMIT if you like, or a folder that exists",
         )?;
@@ -48,12 +53,29 @@ impl Origin {
             Some(user) if scheme == "ssh" && !user.is_empty() => format!("ssh://{user}@{address}"),
             _ => format!("{scheme}://{address}"),
         };
+        if !Regex::new(r"^[\w.:~%+@/-]*$")?.is_match(&url) {
+            return Err(
+                "the user in an SSH URL may have only letters, digits and . _ ~ % + @ -".into(),
+            );
+        }
         Ok(Self {
             dist: String::new(),
             url,
             commit: commit.to_owned(),
         })
     }
+}
+
+/// Percent-encodes each byte that [`GIT_URL`] refuses in a path, unless it is in `kept`.
+fn percent_encode(text: &[u8], kept: &[u8]) -> String {
+    let encode = |&byte: &u8| match byte.is_ascii_alphanumeric()
+        || b"_.:~+/-".contains(&byte)
+        || kept.contains(&byte)
+    {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.iter().map(encode).collect()
 }
 
 /// `cargo install` notes beside its folder `bin` where each program has come from: `"inboxctl 0.1.0 (git+URL#COMMIT)"`.

@@ -7,7 +7,7 @@ import os
 import re
 from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 # The groups are the scheme, the login, the host with the path, and the commit.
 GIT_URL = r"(?a)(?:git\+)?(https?|ssh|git|file)://(?:([^/]*)@)?([\w.:~%+/-]+)(?:\?[^#@]*)?(?:#([\w./-]+))?"
@@ -33,11 +33,16 @@ def find_origin(given: str | None) -> Origin:
 
 def _from_git(place: str) -> Origin:
     """Drops the login, which may be a password or a token. Only SSH keeps its user."""
+    if re.match(r"(git\+)?file:", place):
+        # Package managers leave characters such as brackets in a folder's name unencoded.
+        place = quote(place, safe=":%+/?#=")
     match = re.fullmatch(GIT_URL, re.sub(r"^([\w.-]+@[\w.-]+):", r"ssh://\1/", place))
     if not match:
         raise RuntimeError("--from and INBOX_REPO take a git URL, with #COMMIT if you like, or a folder that exists")
     scheme, login, address, commit = match.groups("")
     user = f"{login.split(':')[0]}@" if scheme == "ssh" and login else ""
+    if not re.fullmatch(r"(?a)[\w.~%+@-]*", user):
+        raise RuntimeError("the user in an SSH URL may have only letters, digits and . _ ~ % + @ -")
     return Origin(url=f"{scheme}://{user}{address}", commit=commit)
 
 
