@@ -18,6 +18,12 @@ pub(crate) async fn run_own_script(
     until: Instant,
 ) -> Result<(), Error> {
     let script = script.trim_start_matches('\u{feff}');
+    // Postgres takes a NUL for the end of a query.
+    if let Some((before, _)) = script.split_once('\0') {
+        let line = before.split('\n').count();
+        let fix = "remove it, or save the file as UTF-8";
+        return Err(format!("line {line} of your own SQL has a NUL character; {fix}").into());
+    }
     // Several statements in one query are one transaction.
     let sql = format!("{BEFORE}{script}");
     let error: Box<PgDatabaseError> = match owner.execute(AssertSqlSafe(sql.clone())).await {
@@ -70,6 +76,19 @@ async fn find_line(
 mod tests {
     use super::*;
     use lambda_inbox_testkit::postgres::TestDatabase;
+
+    #[tokio::test]
+    async fn a_nul_is_refused_with_its_line() {
+        let database = TestDatabase::create().await.unwrap();
+        let mut owner = database.connect().await.unwrap();
+        let error = run_own_script(&mut owner, "SELECT 1;\n\0SELECT 2", Instant::now()).await;
+        assert!(
+            error
+                .unwrap_err()
+                .to_string()
+                .starts_with("line 2 of your own SQL has a NUL")
+        );
+    }
 
     #[tokio::test]
     async fn an_error_names_its_line_and_leaves_nothing() {

@@ -8,7 +8,7 @@ const { variable } = require('../core/settings');
 const { schemaName } = require('../core/ground/sql');
 const { connected, workUntil } = require('./connection');
 const { answer, isCustomResource } = require('./custom-resource');
-const { runOwnScript } = require('./own-script');
+const { checkOwnScript, runOwnScript } = require('./own-script');
 const { grantConsumer, rolesOf } = require('./roles');
 const { checkOptions, warnOfOthers } = require('./settings');
 
@@ -70,6 +70,7 @@ async function migrate(options, sqlOfEvent, until) {
   }
   const scripts = [options.sql ?? '', sqlOfEvent ?? ''];
   if (!scripts.every((script) => typeof script === 'string')) throw new TypeError('sql must be the text of a script');
+  scripts.forEach(checkOwnScript);
   const [schema, roles] = [schemaName(), rolesOf(variable('CONSUMER_ROLES'))];
   warnOfOthers();
   return connected(until, async (run) => {

@@ -15,6 +15,13 @@ const SEARCH = require('./failing-line.json');
 /** The search for the line ends this long before our time does, so that the error itself is still reported. */
 const RESERVE_MS = 1000;
 
+/** Postgres takes a NUL for the end of a query. @type {(script: string) => void} */
+function checkOwnScript(script) {
+  if (!script.includes('\0')) return;
+  const line = script.split('\0')[0].split('\n').length;
+  throw new Error(`nothing was migrated, because line ${line} of your own SQL has a NUL character; remove it, or save the file as UTF-8`);
+}
+
 /**
  * The lock makes two runs wait for each other, because `CREATE TABLE IF NOT EXISTS` fails if both run it at once.
  * @type {(run: Run, file: string, until: number) => Promise<void>}
@@ -51,4 +58,4 @@ async function findLine(run, script, message, sqlstate) {
   return line;
 }
 
-module.exports = { runOwnScript };
+module.exports = { checkOwnScript, runOwnScript };

@@ -183,6 +183,12 @@ class Functions:
         self.assertIn("must be", self.migrate(options={"sql_from_event": "false"}))
         self.assertEqual(self.migrate({"sql": ""}, options=options)["before"], 0)
 
+    def test_a_script_with_a_nul_is_refused_before_anything_runs(self):
+        script = "CREATE TABLE first ();\n\0CREATE TABLE second ()"
+        for error in self.migrate({"sql": script}), self.migrate(options={"sql": script}):
+            self.assertIn("nothing was migrated, because line 2 of your own SQL has a NUL", error)
+        self.assertEqual(self.migrate()["before"], 0)
+
     def test_a_function_waits_for_a_database_that_wakes_up_and_a_command_does_not(self):
         endpoint = Endpoint(self)
         variables = {"DATABASE_URL": endpoint.url(self.database.url)}

@@ -13,7 +13,7 @@ from .._core.settings import _variable
 from ..migrate import _run_migrations
 from ._connection import connected, work_until
 from ._custom_resource import answer, is_custom_resource
-from ._own_script import run_own_script
+from ._own_script import check_own_script, run_own_script
 from ._roles import grant_consumer, roles_of
 from ._settings import warn_of_others
 
@@ -77,6 +77,8 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
     scripts = [sql, script_of_event]
     if not all(script is None or isinstance(script, str) for script in scripts):
         raise TypeError("sql must be the text of a script")
+    for script in scripts:
+        check_own_script(script or "")
     schema, roles = schema_name(), roles_of(_variable("CONSUMER_ROLES"))
     warn_of_others()
 

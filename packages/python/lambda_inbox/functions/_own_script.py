@@ -14,6 +14,15 @@ from .._core.ground.errors import sqlstate
 SEARCH_MAX = 4
 
 
+def check_own_script(script: str) -> None:
+    """psycopg would drop everything after a NUL."""
+    if "\0" in script:
+        line = 1 + script.partition("\0")[0].count("\n")
+        raise ValueError(
+            f"nothing was migrated, because line {line} of your own SQL has a NUL character; remove it, or save the file as UTF-8"
+        )
+
+
 def run_own_script(run: Run, script: str, until: float) -> None:
     """The lock makes two runs wait for each other, because `CREATE TABLE IF NOT EXISTS` fails if both run it at once."""
     # `run` would take a script that begins with SELECT for a single statement. Editors on Windows put a byte order mark first.
