@@ -505,6 +505,15 @@ test("each script is in its own function's code, and only one with tokens comes 
   assert.equal(new Set(inboxes.map(({ tables }) => of(tables).Properties.Build)).size, 3);
 });
 
+test('the prop sqlFromEvent lets the migrate function run the script of an event', () => {
+  const stack = newStack({ bundles: true });
+  const inbox = consume(stack, { sql: 'SELECT 1', sqlFromEvent: true });
+  synthesise(inbox);
+  const entry = path.join(stack.node.root.outdir, inbox.migrateFunction.node.findChild('Code').assetPath, 'index.js');
+  assert.match(fs.readFileSync(entry, 'utf8'), /migrateHandler\({"sql":"SELECT 1","sqlFromEvent":true}\)/);
+  assert.throws(() => consume(newStack(), { sql: `SELECT '${cdk.Aws.STACK_NAME}'`, sqlFromEvent: false }), /sql has tokens/);
+});
+
 test("cdk-nag finds nothing in the constructs, and still checks the app's own resources", () => {
   const stack = newStack();
   const vpc = new ec2.Vpc(stack, 'Vpc');

@@ -57,6 +57,12 @@ export interface InboxConsumerProps {
    */
   readonly sql?: string;
 
+  /**
+   * Whether `migrateFunction` also runs the script of an event, `{"sql": "..."}`. Whoever may invoke the function can then run SQL as the
+   * owner of the tables. The default is false, unless `sql` has tokens.
+   */
+  readonly sqlFromEvent?: boolean;
+
   /** The network of our functions. By default they run in the subnets of your function. */
   readonly vpc?: IVpc;
   readonly vpcSubnets?: SubnetSelection;

@@ -23,8 +23,8 @@ const { sourceOf } = require('./source');
 
 const PROPS = [
   ...['function', 'consumer', 'queue', 'deadLetterQueue', 'stream', 'table', 'mapping', 'retention', 'sourceRetention'],
-  ...['database', 'secret', 'databaseName', 'schema', 'databaseRoles', 'sql', 'vpc', 'vpcSubnets', 'securityGroups', 'environment'],
-  ...['publishTo', 'alarmTopic', 'operateZip', 'accept'],
+  ...['database', 'secret', 'databaseName', 'schema', 'databaseRoles', 'sql', 'sqlFromEvent', 'vpc', 'vpcSubnets', 'securityGroups'],
+  ...['environment', 'publishTo', 'alarmTopic', 'operateZip', 'accept'],
 ];
 
 /** The variables that follow from a prop. In `environment` they would escape the checks. */
@@ -55,8 +55,11 @@ class InboxConsumer extends Construct {
     this.#secret = database.secret;
     const retention = retentionOf(source, props);
     // Only CloudFormation knows the values of tokens, so a script that has some must come in its event.
-    const sqlFromEvent = Token.isUnresolved(props.sql);
-    const asset = codeAsset(sqlFromEvent ? {} : { sql: props.sql, sqlFromEvent });
+    const hasTokens = Token.isUnresolved(props.sql);
+    const { sqlFromEvent = hasTokens } = props;
+    if (typeof sqlFromEvent !== 'boolean') throw new TypeError('sqlFromEvent must be true or false');
+    if (hasTokens && !sqlFromEvent) throw new TypeError('sqlFromEvent cannot be false if sql has tokens: remove the prop or the tokens');
+    const asset = codeAsset(hasTokens ? {} : { sql: props.sql, sqlFromEvent });
     const { publishTo = [] } = props;
 
     this.migrateFunction = addFunction(this, 'Migrate', database, nodeCode(asset, 'migrate'), defaults.migrateTimeout, {
@@ -64,7 +67,7 @@ class InboxConsumer extends Construct {
     });
     this.tables = addTables(this, this.migrateFunction, database, {
       Roles: props.databaseRoles,
-      Sql: sqlFromEvent ? props.sql : undefined,
+      Sql: hasTokens ? props.sql : undefined,
     });
 
     const rights = addConsumerRights(this, props.function, source, publishTo);
