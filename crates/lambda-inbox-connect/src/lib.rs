@@ -32,6 +32,8 @@ pub mod facts;
 mod iam;
 mod login;
 mod misspelt;
+#[doc(hidden)]
+pub mod other_connections;
 mod place;
 mod rotation;
 #[cfg(feature = "secrets-manager")]

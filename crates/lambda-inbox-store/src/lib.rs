@@ -28,7 +28,7 @@ mod tables;
 
 pub use claim::{
     BoundaryViolation, CarriedOver, Claim, Claimed, Failure, FreshRow, Held, Hints, Limits, Next,
-    RowClaim, Settled, Statement, StatementError, nested,
+    RowClaim, Settled, Statement, StatementError, nested, nested_noting_type_lookups,
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};

@@ -16,11 +16,11 @@ mod with_effect;
 
 pub use begin::Limits;
 pub use failure::{BoundaryViolation, Failure};
-pub use nested::nested;
+pub use nested::{nested, nested_noting_type_lookups};
 pub use settle::{CarriedOver, Next, Settled};
 pub use with_effect::{FreshRow, Statement, StatementError};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, has_mark};
 use crate::error::{Stage, StoreError};
 use crate::key::{Entry, StoredFingerprint, TransactionId, epoch_milliseconds};
 use crate::sql::literal::Arguments;
@@ -190,6 +190,17 @@ impl Claim {
     /// prepared statement.
     pub fn has_a_used_session(&self) -> bool {
         self.connection.session.handlers > 1
+    }
+
+    /// Whether each query still gets its own answer. If a handler drops an unfinished COPY and goes on, sqlx gives each
+    /// later query the answer to the one before it. One round trip.
+    ///
+    /// # Errors
+    /// The error of the probe query, or of an earlier query whose response arrived instead.
+    pub async fn is_in_sync(&mut self) -> sqlx::Result<bool> {
+        const MARK: &str = "lambda_inbox_in_sync";
+        let rows = self.connection.rows(format!("SELECT 1 AS {MARK}")).await?;
+        Ok(rows.first().is_some_and(|row| has_mark(row, MARK)))
     }
 
     /// The pooler between this connection and the server.

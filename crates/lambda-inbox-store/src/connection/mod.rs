@@ -9,7 +9,7 @@ mod caution;
 pub(crate) mod depth;
 mod missing_settings;
 mod pooler;
-mod types;
+pub(crate) mod types;
 
 use self::caution::Caution;
 use self::pooler::Route;
@@ -34,6 +34,10 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 /// How long a connection may idle before we check that it is alive.
 const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// The age at which a kept connection is replaced, as in sqlx's pool. sqlx remembers types for the life of a connection, and
+/// a handler may hide the error after a migration has replaced one.
+const AGE_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The first server version with `client_connection_check_interval`.
 const SERVER_VERSION_MIN: u32 = 140_000;
@@ -75,6 +79,7 @@ pub(crate) struct Session {
     pub(crate) prepared: Vec<&'static str>,
     /// When the connection was last used, by the wall clock, which goes on while the environment is frozen.
     pub(crate) kept_at: SystemTime,
+    opened_at: Instant,
 }
 
 impl Store {
@@ -258,6 +263,7 @@ impl Slot {
             has_citus: None,
             prepared: Vec::new(),
             kept_at: SystemTime::now(),
+            opened_at: Instant::now(),
         };
         Ok(self.wrap(session, false))
     }
@@ -272,11 +278,11 @@ impl Slot {
 }
 
 impl Shared {
-    /// A kept connection. Those that were opened before we found a pooler are closed.
+    /// A kept connection. Those that are too old, or were opened before we found a pooler, are closed.
     fn take_kept(&self) -> Option<Session> {
         let pooler = self.route.pooler();
         let mut idle = self.idle();
-        idle.retain(|session| session.pooler == pooler);
+        idle.retain(|session| session.pooler == pooler && session.opened_at.elapsed() < AGE_MAX);
         idle.pop()
     }
 

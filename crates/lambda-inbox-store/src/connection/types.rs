@@ -20,6 +20,11 @@ const TYPES: &str = "SELECT unnest(ARRAY[oid, typarray]) FROM (\
       AND NOT EXISTS (SELECT FROM pg_catalog.pg_type AS other WHERE other.typname = t.typname AND other.oid <> t.oid) \
     ORDER BY typtype <> 'e', oid LIMIT 400) AS chosen";
 
+/// An expression for how often this session has read `pg_range`, which sqlx joins in each look-up of a type, and little else reads. Within one
+/// transaction the number never falls, also not after a rollback to a savepoint.
+pub(crate) const TYPE_LOOKUPS: &str = "pg_stat_get_xact_numscans('pg_catalog.pg_range'::regclass) \
+    + pg_stat_get_xact_numscans('pg_catalog.pg_range_rngtypid_index'::regclass)";
+
 /// Three round trips.
 pub(super) async fn learn_types(pg: &mut PgConnection) -> sqlx::Result<()> {
     let rows = sqlx::raw_sql(TYPES).fetch_all(&mut *pg).await?;

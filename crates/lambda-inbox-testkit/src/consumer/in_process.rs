@@ -7,6 +7,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
+use lambda_inbox_connect::other_connections;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,6 +18,8 @@ use tracing::instrument::WithSubscriber;
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::NoSubscriber;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::TestWriter;
+use tracing_subscriber::fmt::writer::MakeWriterExt;
 use uuid::Uuid;
 
 use super::{Consumer, Invocation};
@@ -30,6 +33,9 @@ use crate::event::function_arn;
 ///
 /// The service's log goes to the test's output, which the test runner shows if the test fails. `RUST_LOG` sets its level,
 /// `info` by default. If the test has installed a `tracing` subscriber of its own, that one gets the log.
+///
+/// If a handler writes through an sqlx connection other than its own, such as one from a pool, a warning goes to standard
+/// error, where `cargo test` also shows it for a test that passes. A subscriber of your own does not notice such writes.
 ///
 /// When the time is up, the service's future is dropped. That is as close to Lambda's SIGKILL as one process
 /// gets: tasks that the service has spawned keep running.
@@ -95,8 +101,11 @@ fn log() -> Dispatch {
     let level = EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
         .from_env_lossy();
-    let log = tracing_subscriber::fmt().with_test_writer().without_time();
-    log.with_env_filter(level).finish().into()
+    let writer = std::io::stderr
+        .with_filter(|metadata| metadata.target() == other_connections::WARNING_TARGET)
+        .or_else(TestWriter::new());
+    let log = tracing_subscriber::fmt().with_writer(writer).without_time();
+    other_connections::with_filter(log.with_max_level(LevelFilter::TRACE).finish(), level).into()
 }
 
 async fn call<S, E>(service: &mut S, event: Value, time_left: Duration) -> Result<Vec<u8>, String>

@@ -91,6 +91,17 @@ impl HandlerError {
         self.has_sqlstate(&["26000", "42P05"]) || self.answers().any(is_outdated_plan)
     }
 
+    /// Whether the cause may be a type that a migration has replaced. sqlx remembers a type's OID for the life of its
+    /// connection. If the old type is gone, the server reports an internal error, and otherwise a mismatch of types.
+    pub(crate) fn may_come_from_a_replaced_type(&self) -> bool {
+        self.has_sqlstate(&["XX000", "42704", "42804", "42846", "42883"])
+    }
+
+    /// Whether it is a [`ReplacedType`].
+    pub(crate) fn is_replaced_type_in_nested(&self) -> bool {
+        self.source.is::<ReplacedType>()
+    }
+
     /// Whether a query failed only because sqlx has looked a type up: see [`is_lost_statement`].
     pub(crate) fn is_of_a_new_type(&self) -> bool {
         self.source.is::<NewType>() || is_lost_statement(&*self.source)
@@ -194,6 +205,11 @@ pub(crate) enum Advice {
 #[derive(Debug, thiserror::Error)]
 #[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
 pub(crate) struct NewType;
+
+/// A `nested` call failed with an error that a replaced type causes, and the handler may have ignored it.
+#[derive(Debug, thiserror::Error)]
+#[error("a query in nested() failed, probably because a migration has replaced a type")]
+pub(crate) struct ReplacedType;
 
 /// Whether the server lacked the statement that sqlx had just prepared. Behind a plain pooler that happens once for each new
 /// type: see `connection/types.rs` in the store. A handler's own EXECUTE fails with the same code, but in another function.

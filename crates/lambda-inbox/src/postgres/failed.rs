@@ -20,6 +20,8 @@ use tokio::time::Instant;
 const ROLL_BACK_PART: u32 = 10;
 const ROLL_BACK_MIN: Duration = Duration::from_millis(20);
 
+const LOST_STATEMENT: &str = "unnamed prepared statement does not exist";
+
 pub(super) async fn roll_back(
     worker: &mut Worker<'_>,
     claim: Claim,
@@ -37,22 +39,28 @@ pub(super) async fn roll_back(
         worker.put_back(claim.roll_back(until).await);
         return Setback::NewType(reason);
     }
+    let needs_new_session = |error: &HandlerError| {
+        error.is_of_the_session() || is_used && error.may_come_from_a_replaced_type()
+    };
     match fault {
         Fault::Failed(BulkError::Whole(error)) => {
             let connection = claim.roll_back(until).await;
-            worker.put_back(connection.filter(|_| !error.is_of_the_session()));
+            worker.put_back(connection.filter(|_| !needs_new_session(&error)));
             whole(batch, &error, is_used)
         }
         Fault::Failed(BulkError::Messages(failed)) => {
             // If the session may be the cause, we close it. Otherwise each later delivery would fail in it too.
             let is_suspect = failed.iter().any(|(_, error)| {
-                error.is_of_the_session() || is_used && error.is_after_an_ignored_error()
+                needs_new_session(error) || is_used && error.is_after_an_ignored_error()
             });
             worker.put_back(claim.roll_back(until).await.filter(|_| !is_suspect));
             named(batch, set, &failed.into_iter().collect())
         }
         Fault::Panicked(text) => {
-            drop(claim.roll_back(until).await);
+            // If the handler has panicked on a new type, we keep the connection: it knows the type now, and a new one would fail
+            // again. A panic has no SQLSTATE, so we match its text.
+            let knows_new_type = claim.pooler() == Pooler::Plain && text.contains(LOST_STATEMENT);
+            worker.put_back(claim.roll_back(until).await.filter(|_| knows_new_type));
             Setback::Failed(Verdict::panicked(&text))
         }
         Fault::Stopped => {
@@ -94,7 +102,7 @@ fn whole(batch: &Batch, error: &HandlerError, is_used: bool) -> Setback {
         Setback::Failed(verdict)
     } else if error.is_worth_another_run() {
         Setback::Conflict(chain(error.error()))
-    } else if is_used && error.is_after_an_ignored_error() {
+    } else if is_used && error.is_after_an_ignored_error() || error.is_replaced_type_in_nested() {
         Setback::Leftover(verdict)
     } else {
         Setback::Failed(verdict)

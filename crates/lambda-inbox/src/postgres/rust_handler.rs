@@ -7,17 +7,20 @@ use super::{failed, verdicts};
 use crate::batch::supervise::supervise;
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
-use crate::handler::nested::again_after_a_new_type;
+use crate::handler::nested::NestedCalls;
 use crate::handler::{BulkError, BulkHandler, Handler};
 use crate::outbox::Scope;
 use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use lambda_inbox_connect::Pooler;
+use lambda_inbox_connect::other_connections::{self, WARNING_TARGET};
 use lambda_inbox_store::{Claim, Claimed, Held, Settled};
 use sqlx::{Connection, PgConnection};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use tracing::Span;
+
+const UNFINISHED_COPY: &str = "a nested() ended during a COPY, so later queries got the wrong results and nothing was stored: call \
+    the COPY's finish().await or abort().await on every code path, and put no timeout around it";
 
 /// A handler in Rust, for one message or for many. The other kind is an SQL statement.
 pub(crate) struct RustHandler<T, H> {
@@ -30,6 +33,7 @@ pub(crate) struct RustHandler<T, H> {
         &'a mut PgConnection,
     ) -> BoxFuture<'a, Result<(), BulkError>>,
     takes_many: bool,
+    other_connection_warning: Once,
 }
 
 impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
@@ -51,13 +55,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         // In an async block, so that a panic before the first await is caught too.
         let work = async {
             if !messages.is_empty() {
-                let has_no_cache = claim.pooler() == Pooler::Plain;
-                let mut work = (self.call)(&self.handler, &messages, claim.connection());
-                if has_no_cache {
-                    work = again_after_a_new_type(work).boxed();
-                }
-                outbox.run(work).await?;
-                until_idle(claim.connection()).await;
+                outbox.run(self.handle(&messages, &mut claim)).await?;
             }
             Ok(())
         };
@@ -89,6 +87,47 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             Settled::Unknown(error) => Err(Setback::Database(error)),
             Settled::Violated(violation) => Err(failed::violated(batch, violation, is_used)),
         }
+    }
+
+    /// Runs the handler, and fails unless its work may commit.
+    async fn handle(&self, messages: &[Message<T>], claim: &mut Claim) -> Result<(), BulkError> {
+        let pooler = claim.pooler();
+        let work = (self.call)(&self.handler, messages, claim.connection());
+        let work = other_connections::watch(work, |command| self.warn_of_other_connection(command));
+        let (result, nested_calls) = NestedCalls::track(work, pooler).await;
+        if let Some(error) = nested_calls.reason_to_run_again(claim.has_a_used_session()) {
+            return Err(BulkError::Whole(error));
+        }
+        if !nested_calls.has_failed_or_cancelled() {
+            result?;
+            until_idle(claim.connection()).await;
+            return Ok(());
+        }
+        // After an unfinished COPY the handler has read wrong results, so we trust neither its success nor its blame.
+        if matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent()) {
+            return result;
+        }
+        until_idle(claim.connection()).await;
+        // A queued ROLLBACK must stay queued, because it shows that a nested transaction was dropped.
+        if claim.connection().should_flush() {
+            return result;
+        }
+        match claim.is_in_sync().await {
+            Ok(true) => result,
+            Ok(false) => Err(BulkError::Whole(UNFINISHED_COPY.into())),
+            Err(error) => result.and(Err(error.into())),
+        }
+    }
+
+    fn warn_of_other_connection(&self, command: &str) {
+        self.other_connection_warning.call_once(|| {
+            tracing::warn!(
+                target: WARNING_TARGET,
+                command,
+                "the handler writes through a connection other than tx, such as one from a pool, so that write HAPPENS AGAIN \
+                 with each retry: write through tx, unless the write must survive a rollback"
+            );
+        });
     }
 
     /// Decodes the bodies and claims the keys. Poison, duplicates and busy records get their verdicts and leave the set.
@@ -180,6 +219,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
                 })
             },
             takes_many: false,
+            other_connection_warning: Once::new(),
         }
     }
 }
@@ -198,6 +238,7 @@ impl<T: Send + Sync + 'static, H: BulkHandler<T>> RustHandler<T, H> {
                 })
             },
             takes_many: true,
+            other_connection_warning: Once::new(),
         }
     }
 }

@@ -1,11 +1,15 @@
 //! The log of a function's process.
 
+use lambda_inbox_connect::other_connections;
 use lambda_inbox_connect::table::{AWS_LAMBDA_LOG_LEVEL, RUST_LOG};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::util::SubscriberInitExt;
 
 /// Writes the log as JSON lines to standard output, unless the process already has a `tracing` subscriber. The level is
 /// `AWS_LAMBDA_LOG_LEVEL`, else `RUST_LOG`, else `info`. [`run`](crate::run) calls this.
+///
+/// With this subscriber, the inbox also warns once if a handler writes through an sqlx connection other than its own.
 ///
 /// Each line has a timestamp. Lambda treats a line without one as INFO, and drops it if the function's level is above
 /// that (AWS Lambda Developer Guide, "Log-level filtering").
@@ -14,12 +18,13 @@ pub fn install_log() {
     let filter = EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
         .parse_lossy(known(level.as_deref().unwrap_or(RUST_LOG.default)));
-    let installed = tracing_subscriber::fmt()
+    let log = tracing_subscriber::fmt()
         .json()
         // The list of spans already contains it.
         .with_current_span(false)
-        .with_env_filter(without_bodies(filter))
-        .try_init();
+        .with_max_level(LevelFilter::TRACE)
+        .finish();
+    let installed = other_connections::with_filter(log, without_bodies(filter)).try_init();
     if installed.is_err() {
         tracing::debug!("a tracing subscriber was there already");
     }

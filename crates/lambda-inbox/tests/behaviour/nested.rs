@@ -2,7 +2,7 @@
 
 use crate::support::{MINUTE, World, one};
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
-use lambda_inbox::{HandlerError, Message, handler_fn, nested};
+use lambda_inbox::{Connector, HandlerError, InboxBuilder, Message, handler_fn, nested};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -187,4 +187,132 @@ async fn it_does_not_commit_a_transaction_that_sqlx_does_not_know() {
     let result = nested(&mut connection, async |tx| write("inner", tx).await).await;
     assert!(result.unwrap_err().to_string().contains("begin()"));
     assert_eq!(take_rows(&world).await, "");
+}
+
+#[tokio::test]
+async fn an_unfinished_copy_fails_the_message_although_the_handler_goes_on() {
+    async fn handle(message: &Message<String>, tx: &mut PgConnection) -> sqlx::Result<()> {
+        let (has_begun, begun) = tokio::sync::oneshot::channel();
+        let import = nested(tx, async |tx| -> sqlx::Result<()> {
+            let copy = tx
+                .copy_in_raw("COPY effect (message_id) FROM STDIN")
+                .await?;
+            match message.body.as_str() {
+                "left" => {}
+                "finishing" => {
+                    // The COPY succeeds on the server, and nobody reads its answer.
+                    let finished = cancel_at(0, copy.finish()).await;
+                    // On a busy machine the answer may come at once.
+                    assert!(finished.is_none(), "this panic fails the message too");
+                    return Ok(());
+                }
+                "cancelled" => {
+                    has_begun.send(()).unwrap();
+                    std::future::pending().await
+                }
+                _ => copy.abort("a bad line").await?,
+            }
+            Err(sqlx::Error::RowNotFound)
+        });
+        tokio::select! {
+            _ = import => {}
+            Ok(()) = begun => {}
+        }
+        write(&message.body, tx).await
+    }
+    let world = World::new().await;
+    let proxy = world.proxy().await;
+    proxy.set_delay(Duration::from_millis(2));
+    let service = world
+        .inbox_behind(&proxy)
+        .connections(1)
+        .build()
+        .unwrap()
+        .text_handler(handle);
+    for id in ["left", "cancelled", "finishing"] {
+        // With a cached statement, sqlx does not notice that it reads an old answer.
+        world.clear().await;
+        assert_eq!(
+            world.deliver(&service, MINUTE, one("aborted")).await,
+            Ok(vec![])
+        );
+        assert_eq!(
+            world.deliver(&service, MINUTE, one(id)).await,
+            Ok(vec![id.into()])
+        );
+        assert_eq!(
+            (take_rows(&world).await.as_str(), world.keys().await),
+            ("aborted", 1),
+            "{id}"
+        );
+    }
+}
+
+/// An error type into which the inbox cannot look.
+struct Opaque;
+
+impl From<sqlx::Error> for Opaque {
+    fn from(_: sqlx::Error) -> Self {
+        Self
+    }
+}
+
+/// Returns a row type, which a connection does not know until it has seen it.
+const INSERT_RETURNING_ROW: &str =
+    "INSERT INTO effect (message_id) VALUES ('optional') RETURNING effect";
+
+fn behind_plain_pooler(world: &World) -> InboxBuilder {
+    world
+        .inbox_on(Connector::from(world.database.options()).pooled())
+        .connections(1)
+}
+
+#[tokio::test]
+async fn behind_a_pooler_it_stores_the_same_rows_with_any_error_type() {
+    async fn handle(message: &Message<String>, tx: &mut PgConnection) -> sqlx::Result<()> {
+        let optional = nested(tx, async |tx| -> Result<(), Opaque> {
+            sqlx::query(INSERT_RETURNING_ROW)
+                .fetch_one(&mut *tx)
+                .await?;
+            if message.body == "fails" {
+                fail(tx).await?;
+            }
+            Ok(())
+        });
+        match optional.await {
+            Ok(()) => Ok(()),
+            Err(Opaque) => write("fallback", tx).await,
+        }
+    }
+    let world = World::new().await;
+    for (id, rows) in [("succeeds", "optional"), ("fails", "fallback")] {
+        let service = behind_plain_pooler(&world)
+            .build()
+            .unwrap()
+            .text_handler(handle);
+        assert_eq!(world.deliver(&service, MINUTE, one(id)).await, Ok(vec![]));
+        assert_eq!(take_rows(&world).await, rows);
+    }
+}
+
+#[tokio::test]
+async fn behind_a_pooler_a_panic_about_a_new_type_costs_one_delivery() {
+    async fn handle(_: &Message<String>, tx: &mut PgConnection) -> sqlx::Result<()> {
+        sqlx::query(INSERT_RETURNING_ROW)
+            .fetch_one(tx)
+            .await
+            .unwrap();
+        Ok(())
+    }
+    let world = World::new().await;
+    let service = behind_plain_pooler(&world)
+        .build()
+        .unwrap()
+        .text_handler(handle);
+    assert_eq!(
+        world.deliver(&service, MINUTE, one("m")).await,
+        Ok(vec!["m".into()])
+    );
+    assert_eq!(world.deliver(&service, MINUTE, one("m")).await, Ok(vec![]));
+    assert_eq!(take_rows(&world).await, "optional");
 }
