@@ -4,6 +4,7 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
+const { reason } = require('../../node/core/ground/errors');
 const { actionOf } = require('../../node/core/outcome/actions');
 
 for (const { name, stage, sqlstate, action } of require('../../../tests/conformance/errors/actions.json')) {
@@ -11,4 +12,32 @@ for (const { name, stage, sqlstate, action } of require('../../../tests/conforma
     const error = Object.assign(new Error(name), { code: sqlstate ?? 'ECONNRESET' });
     assert.deepEqual([actionOf(stage, error), actionOf(stage, new Error('an ORM wraps it', { cause: error }))], [action, action]);
   });
+}
+
+function thrownBy(work) {
+  try {
+    work();
+  } catch (error) {
+    return error;
+  }
+}
+
+const refused = Object.assign(new Error('duplicate key'), { code: '23505' });
+const wrapped = Object.assign(new Error('Failed query: INSERT\nparams: s3cret', { cause: refused }), { query: 'INSERT', params: [] });
+const unparsed = thrownBy(() => JSON.parse('s3cret'));
+
+for (const [error, text] of [
+  [new RangeError('seat 1409 is taken', { cause: new Error('409') }), 'RangeError: seat 1409 is taken; caused by Error: 409'],
+  [thrownBy(() => new RegExp(`${'s3cret'}(`)), 'SyntaxError: Invalid regular expression: Unterminated group'],
+  [new Error('no mail', { cause: new AggregateError([new Error('EHOSTUNREACH')]) }), 'Error: no mail; caused by Error: EHOSTUNREACH'],
+  [wrapped, 'Error: duplicate key'],
+  [new Error(`not saved: ${wrapped.message}`, { cause: wrapped }), 'Error: not saved: ...; caused by Error: duplicate key'],
+  [
+    new Error(`bad order: ${unparsed.message}`, { cause: unparsed }),
+    'Error: bad order: ...; caused by SyntaxError: a text is not valid JSON',
+  ],
+  [thrownBy(() => BigInt('s3cret')), 'SyntaxError: Cannot convert ... to a BigInt'],
+  [new SyntaxError('the IBAN is too short'), 'SyntaxError: the IBAN is too short'],
+]) {
+  test(`the reason is "${text}"`, () => assert.equal(reason(error, 0), text));
 }

@@ -88,24 +88,55 @@ function unlisted(error) {
 }
 
 /**
- * The first cause, because some libraries put the values of a query around it; and where it was thrown. An ORM's frames come
- * before the handler's, so a few are not enough.
+ * The text of an error and its causes, and where it was thrown. An ORM's frames come before the handler's, so a few are not enough.
  * @type {(error: any, depth?: number) => string}
  */
 function reason(thrown, depth = 20) {
   try {
     const error = unlisted(thrown);
     const errors = chain(error);
-    const cause = errors.filter((it) => it instanceof Error).at(-1) ?? error;
-    // JSON.parse quotes the body.
-    const text = cause instanceof SyntaxError ? 'a text is not valid JSON' : (errors.at(-1).originalMessage ?? cause.message ?? cause);
+    const cause = unlisted(errors.filter((it) => it instanceof Error).at(-1) ?? error);
+    const text = errors.at(-1).originalMessage ?? messageOf(cause);
+    const texts = [...outerTexts(errors), `${cause.name ?? 'Error'}: ${withoutValue(error, `${text}`)}`];
     // The stack begins with the message, in which a line of a query's value can look like a frame.
     const frames = String(error.stack).replace(String(error.message), '').match(/^ +at .*$/gm) ?? [];
-    return [`${cause.name ?? 'Error'}: ${withoutValue(error, `${text}`)}`, ...frames.slice(0, depth)].join('\n');
+    return [texts.join('; caused by '), ...frames.slice(0, depth)].join('\n');
   } catch {
     // A handler can throw anything, and its record must still be parked.
     return 'Error: it has no text';
   }
+}
+
+/**
+ * The texts of the errors around the innermost cause. They end at an ORM's wrapper, because its text can have the values of a query.
+ * @type {(errors: any[]) => string[]}
+ */
+function outerTexts(errors) {
+  const texts = [];
+  const causes = errors.filter((error) => error instanceof Error);
+  while (causes.length > 1) {
+    const outer = causes[0];
+    if (isOrmWrapper(outer)) break;
+    causes.shift();
+    // The text may quote a cause, with the values that we would hide.
+    let text = String(messageOf(outer));
+    for (const { message } of causes.filter(mayQuoteValues)) text = text.replaceAll(message, '...');
+    texts.push(`${outer.name}: ${text}`);
+  }
+  return texts;
+}
+
+/** Drizzle, Sequelize and Prisma add these fields to the error with which they wrap the driver's. @type {(error: Error) => boolean} */
+const isOrmWrapper = (error) => ('query' in error && 'params' in error) || 'sql' in error || 'original' in error || 'clientVersion' in error;
+
+/** @type {(error: Error) => boolean} */
+const mayQuoteValues = (error) => Boolean(error.message) && (isOrmWrapper(error) || error instanceof SyntaxError || hasState(error, /^22/));
+
+/** JSON.parse, BigInt and RegExp quote their input, which may be the body. @type {(error: any) => unknown} */
+function messageOf(error) {
+  if (!(error instanceof SyntaxError)) return error.message ?? error;
+  if (/is not valid JSON|JSON at position|end of JSON input/.test(error.message)) return 'a text is not valid JSON';
+  return error.message.replace(/^Cannot convert .* to a BigInt$/s, 'Cannot convert ... to a BigInt').replace(/^(Invalid regular expression): .*: /s, '$1: ');
 }
 
 /**
