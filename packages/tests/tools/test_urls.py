@@ -108,6 +108,13 @@ class Programs(unittest.TestCase):
                 self.succeeds(command(way, "migrate", DATABASE_URL=f"{by_alias}verify-ca"))
                 self.fails(command(way, "migrate", DATABASE_URL=f"{by_alias}verify-full"), "match")
 
+    def test_migrate_in_node_warns_if_it_accepts_a_certificate_that_the_driver_refused(self):
+        url, authority = self.behind()
+        warning = "the driver refused the server's certificate"
+        self.assertIn(warning, self.succeeds(command("pg", "migrate", DATABASE_URL=f"{url}?sslmode=require")))
+        verified = command("pg", "migrate", DATABASE_URL=f"{url}?sslmode=verify-full", LAMBDA_INBOX_DB_CA=authority)
+        self.assertNotIn(warning, self.succeeds(verified))
+
     def test_migrate_still_reaches_a_remote_server_without_tls(self):
         for way in DRIVERS:
             with self.subTest(way):

@@ -94,9 +94,12 @@ async function openConnection(login, another) {
     if (!driver) continue;
     // A driver's error may hold the URL, so it is not kept as the cause.
     const refuse = (/** @type {any} */ error) => Promise.reject(Object.assign(new Error(whyNoConnection(error)), { code: error.code }));
-    return open(driver.default ?? driver, login).catch((error) => {
+    return open(driver.default ?? driver, login).catch(async (error) => {
       const next = /certificate|ssl|encryption/i.test(error.message) && another?.();
-      return next ? open(driver.default ?? driver, next).catch(refuse) : refuse(error);
+      if (!next) return refuse(error);
+      const connection = await open(driver.default ?? driver, next).catch(refuse);
+      if (/certificate/i.test(error.message) && skipsVerification(next)) console.warn(acceptedCertificate(error));
+      return connection;
     });
   }
   throw new Error(
@@ -104,6 +107,14 @@ async function openConnection(login, another) {
       'in a bundle in the ES format, keep pg external',
   );
 }
+
+/** Whether the login skips CA or hostname verification. @type {(login: any) => boolean} */
+const skipsVerification = ({ ssl }) => ssl.rejectUnauthorized === false || Boolean(ssl.checkServerIdentity);
+
+/** @type {(error: Error) => string} */
+const acceptedCertificate = ({ message }) =>
+  `lambda-inbox: the driver refused the server's certificate (${message}), and the connection accepted it because the sslmode does not ` +
+  'require that check. To verify the server, set sslmode=verify-full';
 
 /** @type {(error: any) => string} */
 function whyNoConnection(error) {
