@@ -67,3 +67,12 @@ for (const name of WATCHED.filter((it) => !['pg-promise', 'knex', 'typeorm', 'se
     assert.match(shop.logged, /HAS NOT RUN/);
   });
 }
+
+test('two savepoints of one awaited query do not count as work that runs at once', async () => {
+  const handler = inboxOn(shop.pool, { strict: true }).handler(async (_, tx) => {
+    await tx.query(`SAVEPOINT outer_part; ${insert('kept')}; SAVEPOINT inner_part; ${insert('undone')}`);
+    await tx.query('ROLLBACK TO inner_part');
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['processed']);
+  assert.deepEqual(await shop.booked(), ['kept']);
+});

@@ -91,7 +91,7 @@ for (const [words, [end, cause]] of Object.entries(ENDINGS)) {
   });
 }
 
-test('a retry that writes nothing is named, unless the handler seldom writes', async () => {
+test('a retry that writes nothing is named once, unless the handler seldom writes', async () => {
   const seen = new Set();
   const once = async ({ body: { id } }, tx) => seen.has(id) || (seen.add(id) && tx.query(insert(id)));
   const idle = inboxOn(shop.pool).handler(ignore);
@@ -106,7 +106,7 @@ test('a retry that writes nothing is named, unless the handler seldom writes', a
     for (const message of messages) await (message.body.id === 'bad' ? refuse() : once(message, tx));
   });
   await deliver(bulk, orders('x', 'y', 'bad'));
-  assert.equal(shop.logged.match(/makeIdempotent/g).length, 3);
+  assert.equal(shop.logged.match(/makeIdempotent/g).length, 1);
 });
 
 test('deliverWithFailure objects if a handler of exactlyOnce writes after its commit', async (t) => {

@@ -13,6 +13,15 @@ class Node(forms.InNode):
     def test_lending(self):
         self.passes("lending.test.js")
 
+    def test_hooks(self):
+        self.passes("hooks.test.js")
+
+    def test_versions(self):
+        self.passes("versions.test.js")
+
+    def test_patches(self):
+        self.passes("patches.test.js")
+
     def test_joining(self):
         self.passes("join.test.js")
 

@@ -5,9 +5,10 @@
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
 const { caller, here } = require('../ground/place');
 const { withCallback } = require('./fence');
+const { patchCheckout, patchPgClient, patchPgPool } = require('./patches');
 const { context, guarded, runOn, unwatched } = require('./run');
 const { sqlIn, writeIn } = require('./statement');
-const { hasCodeBelow, wrap } = require('./wrap');
+const { hasCodeBelow } = require('./wrap');
 
 /** @import { Checkout } from './driver.js' */
 
@@ -39,10 +40,12 @@ const ofPool = (pool) => ({
 function watchCheckouts(checkouts, joins) {
   const present = checkouts.filter(({ owner, take }) => typeof owner?.[take] === 'function');
   for (const checkout of present) {
-    const { owner, take, giveBack = [] } = checkout;
-    wrap(owner, take, (call, args) => onTake(checkout, call, args));
+    const { owner, take } = checkout;
+    patchCheckout(checkout, {
+      take: (call, args) => onTake(checkout, call, args),
+      giveBack: (call, args) => (guests.has(args[0]) ? args[0].end() : call(...args)),
+    });
     if (take === 'connect') watchPool(owner);
-    for (const method of giveBack) wrap(owner, method, (call, args) => (guests.has(args[0]) ? args[0].end() : call(...args)));
     if (joins && hasCodeBelow(owner, take)) {
       throw new TypeError(`with join, a handler would skip your own version of the client's ${take}(): wrap that method after createInbox`);
     }
@@ -67,20 +70,16 @@ function onTake(checkout, call, args) {
 
 /** Code may have taken a connection, or bound `connect`, before we have wrapped that. @param {any} pool */
 function watchPool(pool) {
-  wrap(pool, 'query', watchPoolQuery);
-  if (pool.listeners?.('release').includes(forgetHolder) !== false) return;
-  pool.on('release', forgetHolder);
-  pool.on('connect', (/** @type {unknown} */ client) => watchClient(pool, client));
-  for (const client of pool._clients ?? []) watchClient(pool, client);
+  patchPgPool(pool, { query: watchPoolQuery, onClient: (client) => watchClient(pool, client), onRelease: forgetHolder });
 }
 
 /** @type {(error: unknown, client: object) => void} */
 const forgetHolder = (_, client) => void holders.delete(client);
 
 /** @type {(owner: unknown, client: unknown) => void} */
-const watchClient = (owner, client) => wrap(client, 'query', (send, args) => watchQuery(owner, client, send, args));
+const watchClient = (owner, client) => patchPgClient(client, (send, args) => watchQuery(owner, client, send, args));
 
-/** Here the stack still shows the caller, and a write need not wait for a connection to be refused. @type {Parameters<typeof wrap>[2]} */
+/** Here the stack still shows the caller, and a write need not wait for a connection to be refused. @type {import('./patches.js').Wrapper} */
 function watchPoolQuery(send, args, pool) {
   if (runOn(pool)?.lend || typeof args.at(-1) === 'function') return send(...args);
   return guarded(

@@ -4,12 +4,20 @@
 // together with other statements.
 
 /** @import { Adapter } from '../../index.js' */
+/** @import { Hook } from './hooks.js' */
 /** @import { WatchNested } from './nested.js' */
 
-/** @typedef {(Adapter<any> | Driver) & Watchable} Client */
+/** @typedef {(OrmAdapter | Driver) & Watchable} Client */
+
+/**
+ * A client that sends BEGIN and COMMIT itself. Its `transaction` may add the ORM's after-commit hooks to `hooks`, which we then run.
+ * @typedef {Omit<Adapter<any>, 'transaction'> & { transaction: OrmTransaction }} OrmAdapter
+ * @typedef {(work: (tx: any) => Promise<void>, options: { timeoutMs: number }, hooks?: Hook[]) => PromiseLike<unknown>} OrmTransaction
+ */
 
 /**
  * @typedef {object} Watchable
+ * @property {string} [name] The name of this version or setup of the client in errors and warnings, if it lacks `checkouts`.
  * @property {WatchNested} [watchNested]
  * @property {() => Checkout[]} [checkouts] Where it takes connections of node-postgres. Only such a client can join.
  * @property {() => unknown[]} [watch] For other clients: starts to check the queries outside of `tx`, and returns `Rules.watched`.
@@ -38,7 +46,7 @@
  * @property {() => number} idle How many of them wait in the pool.
  * @property {() => boolean} [needsItBack] Whether the user has code that runs between two transactions, such as a checkout listener.
  * @property {string} [level] The isolation level that the user has set on the client.
- * @property {Adapter<any>} [adapter] Runs the transactions once the ORM has not taken a connection that we have lent it.
+ * @property {OrmAdapter} [adapter] Runs the transactions once the ORM has not taken a connection that we have lent it.
  */
 
 /**
@@ -56,7 +64,7 @@
  * @property {Handle} handle
  * @property {() => Promise<void>} commit
  * @property {() => Promise<void>} rollBack
- * @property {(() => unknown)[]} hooks They run after the COMMIT. If there is one, the connection goes back to the pool first.
+ * @property {Hook[]} hooks They run after the COMMIT. If there is one, the connection goes back to the pool first.
  */
 
 /** The ORM has not begun its transaction in the way that we know. No handler has run. */

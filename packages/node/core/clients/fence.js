@@ -3,6 +3,7 @@
 // Keeps the queries of a node-postgres client within their message's transaction.
 
 const { hasEnded, isCancelledWait } = require('./driver');
+const { listenToServer } = require('./patches');
 const { Queries } = require('./queries');
 const { sqlIn } = require('./statement');
 
@@ -19,11 +20,11 @@ function sessionOf(client) {
   const session = sessions.get(client) ?? { isIdle: false, hasCommitted: false, lacksStandby: false };
   if (sessions.has(client)) return session;
   sessions.set(client, session);
-  /** @type {import('node:events').EventEmitter | undefined} */
-  const server = client.connection;
-  server?.on('readyForQuery', ({ status }) => (session.isIdle = status === 'I'));
-  server?.on('commandComplete', ({ text }) => (session.hasCommitted ||= text === 'COMMIT'));
-  server?.on('notice', (notice) => (session.lacksStandby ||= isCancelledWait(notice)));
+  listenToServer(client, {
+    readyForQuery: ({ status }) => (session.isIdle = status === 'I'),
+    commandComplete: ({ text }) => (session.hasCommitted ||= text === 'COMMIT'),
+    notice: (notice) => (session.lacksStandby ||= isCancelledWait(notice)),
+  });
   return session;
 }
 

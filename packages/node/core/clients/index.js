@@ -8,8 +8,13 @@ const { refuseUnfit } = require('./unfit');
 /** @import { Client } from './driver.js' */
 
 const HINT =
-  'createInbox takes a Pool of node-postgres, an instance of postgres.js, pg-promise, Drizzle, Prisma, Kysely, Knex, TypeORM or ' +
-  'Sequelize, or an adapter with the functions transaction and query';
+  'createInbox takes a Pool of node-postgres, an instance of postgres.js, pg-promise, Drizzle, Prisma, Kysely, Knex, Sequelize or ' +
+  'TypeORM 0.3 or later, or an adapter with the functions transaction and query';
+
+const JOIN_NEEDS =
+  'join needs node-postgres: a Pool, or Drizzle, Knex, TypeORM, pg-promise or a current release of Sequelize 6 on it. With Prisma or ' +
+  'Kysely, make a Pool, and give it both to createInbox and to new PrismaPg(pool) or new PostgresDialect({ pool }), or in Prisma 8 to ' +
+  'postgres({ contract, pg: pool }). With other clients, use tx and the option strict';
 
 /** @type {(db: any) => Client} */
 function clientOf(db) {
@@ -39,6 +44,7 @@ function outsideOfATransaction(db, isTransaction) {
 
 /** The user's object may have other methods, and may pass more arguments. @type {(db: import('../../index.js').Adapter<unknown>) => Client} */
 const adapterOf = (db) => ({
+  name: 'an adapter',
   transaction: (work, options) => db.transaction((tx) => work(tx), options),
   query: (/** @type {[string, unknown?]} */ ...args) => db.query(...args),
   discard: db.discard && ((tx) => db.discard?.(tx)),
@@ -51,9 +57,16 @@ const adapterOf = (db) => ({
 function watch(client, joins) {
   if (client.checkouts) return watchCheckouts(client.checkouts(), joins);
   if (!joins) return client.watch?.() ?? [];
-  throw new TypeError(
-    'join needs node-postgres: a Pool, or Drizzle, Knex, TypeORM, Sequelize or pg-promise on it. With Prisma or Kysely, make a Pool, and ' +
-      'give it both to createInbox and to new PrismaPg(pool) or new PostgresDialect({ pool }). With other clients, use tx and the option strict',
+  throw new TypeError(client.name ? `join does not support ${client.name}; ${JOIN_NEEDS}` : JOIN_NEEDS);
+}
+
+/** @type {(client: Client, rules: import('./run.js').Rules) => void} */
+function warnIfStrictCannotWatch(client, { isStrict, watched, log }) {
+  if (!isStrict || client.checkouts || watched.length) return;
+  log(
+    'warn',
+    `strict cannot see the writes outside of tx with ${client.name ?? 'this version of the client'}, so they are not refused and can ` +
+      'happen twice. Its other checks still apply. Find such writes with deliverWithFailure in a test',
   );
 }
 
@@ -63,4 +76,4 @@ function ormOf(tx) {
   return tx.selectFrom && require('./orms/kysely').kysely(tx);
 }
 
-module.exports = { clientOf, ormOf, watch };
+module.exports = { clientOf, ormOf, warnIfStrictCannotWatch, watch };

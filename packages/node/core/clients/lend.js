@@ -7,8 +7,7 @@ const { hasState } = require('../ground/errors');
 const { NotLent, hasEnded } = require('./driver');
 const { Fence, resultOf } = require('./fence');
 
-/** @import { Adapter } from '../../index.js' */
-/** @import { Handle, Loan } from './driver.js' */
+/** @import { Handle, Loan, OrmAdapter } from './driver.js' */
 /** @import { Lend } from './node-postgres.js' */
 
 /** What a tracer, or Sequelize's prependSearchPath, puts around an ORM's statement. */
@@ -105,7 +104,7 @@ function atCheckout(owner, method, replacement, begin) {
 
 /**
  * For an ORM that we cannot lend a connection. It takes its own, which we fence while the handler runs.
- * @type {(adapter: Adapter<any>, clientOf: (tx: any) => any) => Adapter<any>}
+ * @type {(adapter: OrmAdapter, clientOf: (tx: any) => any) => OrmAdapter}
  */
 function fenced(adapter, clientOf) {
   /** @type {(tx: any, work: Handle) => Promise<void>} */
@@ -122,10 +121,10 @@ function fenced(adapter, clientOf) {
   };
   return {
     ...adapter,
-    async transaction(work, options) {
+    async transaction(work, options, hooks) {
       /** @type {Promise<void> | undefined} */
       let working;
-      await Promise.resolve(adapter.transaction((tx) => (working = inPlace(tx, work)), options)).finally(() => working);
+      await Promise.resolve(adapter.transaction((tx) => (working = inPlace(tx, work)), options, hooks)).finally(() => working);
     },
     discard: async (tx) => (await clientOf(tx))?.end(),
   };

@@ -5,6 +5,7 @@
 const { forgetHolder, ofPool } = require('./checkout');
 const { isOurs, lacksStandby } = require('./driver');
 const { Fence, sessionOf } = require('./fence');
+const { ignoreErrors, ignorePoolErrors } = require('./patches');
 
 /** @import { Connection, Driver, Loan, Watchable } from './driver.js' */
 
@@ -33,7 +34,7 @@ function hold(client, giveBack, lend) {
   const session = sessionOf(client);
   /** @type {InstanceType<typeof Fence> | undefined} */
   let fence;
-  listen(client);
+  ignoreErrors(client);
   return {
     async run(sql) {
       if (fence) await fence.drained;
@@ -47,7 +48,7 @@ function hold(client, giveBack, lend) {
     release: () => void giveBack(false),
     discard() {
       if (fence) fence.isClosed = true;
-      (async () => giveBack(true))().catch(ignore);
+      (async () => giveBack(true))().catch(() => {});
       // The driver may wait for a server that never answers.
       client.connection?.stream?.destroy?.();
     },
@@ -72,20 +73,11 @@ function prepare(pool) {
         'in place of new Client(...)',
     );
   }
-  if (!pool.listeners('acquire').includes(listen)) pool.on('acquire', listen);
-  listen(pool);
-}
-
-/** The next query reports the error. */
-const ignore = () => {};
-
-/** @param {import('node:events').EventEmitter} emitter */
-function listen(emitter) {
-  if (!emitter.listeners('error').includes(ignore)) emitter.on('error', ignore);
+  ignorePoolErrors(pool);
 }
 
 /** @type {(pool: import('node:events').EventEmitter) => boolean} */
 const hasListeners = (pool) =>
-  [...pool.listeners('acquire'), ...pool.listeners('release')].some((it) => it !== listen && it !== forgetHolder);
+  [...pool.listeners('acquire'), ...pool.listeners('release')].some((it) => it !== ignoreErrors && it !== forgetHolder);
 
 module.exports = { hasListeners, hold, nodePostgres };

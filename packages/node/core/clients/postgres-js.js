@@ -4,9 +4,9 @@
 
 const { hasEnded, isCancelledWait, isOurs, lacksStandby } = require('./driver');
 const { both, watching } = require('./nested');
+const { listenToPostgresJsNotices, patchPostgresJsQueries } = require('./patches');
 const { Queries } = require('./queries');
 const { guarded } = require('./run');
-const { wrap: wrapMethod } = require('./wrap');
 
 /** @import { Client, Connection, Driver } from './driver.js' */
 
@@ -18,7 +18,7 @@ const asItIs = (sql, work) => work(sql);
 /** @type {(sql: any, wrap?: Wrap) => Driver & Client} */
 function postgresJs(sql, wrap = asItIs) {
   checkVersion(sql);
-  listen(sql.options);
+  listenToPostgresJsNotices(sql.options, countCancelledWait);
   return {
     size: sql.options.max,
     idle: () => sql.stats?.idle ?? 0,
@@ -28,7 +28,7 @@ function postgresJs(sql, wrap = asItIs) {
       watching('savepoint', () => undefined),
     ),
     watch() {
-      wrapMethod(Object.getPrototypeOf(sql.unsafe('')), 'run', watchQuery);
+      patchPostgresJsQueries(sql, watchQuery);
       return [sql.options];
     },
     connect: async () => hold(await sql.reserve(), wrap),
@@ -38,7 +38,7 @@ function postgresJs(sql, wrap = asItIs) {
 /** The queries that were made by a handler's `tx`. */
 const ours = new WeakSet();
 
-/** @type {Parameters<typeof wrapMethod>[2]} */
+/** @type {import('./patches.js').Wrapper} */
 function watchQuery(send, _, query) {
   if (ours.has(query)) return send();
   guarded(query.handler?.options, () => sqlOf(query), send, 'use tx')?.catch((/** @type {unknown} */ error) => query.reject(error));
@@ -56,17 +56,10 @@ function sqlOf(query) {
 
 /** The driver does not say which connection a notice is from. So each query that runs meanwhile is in doubt. */
 let cancelledWaits = 0;
-const heard = new WeakSet();
 
-/** @param {any} options */
-function listen(options) {
-  if (heard.has(options)) return;
-  heard.add(options);
-  const onnotice = options.onnotice ?? ((/** @type {unknown} */ notice) => console.log(notice));
-  options.onnotice = (/** @type {any} */ notice) => {
-    if (isCancelledWait(notice)) cancelledWaits += 1;
-    return onnotice && onnotice(notice);
-  };
+/** @param {any} notice */
+function countCancelledWait(notice) {
+  if (isCancelledWait(notice)) cancelledWaits += 1;
 }
 
 /** @type {(reserved: any, wrap: Wrap) => Connection} */

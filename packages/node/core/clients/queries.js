@@ -12,7 +12,7 @@ const { mayWrite, statementsOf } = require('./statement');
 /**
  * @typedef {object} Savepoint
  * @property {Scope} scope
- * @property {boolean} isTangled Whether another has begun at the same time.
+ * @property {boolean} isTangled Whether another query has made a savepoint at the same time.
  * @property {boolean} [isShared] Whether a write has come from another context. That may also be a stream's callback within it.
  */
 
@@ -40,8 +40,8 @@ class Queries {
   #open = new Set();
   /** @type {Map<string, Savepoint>} */
   #savepoints = new Map();
-  /** One that the server has not answered yet. @type {Savepoint | undefined} */
-  #beginning;
+  /** The savepoints of the last query that has made any, until the server answers it. @type {Savepoint[]} */
+  #beginning = [];
   /** @type {'handling' | 'returned' | 'draining'} */
   #stage = 'handling';
   /** @type {string | undefined} */
@@ -54,9 +54,9 @@ class Queries {
   /** Notes a query that has just been sent. @type {<T>(sql: string, answer: Promise<T>) => Promise<T>} */
   note(sql, answer) {
     if (this.#stage === 'draining') this.#fault ??= `the handler has returned, and its work on tx went on: ${AWAIT}`;
-    const earlier = this.#beginning;
-    if (this.#savepoints.size || /savepoint/i.test(sql)) for (const statement of statementsOf(sql)) this.#read(statement);
-    const begun = this.#beginning !== earlier && this.#beginning;
+    const statements = this.#savepoints.size || /savepoint/i.test(sql) ? statementsOf(sql) : [];
+    const begun = statements.flatMap((statement) => this.#read(statement) ?? []);
+    if (begun.length) this.#beginning = begun;
     const end = hold(this.#queries);
     // With a second listener on `answer`, the stack of its error would lack the handler.
     const follow = async () => {
@@ -69,7 +69,7 @@ class Queries {
         throw error;
       } finally {
         if (this.#stage === 'returned') this.#stage = 'draining';
-        if (this.#beginning === begun) this.#beginning = undefined;
+        if (this.#beginning === begun) this.#beginning = [];
         end();
       }
     };
@@ -134,17 +134,18 @@ class Queries {
     return [this.#root, ...(scopes.getStore() ?? []).filter((it) => this.#open.has(it))];
   }
 
-  /** @type {(statement: import('./statement.js').Statement) => void} */
+  /** Returns the savepoint that the statement makes. @type {(statement: import('./statement.js').Statement) => Savepoint | undefined} */
   #read(statement) {
     const [, verb, name] = SAVEPOINT.exec(statement.words.toLowerCase()) ?? [];
     const around = this.#around();
     if (this.#open.size && mayWrite(statement)) this.share(around);
     if (verb === 'release' && !this.#savepoints.get(name)?.isTangled) this.#savepoints.delete(name);
-    if (verb !== 'savepoint') return this.checkRollback(statement);
+    if (verb !== 'savepoint') return void this.checkRollback(statement);
     // Those that are made by hand cannot take turns, and we cannot tell their queries apart.
-    if (this.#beginning) this.#beginning.isTangled = true;
-    const savepoint = { scope: around[around.length - 1], isTangled: Boolean(this.#beginning) };
-    this.#savepoints.set(name, (this.#beginning = savepoint));
+    for (const other of this.#beginning) other.isTangled = true;
+    const savepoint = { scope: around[around.length - 1], isTangled: this.#beginning.length > 0 };
+    this.#savepoints.set(name, savepoint);
+    return savepoint;
   }
 }
 

@@ -7,6 +7,13 @@ const OTHER_DATABASE = /mysql|mariadb|singlestore|sqlite|mssql|sqlserver|oracle|
 /** Aurora's Data API is not among them, because it keeps a transaction open between requests. */
 const OVER_HTTP = /NeonHttp|XataHttp|PgRemote/i;
 
+const PRISMA_8 =
+  'createInbox does not take a client of Prisma 8. Make a Pool of node-postgres, pass it to Prisma with postgres({ contract, pg: pool }), ' +
+  "and call createInbox(name, pool, { join: true }). Prisma's queries then join the message's transaction";
+
+/** @param {any} db */
+const isPrisma8 = (db) => typeof db?.transaction === 'function' && 'orm' in db && 'contract' in db;
+
 /** @param {any} part */
 const drizzleName = (part) => part?.constructor?.[Symbol.for('drizzle:entityKind')];
 
@@ -24,6 +31,7 @@ const NAMES = {
 
 /** @param {unknown} db */
 function refuseUnfit(db) {
+  if (isPrisma8(db)) throw new TypeError(PRISMA_8);
   const names = Object.values(NAMES)
     .flatMap((read) => read(db ?? {}))
     .filter((name) => typeof name === 'string')

@@ -3,7 +3,7 @@
 // The form in which the package runs the transaction.
 
 const { begin } = require('../batch/invocation');
-const { clientOf, watch } = require('../clients/index');
+const { clientOf, warnIfStrictCannotWatch, watch } = require('../clients/index');
 const { checkLevel } = require('../clients/isolation');
 const { inATransaction, isDriver, query } = require('../clients/own');
 const { apart, unwatched } = require('../clients/run');
@@ -55,6 +55,7 @@ function createInbox(consumer, db, options = {}) {
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
   const rules = { consumer, log: settings.log, joins, isStrict, warned: new Set(), watched: watch(client, joins) };
+  warnIfStrictCannotWatch(client, rules);
   const publications = new Publications(db, client, settings.outbox);
   ownNames.add(consumer);
   const checkTrigger = triggerCheck();
@@ -72,6 +73,8 @@ function createInbox(consumer, db, options = {}) {
     const handler = handlerOf({ client, rules, publications, level }, call, { isBulk, origin: here() });
     /** @type {ReturnType<typeof functionOf>} */
     const invoke = async (event, context) => {
+      // The client may have a new pool, which we must watch before we take a connection from it.
+      watch(client, false);
       const invocation = invocationOf(settings, context, client, handler);
       // The test helper never sends.
       const sendInTime = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);

@@ -8,7 +8,6 @@ const { actionOf } = require('../outcome/actions');
 const { RESERVE_MS } = require('../record/messages');
 const { Steps } = require('./steps');
 
-/** @import { Adapter } from '../../index.js' */
 /** @import { PostgresInvocation, Worker } from '../batch/invocation.js' */
 /** @import { Handler } from './steps.js' */
 
@@ -18,7 +17,7 @@ const CANNOT_DISCARD =
 
 /**
  * That its transaction resolves proves nothing, so the table is asked afterwards.
- * @type {(adapter: Adapter<any>, invocation: PostgresInvocation, handler: Handler) => Worker}
+ * @type {(adapter: import('../clients/driver.js').OrmAdapter, invocation: PostgresInvocation, handler: Handler) => Worker}
  */
 function adapterWorker(adapter, invocation, handler) {
   return {
@@ -65,12 +64,15 @@ function adapterWorker(adapter, invocation, handler) {
       };
       const run = async () => {
         failure = undefined;
+        /** @type {import('../clients/hooks.js').Hook[]} */
+        const hooks = [];
         try {
-          await adapter.transaction(work, { timeoutMs: Math.ceil(limit + RESERVE_MS) });
+          await adapter.transaction(work, { timeoutMs: Math.ceil(limit + RESERVE_MS) }, hooks);
         } catch (error) {
           if (!failure) await endAborted(adapter, error);
         }
         if (failure) throw /** @type {{ error: unknown }} */ (failure).error;
+        await steps.runHooks(hooks);
       };
       await steps.supervise(limit, steps.insist(run), () => giveUp());
       return attempt;

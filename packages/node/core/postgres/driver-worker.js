@@ -89,7 +89,7 @@ class Transaction {
         throw error;
       });
     await this.#connection?.lend({ handle: (...lent) => steps.handle(...lent), commit, rollBack: () => rollBack(this.#take()), hooks });
-    for (const hook of hooks) await (async () => hook())().catch((error) => steps.logHook(error));
+    await steps.runHooks(hooks);
   }
 
   /** @param {number} limit */

@@ -2,6 +2,7 @@
 
 // The steps of one attempt that are the same for all clients.
 
+const { HookQueries } = require('../clients/hooks');
 const { Run } = require('../clients/run');
 const { RESERVE_MS } = require('../record/messages');
 const { actionOf } = require('../outcome/actions');
@@ -29,6 +30,10 @@ const { Late, within } = require('../ground/deadline');
 
 /** How often we try to claim. Connections of the pool may have died while the function was frozen. */
 const TRIES = 3;
+
+const HOOK_WRITE =
+  'an after-commit hook writes through tx. That write commits in its own transaction after the message, so a crash can lose it: move ' +
+  'the write into the handler';
 
 const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
 
@@ -108,6 +113,17 @@ class Steps {
     return `SELECT ${schema()}.prove('${this.#transactionId}', ${!this.message.isIgnored && this.handler.writes.wantsToKnow(this.#isRetry)})`;
   }
 
+  /** Call it after the COMMIT. A hook that fails does not stop the others. @param {import('../clients/hooks.js').Hook[]} hooks */
+  async runHooks(hooks) {
+    for (const hook of hooks) {
+      try {
+        await hook(new HookQueries((place) => this.#run?.warn(HOOK_WRITE, place)));
+      } catch (error) {
+        this.logHook(error);
+      }
+    }
+  }
+
   /** @param {unknown} error */
   logHook(error) {
     const why = error instanceof Late ? "it has not ended within the function's time" : reason(error);
@@ -116,7 +132,7 @@ class Steps {
 
   /** @param {unknown} answer */
   proven(answer) {
-    if (this.#run) this.handler.writes.note(answer, this.#isRetry, this.message, this.#run);
+    if (this.#run) this.handler.writes.note(answer, this.#isRetry, this.#run);
   }
 
   committed() {

@@ -18,7 +18,11 @@ const NOTHING_JOINED =
   'queries, and that it uses the very client or Pool that createInbox was given: any other write can happen twice';
 const RETRY =
   "a retry has written nothing in its transaction. If Powertools' makeIdempotent or a similar check is inside the handler, " +
-  'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See the guide "Switching"';
+  'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See the guide "Switching". ' +
+  'If it skips such messages on purpose, ignore this warning. It is logged only once, and the metric handler_warnings counts each case';
+
+/** The consumers for which this process has logged RETRY. @type {Set<string>} */
+const warnedOfRetry = new Set();
 
 /** What one handler has written so far. */
 class Writes {
@@ -40,13 +44,14 @@ class Writes {
     return isRetry ? 2 * this.#wrote >= this.#sampled : this.#sampled < SAMPLES;
   }
 
-  /** @type {(answer: unknown, isRetry: boolean, message: Message, run: InstanceType<typeof Run>) => void} */
-  note(answer, isRetry, message, run) {
-    const { log, joins } = run.rules;
+  /** @type {(answer: unknown, isRetry: boolean, run: InstanceType<typeof Run>) => void} */
+  note(answer, isRetry, run) {
+    const { consumer, log, joins } = run.rules;
     // A write outside of `tx` has had its own warning.
     const isIdle = answer === 'nothing' && !run.hasWrittenOutside;
     if (isIdle && isRetry) {
-      for (const { record } of message.members ?? [message]) log('warn', RETRY, { message_id: record.messageId });
+      if (!warnedOfRetry.has(consumer)) log('warn', RETRY, { message_id: run.messageId });
+      warnedOfRetry.add(consumer);
       run.count();
     }
     if (answer === 'proven' || isRetry) return;

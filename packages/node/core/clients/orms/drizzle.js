@@ -22,11 +22,15 @@ function drizzle(db) {
   if (typeof pool?.unsafe === 'function') {
     checkVersion(pool);
     // We must not bypass a user's wrapper. The driver's own `tx` refuses each query from its ROLLBACK on.
-    if (!isKnown || Object.hasOwn(db.$primary ?? db, 'transaction')) return { ...adapter, watchNested, discard() {} };
+    if (!isKnown || Object.hasOwn(db.$primary ?? db, 'transaction')) {
+      return { ...adapter, name: 'Drizzle on postgres.js with a wrapped transaction()', watchNested, discard() {} };
+    }
     return { ...postgresJs(pool, (sql, work) => transactionOn({ begin: (/** @type {Function} */ run) => run(sql) }, work)), ...shared };
   }
   // We do not know the connections of its other drivers.
-  if (!isKnown || typeof pool.connect !== 'function' || typeof pool.on !== 'function') return { ...adapter, watchNested };
+  if (!isKnown || typeof pool.connect !== 'function' || typeof pool.on !== 'function') {
+    return { ...adapter, name: 'Drizzle on this driver', watchNested };
+  }
   const checkouts = () => [pool, ...(db.$replicas ?? []).map((/** @type {any} */ it) => it.$client)].map(ofPool);
   return { ...nodePostgres(pool, lendToOrm(transactionOn)), ...shared, checkouts, needsItBack: () => hasListeners(pool) };
 }

@@ -18,7 +18,7 @@ function knex(db) {
   const adapter = fenced({ transaction: (work) => db.transaction(work), query: (sql, tx = db) => tx.raw(sql) }, (tx) =>
     tx.isCompleted() ? undefined : tx.client.acquireConnection(),
   );
-  if (db.client?.driverName !== 'pg') return { ...adapter, watchNested };
+  if (db.client?.driverName !== 'pg') return { ...adapter, name: `Knex with the driver ${db.client?.driverName}`, watchNested };
   let isWrapped = false;
   const lend = lendToOrm((connection, work, hooks) => {
     const transaction = db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection });
@@ -64,7 +64,7 @@ function hasCheckoutCode({ pool, config }) {
 
 /**
  * Code waits for Knex's COMMIT by `executionPromise`, so reading that counts as a hook.
- * @type {(tx: any, hooks: (() => unknown)[]) => any}
+ * @type {(tx: any, hooks: import('../hooks.js').Hook[]) => any}
  */
 function withHooks(tx, hooks) {
   const { executionPromise } = tx;

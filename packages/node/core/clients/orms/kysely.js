@@ -3,6 +3,7 @@
 // Kysely hides its connections, so it runs the transaction itself.
 
 const { hasEnded } = require('../driver');
+const { patchKyselyExecutors } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded, unwatched } = require('../run');
 const { wrap } = require('../wrap');
@@ -33,9 +34,9 @@ function kysely(db) {
       tx.executeQuery({ sql, parameters: [], query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] }, queryId: {} }),
     // Its ROLLBACK makes the connection safe for others, because `tx` refuses each query from then on.
     discard() {},
-    // Each transaction, and each `withSchema`, has an executor of its own. They share their class and their adapter.
+    // All executors of one client share its adapter.
     watch() {
-      wrap(Object.getPrototypeOf(db.getExecutor()), 'executeQuery', (send, args, { adapter }) => {
+      patchKyselyExecutors(db, (send, args, { adapter }) => {
         return guarded(
           adapter,
           () => args[0].sql,

@@ -3,9 +3,9 @@
 // Prisma hides its connections, so it runs the transaction itself. We see its operations, and not their SQL.
 
 const { nextTurn } = require('../../ground/deadline');
+const { patchPrismaRequests } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded } = require('../run');
-const { wrap } = require('../wrap');
 
 /** @import { Client } from '../driver.js' */
 
@@ -26,7 +26,8 @@ function prisma(db) {
     // A nested write is several statements, and would go on behind a ROLLBACK. We cannot reach the socket.
     discard: (tx) => tx.$queryRawUnsafe('SELECT pg_terminate_backend(pg_backend_pid())'),
     watch() {
-      if (db._createPrismaPromise) wrap(db._requestHandler, 'request', watchRequest);
+      if (!db._createPrismaPromise || !db._requestHandler?.request) return [];
+      patchPrismaRequests(db, watchRequest);
       return [db._requestHandler];
     },
     watchNested,
@@ -45,7 +46,7 @@ async function withQueries(tx, work) {
   });
 }
 
-/** @type {Parameters<typeof wrap>[2]} */
+/** @type {import('../patches.js').Wrapper} */
 function watchRequest(send, [request], owner) {
   const queries = ours.get(request.transaction?.id);
   if (queries) return queries.note(sqlOf(request), send(request));

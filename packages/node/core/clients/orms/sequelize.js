@@ -4,10 +4,13 @@ const { watchCheckouts } = require('../checkout');
 const { levelOf } = require('../isolation');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
 const { hold } = require('../node-postgres');
+const { patchSequelize } = require('../patches');
 const { runOn } = require('../run');
-const { isOverridden, wrap } = require('../wrap');
+const { isOverridden } = require('../wrap');
+const { hookOf, runHook } = require('./sequelize-hooks');
 
 /** @import { Client } from '../driver.js' */
+/** @import { Hook } from '../hooks.js' */
 /** @import { Nesting, WatchNested } from '../nested.js' */
 
 /** The handlers' transactions, and those within them. @type {WeakMap<object, Nesting>} */
@@ -15,24 +18,34 @@ const nestings = new WeakMap();
 
 /** @type {(db: any) => Client} */
 function sequelize(db) {
-  wrap(db, 'transaction', (begin, args) => {
-    const nesting = args[1] && nestings.get(args[0]?.transaction);
-    return nesting ? nesting.queries.nest(() => begin(...args)) : begin(...args);
+  // From version 7 on, the client itself has the pool.
+  const checkouts = () => [{ owner: db.pool ?? db.connectionManager.pool, take: 'acquire', giveBack: ['release', 'destroy'] }];
+  patchSequelize(db, {
+    transaction(begin, args) {
+      const hook = hookOf(args[0]?.transaction);
+      if (hook) return hook.begin(begin, args[0], args[1]);
+      const nesting = args[1] && nestings.get(args[0]?.transaction);
+      return nesting ? nesting.queries.nest(() => begin(...args)) : begin(...args);
+    },
+    // Sequelize's recipe for Lambda makes a new pool in the handler.
+    initPools(init, _, manager) {
+      const rules = runOn(manager.pool)?.rules;
+      init();
+      rules?.watched.push(...watchCheckouts(checkouts(), rules.joins));
+    },
   });
   const adapter = fenced(
     {
-      async transaction(work) {
-        /** @type {(() => unknown)[]} */
-        const hooks = [];
-        await db.transaction((/** @type {any} */ tx) => work(tx._afterCommitHooks ? withHooks(tx, hooks) : tx));
-        for (const hook of hooks) await hook();
-      },
+      transaction: (work, _, hooks = []) => db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks))),
       // It logs each query by default, and ours can have a message's body.
       query: (sql, transaction = null) => db.query(sql, { transaction, logging: false, useMaster: true }),
     },
     (tx) => (tx.finished ? undefined : tx.connection),
   );
-  if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) return { ...adapter, watchNested };
+  if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) {
+    const name = `Sequelize ${(db.Sequelize ?? db.constructor).version}${db.options.native ? ' with pg-native' : ''}`;
+    return { ...adapter, name, watchNested, watch: () => watchCheckouts(checkouts(), false) };
+  }
   const level = levelOf(db.options.isolationLevel);
   const lend = lendToOrm((client, work, hooks) => {
     const begin = () =>
@@ -40,13 +53,6 @@ function sequelize(db) {
     return atCheckout(db.connectionManager, 'getConnection', async () => client, begin);
   }, level);
   const pool = () => db.connectionManager.pool.write ?? db.connectionManager.pool;
-  const checkouts = () => [{ owner: db.connectionManager.pool, take: 'acquire', giveBack: ['release', 'destroy'] }];
-  // Sequelize's recipe for Lambda makes a new pool in the handler.
-  wrap(db.connectionManager, 'initPools', (init, _, manager) => {
-    const rules = runOn(manager.pool)?.rules;
-    init();
-    rules?.watched.push(...watchCheckouts(checkouts(), rules.joins));
-  });
   return {
     query: adapter.query,
     adapter,
@@ -83,12 +89,15 @@ function withoutRelease(tx) {
 
 /**
  * Sequelize would also run its hooks after a COMMIT that has failed, and at the end of a nested transaction.
- * @type {(tx: any, hooks: (() => unknown)[]) => any}
+ * @type {(tx: any, hooks: Hook[]) => any}
  */
 function withHooks(tx, hooks) {
-  tx.afterCommit = (/** @type {Function} */ hook) => void hooks.push(hook.bind(tx, tx));
+  tx.afterCommit = (/** @type {Function} */ hook) => {
+    hooks.push((queries) => runHook(tx, hook, queries));
+    return tx;
+  };
   // A wrapper of `transaction` may have added some.
-  tx._afterCommitHooks.splice(0).forEach(tx.afterCommit);
+  tx._afterCommitHooks?.splice(0).forEach(tx.afterCommit);
   return onNested(tx, (nested) => {
     const atItsEnd = nested.afterCommit.bind(nested);
     nested.afterCommit = (/** @type {Function} */ hook) => atItsEnd(() => nested.parent.afterCommit(hook.bind(nested, nested)));

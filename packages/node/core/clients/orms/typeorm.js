@@ -1,20 +1,26 @@
 'use strict';
 
-const { ofPool } = require('../checkout');
+const { ofPool, watchCheckouts } = require('../checkout');
+const { HookClient } = require('../hooks');
 const { levelOf } = require('../isolation');
 const { both, watching } = require('../nested');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
 const { hasListeners, hold } = require('../node-postgres');
 
 /** @import { Client } from '../driver.js' */
+/** @import { Hook } from '../hooks.js' */
 
 /** @type {(source: any) => Client} */
 function typeorm(source) {
   /** @type {Promise<unknown> | undefined} */
   let initializing;
+  const isOnPg = source.options?.type === 'postgres' && Boolean(source.driver?.obtainMasterConnection);
+  const checkouts = () => [source.driver.master, ...(source.driver.slaves ?? [])].map(ofPool);
   // A function in CommonJS cannot await this at its start.
   const ready = async () => {
     if (!source.isInitialized) await (initializing ??= source.initialize().finally(() => (initializing = undefined)));
+    // The pool exists only now. If we took a connection before watching the pool, it would count as the handler's own.
+    if (isOnPg) watchCheckouts(checkouts(), false);
     return source;
   };
   /** @param {unknown[]} args */
@@ -25,12 +31,18 @@ function typeorm(source) {
   );
   const adapter = fenced(
     {
-      transaction: async (work) => (await ready()).transaction((/** @type {any} */ tx) => work(tx).catch((error) => close(tx, error))),
+      async transaction(work, _, hooks = []) {
+        await ready();
+        await source.transaction((/** @type {any} */ tx) => {
+          withHooks(source, tx.queryRunner, hooks);
+          return work(tx).catch((error) => close(tx, error));
+        });
+      },
       query: async (sql, tx) => (tx ?? (await ready())).query(sql),
     },
     (tx) => tx.queryRunner.databaseConnection,
   );
-  if (source.options?.type !== 'postgres' || !source.driver?.obtainMasterConnection) return { ...adapter, watchNested };
+  if (!isOnPg) return { ...adapter, name: `TypeORM with the type ${source.options?.type}`, watchNested };
   const level = levelOf(source.options.isolationLevel);
   const lend = lendToOrm((databaseConnection, work, hooks) => {
     const runner = () => withHooks(source, Object.assign(source.createQueryRunner(), { databaseConnection }), hooks);
@@ -41,7 +53,7 @@ function typeorm(source) {
     adapter,
     watchNested,
     level,
-    checkouts: () => [source.driver.master, ...(source.driver.slaves ?? [])].map(ofPool),
+    checkouts,
     needsItBack: () => Object.hasOwn(source, 'transaction') || hasListeners(source.driver.master),
     size: source.options.extra?.max ?? source.options.poolSize ?? 10,
     idle: () => source.driver.master?.idleCount ?? 0,
@@ -64,22 +76,45 @@ function close(tx, error) {
 /**
  * TypeORM also reports the end of a nested transaction as a commit. Each such report waits for the real one, and then shows the depth
  * that it had, by which a subscriber tells them apart.
- * @type {(source: any, runner: any, hooks: (() => unknown)[]) => any}
+ * @type {(source: any, runner: any, hooks: Hook[]) => any}
  */
 function withHooks(source, runner, hooks) {
   if (!source.subscribers.some((/** @type {any} */ it) => it.afterTransactionCommit)) return runner;
   const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster);
-  /** @param {number} transactionDepth */
-  const report = (transactionDepth) => () => {
+  /** @type {(transactionDepth: number) => Hook} */
+  const report = (transactionDepth) => async (queries) => {
+    const { databaseConnection, isReleased } = runner;
+    const client = new HookClient(() => source.driver.obtainMasterConnection(), queries);
+    // The Data API has no connections.
+    if (databaseConnection) Object.assign(runner, { databaseConnection: client, isReleased: false });
     Object.assign(runner, { transactionDepth, isTransactionActive: transactionDepth > 0 });
-    return broadcast('AfterTransactionCommit');
+    let hasSucceeded = false;
+    try {
+      await callSubscribers(runner);
+      hasSucceeded = true;
+    } finally {
+      await client.end(hasSucceeded).finally(() => Object.assign(runner, { databaseConnection, isReleased }));
+    }
   };
+  // A hook's own transactions are not reported, so that each subscriber runs once for each of the handler's commits.
+  const isHandlersNestedCommit = () => runner.isTransactionActive && !(runner.databaseConnection instanceof HookClient);
   hooks.push(report(0));
   runner.broadcaster.broadcast = async (/** @type {unknown[]} */ ...args) => {
     if (args[0] !== 'AfterTransactionCommit') await broadcast(...args);
-    else if (runner.isTransactionActive) hooks.splice(-1, 0, report(runner.transactionDepth));
+    else if (isHandlersNestedCommit()) hooks.splice(-1, 0, report(runner.transactionDepth));
   };
   return runner;
+}
+
+/** Unlike TypeORM's `broadcast`, this waits for all subscribers even if one fails, because the others may still write. @param {any} runner */
+async function callSubscribers(runner) {
+  const result = { count: 0, promises: [] };
+  try {
+    runner.broadcaster.broadcastAfterTransactionCommitEvent(result);
+  } finally {
+    await Promise.allSettled(result.promises);
+  }
+  await Promise.all(result.promises);
 }
 
 module.exports = { typeorm };
