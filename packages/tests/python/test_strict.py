@@ -134,24 +134,25 @@ class Strict(Existing):
         engine = next(self.engines(pool_size=1, max_overflow=0))
         self.assert_failed(self.handle(engine, handler), "waited for a second connection")
 
-    def test_a_retry_that_writes_nothing_is_named_if_the_handler_usually_writes(self):
+    def test_a_retry_that_writes_nothing_is_named_once_and_counted_if_the_handler_usually_writes(self):
         for first_runs, count in ("", 2), ("012", 2), ("001", 0):
             function = create_inbox("payments", self.connecting(), strict=True).handler(lambda it, tx: it.body and run(tx, put(it.id)))
             for body in first_runs:
                 self.send(function, record(body))
             seen = self.send(function, *(record(body, receives=2) for body in "010"))
             lost = [it for it in seen.warnings if "@idempotent_function" in it["message"]]
-            self.assertEqual((seen.outcomes, len(lost), seen.counted), (["processed"] * 3, count, count))
+            self.assertEqual((seen.outcomes, len(lost), seen.counted), (["processed"] * 3, min(count, 1), count))
 
     def test_a_retry_is_known_without_its_receive_count(self):
         steps, message = [lambda: None, lambda: 1 / 0], record("0")
         function = create_inbox("payments", self.connecting()).handler(lambda *_: steps.pop()())
         self.assertEqual([self.send(function, message).counted for _ in range(2)], [0, 1])
 
-    def test_each_message_of_a_lost_set_is_named(self):
+    def test_a_lost_set_gets_one_warning(self):
         runs, records = [], [*map(record, "1234")]
         function = create_inbox("payments", self.connecting()).bulk_handler(lambda *_: runs.append(0) or 1 / (len(runs) - 1))
-        self.assertCountEqual([it["message_id"] for it in self.send(function, *records).warnings], [it["messageId"] for it in records])
+        [warning] = self.send(function, *records).warnings
+        self.assertIn(warning["message_id"], [it["messageId"] for it in records])
 
     def test_a_nested_transaction_must_not_undo_another_task(self):
         async def handler(message, tx):

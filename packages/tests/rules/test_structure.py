@@ -49,6 +49,14 @@ class Owners(unittest.TestCase):
     def test_one_file_names_the_outcome(self):
         self.assertEqual(files_with(r"\boutcome: '|(?<!class )\bVerdict\("), {"outcome/verdict"})
 
+    def test_one_file_installs_the_patches(self):
+        """Kysely's file wraps the executor of one transaction, and the test helper patches only a test's process."""
+        in_node = files_with(r"\bwrap\b.* = require\(|\.on\('(?!error|data|end)|\.onnotice = ")
+        self.assertEqual(in_node, {"clients/patches", "clients/orms/kysely", "testing/second_commit"})
+        self.assertEqual(
+            files_with(r"set_task_factory|gc\.callbacks|vars\(warnings\)|Thread\.start\b.* = |execute_wrappers"), {"ground/patches"}
+        )
+
     def test_only_its_own_methods_write_a_state(self):
         """In Node, its fields are private."""
         self.assertEqual(files_with(r"\.(is_done|can_run|is_mismatch|is_held)\b[\w., ]* [|&]?= |state\.attempt = "), {"record/state"})

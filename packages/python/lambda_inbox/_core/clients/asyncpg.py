@@ -11,7 +11,8 @@ from asyncpg.connection import _ConnectionProxy
 from ..ground.driver import _value, unwrapped
 from ..ground.errors import BoundaryViolation
 from .base import CLOSE, Client, GiveBack, Link, PlainLink
-from .loan import Lent, Loan
+from .lent import Lent, LentConnection
+from .loan import Loan
 from .standby import on_asyncpg
 
 
@@ -54,6 +55,10 @@ class _Lent(Lent, _ConnectionProxy):  # type: ignore[misc]
     """By the second class, asyncpg takes it for a connection."""
 
 
+class _LentConnection(LentConnection, _ConnectionProxy):  # type: ignore[misc]
+    """Only for a connection without a pool. A pool resets the session between messages, so their `tx` must not be equal."""
+
+
 class AsyncpgLink(PlainLink):
     def __init__(self, connection: Any, give_back: GiveBack):
         super().__init__(connection, give_back)
@@ -81,7 +86,7 @@ class AsyncpgLink(PlainLink):
         # Its methods cannot be replaced, because it has slots.
         loan.fences.callback(setattr, connection, "__class__", connection.__class__)
         connection.__class__ = _fenced(connection.__class__)
-        return _Lent(self._given, loan)
+        return (_Lent if isinstance(self._given, _ConnectionProxy) else _LentConnection)(self._given, loan)
 
     def restore(self) -> None:
         self._connection._top_xact = None

@@ -179,12 +179,17 @@ class Client:
     tries = 2
     # Whether we can make it give up a connection.
     can_replace = True
+    # Whether `strict` sees what a handler does through it outside of `tx`.
+    can_be_watched = True
     # Where the user's other code gets its connections: a pool, a synchronous engine, or an alias of Django.
     shared: Any = None
 
     def apart(self) -> AbstractContextManager[None]:
         """If the client ties a connection or session to the thread, the thread has another within this block."""
         return nullcontext()
+
+    def check_can_join(self) -> None:
+        """Raises if this version or setup of an ORM cannot join."""
 
     def loop(self) -> Any:
         """The event loop to which the client is tied, if any."""

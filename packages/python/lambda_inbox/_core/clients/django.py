@@ -7,8 +7,10 @@ from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from typing import Any
 
+from django import get_version
 from django.conf import settings
 from django.db import connections, transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
 
 from ..ground.driver import is_a
 from ..ground.errors import BoundaryViolation, Unusable
@@ -22,6 +24,9 @@ MUTED = ("_set_autocommit", "_commit", "_rollback")
 # They do nothing while a handler runs. close_old_connections() calls the second, which takes a connection in `atomic` for broken.
 KEPT_OPEN = ("_close", "close_if_unusable_or_obsolete")
 
+# Whether this version has the private methods that we need to hold its connection.
+IS_KNOWN = all(hasattr(BaseDatabaseWrapper, name) for name in (*MUTED, "run_and_clear_commit_hooks"))
+
 
 class Django(Client):
     is_async = False
@@ -30,6 +35,10 @@ class Django(Client):
         self._alias = self.shared = db._alias if is_a(db, "django", "ConnectionProxy") else db.alias
         if settings.configured:
             self._connection()
+
+    def check_can_join(self) -> None:
+        if not IS_KNOWN:
+            raise Unusable(f"the option join does not support Django {get_version()}: remove it, because models use the transaction anyway")
 
     async def open(self) -> Link:
         connection = self._connection()
@@ -46,7 +55,7 @@ class Django(Client):
                 "Django's connection is in a transaction, so the inbox cannot commit: call the function outside of `atomic`, leave "
                 "AUTOCOMMIT on, and test with TransactionTestCase or django_db(transaction=True)"
             )
-        if not is_connection(connection.connection) or not all(hasattr(connection, it) for it in (*MUTED, "run_and_clear_commit_hooks")):
+        if not is_connection(connection.connection) or not IS_KNOWN:
             return DjangoLink(connection)
         link = link_of(connection.connection, lambda _, is_usable: None if is_usable else _close(connection))
         link.orm = partial(HeldAtomicLoan, connection)

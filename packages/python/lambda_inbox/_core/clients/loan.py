@@ -1,4 +1,4 @@
-"""Lends a connection to one handler. The next handler may get the same connection, so all that this one has got ends with its loan."""
+"""Lends a connection to one handler. The next handler may get the same connection, so work that outlives this handler must not use it."""
 
 from __future__ import annotations
 
@@ -7,9 +7,16 @@ from contextlib import AbstractContextManager, ExitStack, nullcontext
 from typing import Any, NoReturn
 
 from ..ground.errors import BoundaryViolation
+from ..ground.place import place_of_caller
+from ..ground.threads import current_scope
 
 # Sends the proof and the COMMIT. It takes whether hooks run afterwards, because the next claim must not go with it then.
 Commit = Callable[[bool], Awaitable[None]]
+
+HOOK_QUERY = (
+    "an after-commit hook uses the handler's connection or cursor. Its writes commit in their own transaction after the message, so a "
+    "crash can lose them: move them into the handler"
+)
 
 
 class Loan:
@@ -20,9 +27,17 @@ class Loan:
     # Why we have refused a call of the handler. It may have caught that error.
     violation: BaseException | None = None
     is_over = False
+    # Whether the message has committed, and whether a hook has used the connection since then.
+    has_committed = False
+    has_hook_query = False
+    # How often the handler has looked for `tx` in a set or dict without finding it, as code does that then sets up the connection.
+    missed_lookups = 0
+    # The driver's own connection. The run of the handler sets it, together with `warn`.
+    driver: Any = None
 
     def __init__(self, is_idle: Callable[[], bool]):
         self._is_idle = is_idle
+        self.warn: Callable[[str, str | None], None] = lambda text, place: None
         # Takes back what the link has changed on the connection for this loan.
         self.fences = ExitStack()
 
@@ -52,11 +67,26 @@ class Loan:
         self.fences.close()
         return not was_over
 
+    def current(self) -> Loan:
+        """The loan that serves the caller. After this loan has ended, that can be the loan of a later handler on the same connection."""
+        return (self.is_over and self._loan_of_caller()) or self
+
+    def serves_hook(self) -> bool:
+        """Whether the caller is an after-commit hook of this loan's message."""
+        return self.has_committed and self._loan_of_caller() is self
+
+    def check_open(self) -> None:
+        if self.is_over and not self.serves_hook():
+            raise BoundaryViolation.late()
+
     def check(self) -> None:
         """Runs before each query. After the handler's own COMMIT or ROLLBACK, that query could commit without the key."""
-        if self.is_over:
+        if self.serves_hook():
+            self.has_hook_query = True
+            self.warn(HOOK_QUERY, place_of_caller())
+        elif self.is_over:
             raise BoundaryViolation.late()
-        if self._is_idle():
+        elif self._is_idle():
             self.refuse()
 
     def connect(self, key: Any = None) -> Any:
@@ -73,45 +103,15 @@ class Loan:
         raise violation
 
     def refuse(self, *_: Any, **__: Any) -> Any:
-        self.violation = BoundaryViolation.ended()
-        raise self.violation
+        violation = self.current().violation = BoundaryViolation.ended()
+        raise violation
 
+    def for_hooks_only(self, end_transaction: Callable[[], Any]) -> Callable[[], Any]:
+        """Wraps a connection's `commit` or `rollback`. Only an after-commit hook has a transaction of its own to end."""
+        return lambda: end_transaction() if self.serves_hook() else self.refuse()
 
-class Lent:
-    """Stands for a connection during one loan, and has its type for `isinstance`."""
-
-    _lender: Any
-    _loan: Loan
-
-    def __init__(self, connection: Any, loan: Loan, /, **methods: Any):
-        vars(self).update(methods, _lender=connection, _loan=loan)
-
-    @property  # type: ignore[misc]
-    def __class__(self) -> Any:
-        return self._lender.__class__
-
-    def __getattr__(self, name: str) -> Any:
-        value = getattr(self._lender, name)
-        if self._loan.is_over and callable(value):
-            raise BoundaryViolation.late()
-        return value
-
-    def __setattr__(self, name: str, value: Any) -> None:
-        if self._loan.is_over:
-            raise BoundaryViolation.late()
-        setattr(self._lender, name, value)
-
-    def __repr__(self) -> str:
-        return repr(self._lender)
-
-    def __enter__(self, *_: object) -> Any:
-        """The end of the block would commit."""
-        self._loan.refuse()
-
-    __exit__ = __aenter__ = __aexit__ = __enter__
-
-    def cursor(self, *arguments: Any, **options: Any) -> Any:
-        cursor = self._lender.cursor(*arguments, **options)
-        # A cursor belongs to the loan during which it was made, so we check afterwards.
-        self._loan.check()
-        return cursor
+    def _loan_of_caller(self) -> Loan | None:
+        """The loan of the handler that is running on this connection, if the caller belongs to that handler."""
+        scope = current_scope()
+        loan = getattr(scope, "loan", None)
+        return loan if scope and loan and loan.driver is self.driver and scope.includes_caller() else None

@@ -15,7 +15,8 @@ from ..ground.deadline import postponed
 from ..ground.driver import PSYCOPG_ACTIVE, _first, _value, close_now, is_a, shut_socket, unwrapped
 from ..ground.errors import Unusable
 from .base import CLOSE, TRIES_MAX, Client, GiveBack, Link, PlainLink, replaced
-from .loan import Lent, Loan
+from .lent import LentConnection
+from .loan import Loan
 from .standby import on_psycopg
 
 
@@ -93,7 +94,7 @@ class PsycopgLink(PlainLink):
 
         def wait(*arguments: Any, **options: Any) -> Any:
             """Each query passes here, while it has the connection's lock."""
-            loan.check()
+            loan.current().check()
             return kind.wait(connection, *arguments, **options)
 
         def cursor(*arguments: Any, **options: Any) -> Any:
@@ -101,7 +102,8 @@ class PsycopgLink(PlainLink):
             unwrapped(made)._conn = lent
             return made
 
-        lent = Lent(self._given, loan, wait=wait, commit=loan.refuse, rollback=loan.refuse)
+        commit, rollback = map(loan.for_hooks_only, (connection.commit, connection.rollback))
+        lent = LentConnection(self._given, loan, wait=wait, commit=commit, rollback=rollback)
         # What they make must refer to the loan too.
         vars(lent).update(execute=partial(kind.execute, lent), transaction=partial(kind.transaction, lent))
         loan.fences.enter_context(replaced(connection, wait=wait, cursor=cursor))

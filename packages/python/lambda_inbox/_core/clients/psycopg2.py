@@ -7,16 +7,21 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import lru_cache, partial
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from ..ground.deadline import Stopped
 from ..ground.driver import _first, _value, shut_socket
 from ..ground.errors import Unconfirmed
 from .base import Client, GiveBack, Link, PlainLink
-from .loan import Lent, Loan
+from .lent import LentConnection
+from .loan import Loan
 
 LEVELS = {1: "READ COMMITTED", 2: "REPEATABLE READ", 3: "SERIALIZABLE", 4: "READ UNCOMMITTED"}
 
 QUERIES = ("execute", "executemany", "callproc", "copy_from", "copy_to", "copy_expert")
+
+# The lock makes a cursor's check and its query atomic. There is one per connection, because a cursor can outlive its message.
+_locks: WeakKeyDictionary[Any, threading.RLock] = WeakKeyDictionary()
 
 
 class Psycopg2Pool(Client):
@@ -54,8 +59,7 @@ class Psycopg2Link(PlainLink):
     def __init__(self, connection: Any, give_back: GiveBack):
         super().__init__(connection, give_back)
         self.had_autocommit, self.level = connection.autocommit, LEVELS.get(connection.isolation_level)
-        # Makes one step of a cursor's check and its query.
-        self._lock = threading.RLock()
+        self._lock = _locks.setdefault(self._connection, threading.RLock())
 
     def is_idle(self) -> bool:
         return not self._connection.get_transaction_status()
@@ -105,14 +109,15 @@ class Psycopg2Link(PlainLink):
             if isinstance(cursor_factory, type):
                 cursor_factory = partial(new_cursor, cursor_factory)
             options |= zip(("withhold", "scrollable"), arguments)
-            return Lent.cursor(lent, name, cursor_factory=cursor_factory or usual, **options)
+            return LentConnection.cursor(lent, name, cursor_factory=cursor_factory or usual, **options)
 
         usual = partial(new_cursor, type(connection.cursor()))
         loan.fences.callback(setattr, connection, "cursor_factory", connection.cursor_factory)
         connection.cursor_factory = usual
         # The original would roll back without a word. set_session raises.
         level = connection.set_session
-        lent = Lent(self._given, loan, cursor=cursor, commit=loan.refuse, rollback=loan.refuse, set_isolation_level=level)
+        commit, rollback = map(loan.for_hooks_only, (connection.commit, connection.rollback))
+        lent = LentConnection(self._given, loan, cursor=cursor, commit=commit, rollback=rollback, set_isolation_level=level)
         return lent
 
     def restore(self) -> None:
@@ -149,13 +154,13 @@ class Psycopg2Link(PlainLink):
 # A tracer may make a class for each connection.
 @lru_cache(32)
 def _fenced(kind: Any) -> Any:
-    """A class of cursors that run queries only within the transaction of their loan."""
+    """A class of cursors that run queries only within the transaction of a loan."""
 
     def checked(name: str) -> Any:
         def query(cursor: Any, *arguments: Any, **options: Any) -> Any:
             lock, loan = cursor._inbox
             with lock:
-                loan.check()
+                loan.current().check()
                 return getattr(kind, name)(cursor, *arguments, **options)
 
         return query

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
+from functools import partial
 from typing import Any
 
 from sqlalchemy import event, util
 
 from ..ground.driver import _finish, _value
 from ..ground.errors import BoundaryViolation
+from ..ground.place import place_of_caller
 from ..ground.sql import ISOLATION_LEVELS, level_of
 from .base import PlainLink, enter, leave, replaced
-from .loan import Commit, Lent, Loan
+from .lent import Lent
+from .loan import Commit, Loan
 
 # A listener for one of these must learn how its own transaction has ended, and must not run within the next.
 HOOKS = ("after_commit", "after_transaction_end", "after_rollback", "after_soft_rollback")
@@ -20,6 +23,10 @@ HOOKS = ("after_commit", "after_transaction_end", "after_rollback", "after_soft_
 SECOND_CONNECTION = (
     "the session has taken a second connection, which cannot commit together with the message's key: let `binds` and `get_bind` choose "
     "only the inbox's engine, and read from another engine in a session of its own"
+)
+NESTED_HOOK = (
+    "SQLAlchemy's after_commit listeners are not called for a nested transaction, because its writes can still roll back. They run once, "
+    "after the message has committed. If a listener does work for each nested commit, move that work into the handler"
 )
 
 
@@ -37,6 +44,8 @@ class SessionLoan(Loan):
         await enter(self.transaction)
         # The session's own `get_bind` might choose another. From now on it takes this one for all that is bound to our engine.
         await _value(self.tx.connection(bind_arguments={"bind": self._connection}))
+        events = self._session.dispatch
+        events.after_commit = _AfterRealCommit(events.after_commit.for_modify(events), self)
 
     def handles(self) -> list[Any]:
         return [self.tx, self._connection]
@@ -93,7 +102,7 @@ class HeldSessionLoan(SessionLoan):
             ("close", "_close_special", "_close_no_reset", "invalidate"), lambda *_, **__: self.revoke()
         )
         if not self._is_async:
-            methods["cursor"] = connection.cursor
+            methods["cursor"] = partial(self._cursor, connection)
         else:
             adapter = Lent(held.connection.dbapi_connection, self, commit=self.refuse, rollback=self.refuse)
             methods.update(dbapi_connection=adapter, connection=adapter)
@@ -102,8 +111,6 @@ class HeldSessionLoan(SessionLoan):
         own = type(held)(held.engine, pooled, _has_events=False, _allow_revalidate=False)
         own.dispatch, own._has_events, own._execution_options = own.dispatch._join(held.dispatch), held._has_events, held._execution_options
         await super().start(type(self._held)(self._held.engine, own) if self._is_async else own)
-        events = self._session.dispatch
-        events.after_commit = _AfterRealCommit(events.after_commit.for_modify(events), self)
 
     async def commit(self, send: Commit) -> None:
         self._send = send
@@ -113,16 +120,24 @@ class HeldSessionLoan(SessionLoan):
             self._session.bind = self._connection
         await self.end()
 
+    def _cursor(self, connection: Any, *arguments: Any, **options: Any) -> Any:
+        """Unlike the driver's connection, the session does not serve later messages."""
+        self.check_open()
+        return connection.cursor(*arguments, **options)
+
     def _commit(self) -> None:
+        if self.serves_hook():
+            self._wait(self._link.commit())
+            return
         send, self._send = self._send or self.refuse, None
-        has_hooks = any(getattr(self._session.dispatch, name) for name in HOOKS)
+        has_hooks = _has_hooks(self._session)
         self._wait(send(has_hooks))
-        if has_hooks:
-            # A hook may open a session of its own on this one's bind.
+        # A hook may open a session of its own on this one's bind. We still hold the only connection of a pool of one.
+        if has_hooks and not _has_one_connection(self._connection.engine.pool):
             self._session.bind = self._connection.engine
 
     def _roll_back(self) -> None:
-        if self.revoke():
+        if self.revoke() or self.serves_hook():
             self._wait(self._link.roll_back())
 
     def _wait(self, steps: Awaitable[None]) -> None:
@@ -142,5 +157,18 @@ class _AfterRealCommit:
         return bool(self._listeners)
 
     def __call__(self, session: Any) -> None:
-        if self._loan.is_over:
+        if not session.in_nested_transaction():
+            # If we hold the connection, our own COMMIT has set this already.
+            if _has_hooks(session) and not self._loan.is_over:
+                self._loan.has_committed = True
             self._listeners(session)
+        elif self._listeners:
+            self._loan.warn(NESTED_HOOK, place_of_caller())
+
+
+def _has_hooks(session: Any) -> bool:
+    return any(getattr(session.dispatch, name) for name in HOOKS)
+
+
+def _has_one_connection(pool: Any) -> bool:
+    return getattr(pool, "_max_overflow", None) == 0 and bool(pool.size() == 1)

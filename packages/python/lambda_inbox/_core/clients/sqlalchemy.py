@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property, partial
 from importlib import import_module
 from typing import Any
@@ -42,6 +42,8 @@ class SqlAlchemy(Client):
         if self._engine.dialect.name != "postgresql":
             raise Unusable(f"the inbox needs Postgres, and this engine is for {self._engine.dialect.name}")
         self.is_async = is_a(self._engine, "sqlalchemy", "AsyncEngine")
+        if self.is_async and VERSION < (1, 4, 24):
+            raise Unusable(f"with asyncio, the inbox needs SQLAlchemy 1.4.24 or later, and this is {__version__}")
         self._maker = db if is_maker else None
         self.shared = getattr(self._engine, "sync_engine", self._engine)
         # execution_options() makes a copy of an engine, which has the pool and the listeners of the original.
@@ -56,12 +58,22 @@ class SqlAlchemy(Client):
                 registry.set(stack.enter_context(self._new_session()))
             yield
 
+    def check_can_join(self) -> None:
+        if not IS_KNOWN:
+            raise Unusable(
+                f"the option join does not support SQLAlchemy {__version__}: install 'SQLAlchemy>=1.4.24,<2.2', or pass tx to the code "
+                "that writes, and set strict=True"
+            )
+        if self._maker and self._has_special_sessions():
+            raise Unusable(
+                "the option join does not support sessions with twophase, or with an isolation_level in their execution_options: set "
+                "isolation_level on the engine or in create_inbox"
+            )
+
     async def open(self) -> Link:
-        session = self._sample
+        is_special = self._has_special_sessions()
         with _pool_kept_whole(self._engine):
             connection = await _value(self._engine.connect())
-            # Such a session does more than BEGIN at its start.
-            is_special = session.twophase or "isolation_level" in getattr(session, "execution_options", ())
             if IS_KNOWN and not is_special and is_connection(_driver_of(connection)):
                 return self._hold(connection)
             return SqlAlchemyLink(connection, self._new_session)
@@ -90,6 +102,10 @@ class SqlAlchemy(Client):
         """Shows the settings and listeners that each session has."""
         session = self._new_session(bind=self._engine)
         return getattr(session, "sync_session", session)
+
+    def _has_special_sessions(self) -> bool:
+        """Such a session does more than BEGIN at its start."""
+        return bool(self._sample.twophase or "isolation_level" in getattr(self._sample, "execution_options", ()))
 
     def _hold(self, connection: Any) -> Link:
         held = getattr(connection, "sync_connection", connection)
@@ -143,7 +159,14 @@ class SqlAlchemyLink(Link):
         return (await _value(self._connection.exec_driver_sql(sql, execution_options={"no_parameters": True}))).scalar()
 
     async def commit(self) -> None:
-        await leave(self._session.transaction)
+        try:
+            await leave(self._session.transaction)
+        except Exception:
+            # One hook's failure must not undo the write of an earlier hook.
+            with suppress(Exception):
+                await self._commit_hook_writes()
+            raise
+        await self._commit_hook_writes()
 
     async def release(self) -> None:
         await _close(self._connection, is_usable=True)
@@ -157,6 +180,25 @@ class SqlAlchemyLink(Link):
 
     def driver(self) -> Any:
         return self._driver
+
+    async def _commit_hook_writes(self) -> None:
+        """A hook's write on this connection has begun another transaction, which the pool would roll back."""
+
+        def commit(connection: Any) -> None:
+            # This raises if the transaction is aborted, while a COMMIT would roll back silently.
+            connection.connection.cursor().execute("SELECT 1")
+            connection.connection.commit()
+
+        is_open = not self._below.is_idle() if self._below else getattr(self._driver, "_in_transaction", self._session.has_hook_query)
+        if not self._session.has_committed or not is_open:
+            return
+        if not self._session.has_hook_query:
+            # The hook has used the driver's own cursor, so it has had no warning yet.
+            self._session.check()
+        if hasattr(self._connection, "run_sync"):
+            await self._connection.run_sync(commit)
+        else:
+            commit(self._connection)
 
     def _check(self, *_: Any) -> None:
         self._session.check()

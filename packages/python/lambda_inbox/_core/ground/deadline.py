@@ -7,6 +7,7 @@ import threading
 import traceback
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
+from types import FrameType
 from typing import Any
 
 from . import clock
@@ -138,10 +139,14 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         yield stops
         return
 
-    def stop(*_: object) -> None:
+    def stop(_: int, frame: FrameType | None) -> None:
         nonlocal grace
         # A stop in the cleanup below would leave the timer running.
         if repeats_in and not repeats_in.cr_running:
+            return
+        # A stop within an import would leave that package half loaded for the life of the process.
+        if repeats_in and _is_importing(frame, repeats_in):
+            clock.set_alarm(LEAST, GRACE)
             return
         if not grace:
             if repeats_in and not stops:
@@ -151,7 +156,11 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         clock.set_alarm(grace, GRACE if repeats_in else 0)
         grace = 0
 
-    before = signal.signal(signal.SIGALRM, stop)
+    began = clock.now()
+    own_seconds, own_interval = clock.get_alarm()
+    # The process's own timer must not fire into our handler.
+    clock.set_alarm(0)
+    own_handler = signal.signal(signal.SIGALRM, stop)
     clock.set_alarm(seconds, GRACE if repeats_in else 0)
     try:
         yield stops
@@ -159,4 +168,17 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         # A signal that is on its way must not set the timer again.
         signal.signal(signal.SIGALRM, lambda *_: None)
         clock.set_alarm(0)
-        signal.signal(signal.SIGALRM, before)
+        # Python cannot restore a handler that was installed from C.
+        signal.signal(signal.SIGALRM, signal.SIG_IGN if own_handler is None else own_handler)
+        if own_seconds:
+            # A timer that became due meanwhile fires now.
+            clock.set_alarm(max(own_seconds - (clock.now() - began), 0.001), own_interval)
+
+
+def _is_importing(frame: FrameType | None, work: Any) -> bool:
+    """Whether an import is running within `work`. The function itself may have been called during an import."""
+    while frame and frame is not work.cr_frame:
+        if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
+            return True
+        frame = frame.f_back
+    return False

@@ -23,7 +23,7 @@ class BoundaryViolation(Exception):
     @classmethod
     def late(cls) -> BoundaryViolation:
         return cls(
-            "the message's transaction has ended, so its tx and cursors are closed: make a new cursor for each message and hook, "
+            "the message's transaction has ended, so this code can no longer use its tx or cursors: create a new cursor for each message, "
             "and let the handler wait for its threads and tasks"
         )
 

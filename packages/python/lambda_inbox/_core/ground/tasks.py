@@ -3,23 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import gc
-import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from types import FrameType, FunctionType, ModuleType
+from types import FrameType
 from typing import Any
 
 from . import clock
 from .deadline import GRACE
 from .errors import BoundaryViolation
-
-# How long we wait for the tasks of a handler that has returned, in seconds. A library's background task costs this once.
-WAIT = 0.5
-
-# Through how many references we look for the transaction, from a task's variables. `self.orders.tx` takes up to four.
-DEPTH = 4
+from .patches import patch_task_factory, patch_unawaited_coroutines
+from .references import reaches
+from .threads import WAIT
 
 _current: ContextVar[Begun | None] = ContextVar("begun", default=None)
 _is_collecting = False
@@ -30,7 +25,8 @@ class Begun:
 
     def __init__(self, handles: list[Any]):
         self._handles, self._is_noting = handles, True
-        self._tasks: list[Any] = []
+        # Those that are running or have failed, in the order of their creation.
+        self._tasks: dict[Any, None] = {}
         self._publications: list[Any] = []
         self._dropped: list[str] = []
 
@@ -38,14 +34,18 @@ class Begun:
     def noting(self) -> Iterator[None]:
         """Notes each task that is made within, also by other such tasks."""
         loop = asyncio.get_running_loop()
-        if not isinstance(before := loop.get_task_factory(), _Factory):
-            loop.set_task_factory(_Factory(before))
+        if not isinstance(loop.get_task_factory(), _Factory):
+            patch_task_factory(loop, _Factory)
         token = _current.set(self)
         try:
             yield
         finally:
             self._is_noting = False
             _current.reset(token)
+
+    def note_task(self, task: Any) -> None:
+        self._tasks[task] = None
+        task.add_done_callback(self._forget_unless_failed)
 
     def running(self) -> list[Any]:
         return [task for task in self._tasks if not task.done()]
@@ -82,6 +82,12 @@ class Begun:
         if waits_for_all and (running := self.running()):
             await asyncio.wait(running)
 
+    def _forget_unless_failed(self, task: Any) -> None:
+        """A task's result can be large. Calling `exception()` here would mark its error as taken."""
+        if not task._log_traceback:
+            # If a library has wrapped our task factory, we see each task twice.
+            self._tasks.pop(task, None)
+
     def _holders(self) -> list[Any]:
         # asyncpg cancels a query in a task of its own, which must go on.
         tasks = (it for it in self.running() if getattr(it.get_coro(), "__qualname__", "") != "Connection._cancel")
@@ -110,21 +116,6 @@ def _holds(frames: Iterable[FrameType], handles: list[Any]) -> bool:
     return reaches((it for frame in frames for it in frame.f_locals.values()), handles)
 
 
-def reaches(values: Iterable[Any], handles: list[Any]) -> bool:
-    found = {id(it): it for it in values}
-    for _ in range(DEPTH):
-        found |= {id(it): it for value in found.values() for it in _parts(value)}
-    return any(id(it) in found for it in handles)
-
-
-def _parts(value: Any) -> Iterable[Any]:
-    if type(value) is FunctionType:
-        return value.__closure__ or ()
-    # Nearly everything can be reached through these.
-    is_shared = issubclass(type(value), (type, ModuleType, FrameType, asyncio.AbstractEventLoop, asyncio.Future))
-    return () if is_shared else gc.get_referents(value)
-
-
 class _Factory:
     def __init__(self, before: Any):
         self._before = before
@@ -132,7 +123,7 @@ class _Factory:
     def __call__(self, loop: Any, work: Any, /, **options: Any) -> Any:
         task = self._before(loop, work, **options) if self._before else asyncio.Task(work, loop=loop, **options)
         if begun := _noting():
-            begun._tasks.append(task)
+            begun.note_task(task)
         return task
 
 
@@ -141,15 +132,14 @@ def _note_collection(phase: str, _: object) -> None:
     _is_collecting = phase == "start"
 
 
-def _note_dropped(coroutine: Any) -> None:
-    # The garbage collector frees the coroutines of any handler, whichever is running.
-    if not _is_collecting and (begun := _noting()):
-        begun._dropped.append(coroutine.__qualname__)
-    _warn(coroutine)
+def _wrap_warning(warn: Any) -> Any:
+    def note_dropped(coroutine: Any) -> None:
+        # The garbage collector frees the coroutines of any handler, whichever is running.
+        if not _is_collecting and (begun := _noting()):
+            begun._dropped.append(coroutine.__qualname__)
+        warn(coroutine)
+
+    return note_dropped
 
 
-gc.callbacks.append(_note_collection)
-
-# CPython calls this when it frees a coroutine that was never awaited, whatever the filters are.
-_warn: Any = vars(warnings).get("_warn_unawaited_coroutine")
-vars(warnings)["_warn_unawaited_coroutine"] = _note_dropped
+patch_unawaited_coroutines(_wrap_warning, _note_collection)

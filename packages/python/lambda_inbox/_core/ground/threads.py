@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import threading
 import time
+import weakref
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
@@ -14,6 +15,11 @@ from types import FunctionType
 from typing import Any
 
 from . import clock
+from .patches import patch_threads
+from .references import reaches
+
+# How long we wait for the threads and tasks of a handler that has returned, in seconds. A library's background task costs this once.
+WAIT = 0.5
 
 _current: ContextVar[Scope | None] = ContextVar("scope")
 
@@ -27,8 +33,10 @@ class Scope:
         # A test's mock is no function, and would take our wrapper away with it.
         if isinstance(ThreadPoolExecutor.submit, FunctionType) and isinstance(getattr(threading.Thread, "start", None), FunctionType):
             _follow_threads()
-        # Each thread or future, with its function and arguments.
-        self._started: list[tuple[Any, list[Any]]] = []
+        # We keep neither finished threads nor finished jobs, because their arguments and results can be large.
+        self._threads: list[weakref.ref[threading.Thread]] = []
+        self._jobs: dict[Future[Any], list[Any]] = {}
+        self._older_threads = [thread for thread in threading.enumerate() if thread is not threading.current_thread()]
 
     @contextmanager
     def running(self) -> Iterator[None]:
@@ -37,30 +45,40 @@ class Scope:
                 yield
         finally:
             self.is_over = True
+            self._older_threads = []
 
-    def note(self, work: Any, *given: Any) -> None:
+    def includes_caller(self) -> bool:
+        """Whether the caller is the running handler's thread, or one started since. Older threads may still work on an earlier message."""
+        return not self.is_over and threading.current_thread() not in self._older_threads
+
+    def note_thread(self, thread: threading.Thread) -> None:
         if not self.is_over:
-            self._started.append((work, list(given)))
+            self._threads.append(weakref.ref(thread))
+
+    def note_job(self, future: Future[Any], given: list[Any]) -> None:
+        """`given` has the job's function and arguments."""
+        if not self.is_over:
+            self._jobs[future] = given
+            future.add_done_callback(self._jobs.pop)
 
     def threads_with(self, handles: list[Any]) -> list[Any]:
         """The threads and futures that still run, and were given one of these objects."""
-        if not (running := [it for it in self._started if _runs(it[0])]):
-            return []
-        from .tasks import reaches
-
-        return [work for work, given in running if reaches(given, handles)]
+        return [work for work, given in self._running() if reaches(given, handles)]
 
     def wait_for_threads(self, handles: list[Any], waits_for_all: bool) -> bool:
         """Waits a moment for those that have one of these objects, or for all. Returns whether they have ended without an error."""
-        awaited = [it for it, _ in self._started if _runs(it)] if waits_for_all else self.threads_with(handles)
+        awaited = [work for work, _ in self._running()] if waits_for_all else self.threads_with(handles)
         if not awaited:
             return True
-        from .tasks import WAIT
-
         until = clock.now() + WAIT
         while any(map(_runs, awaited)) and clock.now() < until:
             time.sleep(0.002)
         return not any(_runs(it) or (isinstance(it, Future) and not it.cancelled() and it.exception()) for it in awaited)
+
+    def _running(self) -> list[tuple[Any, list[Any]]]:
+        """Each thread or future that still runs, with its function and arguments."""
+        threads = [(thread, _members_of(thread)) for reference in self._threads if (thread := reference())]
+        return [(work, given) for work, given in [*threads, *self._jobs.copy().items()] if _runs(work)]
 
 
 def current_scope() -> Scope | None:
@@ -76,6 +94,11 @@ def within(scope: Scope | None) -> Iterator[None]:
         _current.reset(token)
 
 
+def _members_of(thread: threading.Thread) -> list[Any]:
+    """Our own attribute would lead to the transaction from every thread."""
+    return [value for name, value in vars(thread).copy().items() if name != "_inbox_scope"]
+
+
 def _runs(work: Any) -> bool:
     """A daemon, such as a heartbeat, is meant to go on."""
     return not work.done() if isinstance(work, Future) else bool(work.is_alive() and not work.daemon)
@@ -83,16 +106,21 @@ def _runs(work: Any) -> bool:
 
 @cache
 def _follow_threads() -> None:
-    usual_start = threading.Thread.start
-    usual_submit: Any = ThreadPoolExecutor.submit
+    patch_threads(start=_wrap_start, submit=_wrap_submit)
 
+
+def _wrap_start(usual_start: Any) -> Any:
     @wraps(usual_start)
     def start(thread: Any, *arguments: Any, **options: Any) -> None:
         if scope := current_scope():
-            scope.note(thread, *vars(thread).values())
+            scope.note_thread(thread)
             thread._inbox_scope = scope
         usual_start(thread, *arguments, **options)
 
+    return start
+
+
+def _wrap_submit(usual_submit: Any) -> Any:
     @wraps(usual_submit)
     def submit(executor: Any, job: Any, /, *arguments: Any, **options: Any) -> Any:
         if not (scope := current_scope()):
@@ -100,7 +128,7 @@ def _follow_threads() -> None:
         # The executor may start a thread now, which will serve others too.
         with within(None):
             future = usual_submit(executor, within(scope)(job), *arguments, **options)
-        scope.note(future, job, *arguments, *options.values())
+        scope.note_job(future, [job, *arguments, *options.values()])
         return future
 
-    threading.Thread.start, ThreadPoolExecutor.submit = start, submit  # type: ignore[method-assign, assignment]
+    return submit

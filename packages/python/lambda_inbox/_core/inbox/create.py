@@ -35,6 +35,7 @@ from ..record.inbox_message import InboxMessage, message_for
 from ..record.messages import Message
 from ..settings import POSTGRES_OPTIONS, Offer, Settings, check_variables
 from ..source.body import check_schema, decode
+from .preload import preload
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -43,6 +44,11 @@ if TYPE_CHECKING:
 
 OFFER = Offer(
     "create_inbox", [*POSTGRES_OPTIONS, "schema", "json", "sns", "isolation_level", "join", "strict"], decodes_bodies=True, publishes=True
+)
+
+STRICT_CANNOT_WATCH = (
+    "strict cannot see the writes outside of tx with an adapter, so they are not refused and can happen twice. Its other checks still "
+    "apply. Find such writes with deliver_with_failure in a test"
 )
 
 # How long `send` may take, in seconds.
@@ -71,6 +77,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         own_names.add(consumer)
         self._db, self._client = db, client_of(db, self._settings.joins)
         self._check_join()
+        if self._settings.is_strict and not self._client.can_be_watched:
+            self._settings.log("warn", STRICT_CANNOT_WATCH)
         self._schema, self._is_json, self._streak = schema, json, Streak()
         self._outbox = Outbox(**self._settings.senders, log=self._settings.log, is_traced=self._settings.tracer is not None)
         if self._client.is_async is False:
@@ -140,6 +148,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         self._settings.check_concurrency(is_async)
         self._client.is_async = is_async
         self._check_join()
+        if not is_async:
+            preload(self._client, self._settings.joins)
         form = _InboxCommits(Handling(run, self._client, place_of(handler)), self._client.can_replace)
 
         async def run_async(event: Any, context: Any = None) -> Any:

@@ -228,8 +228,16 @@ class Transaction:
             await self._prove(link, id)
             await self._send_commit(link, id, next)
             run.may_write = True
+            loan.has_committed = has_hooks
 
-        await loan.commit(send)
+        try:
+            await loan.commit(send)
+        except Exception:
+            # One hook's failure must not undo the write of an earlier hook.
+            with suppress(Exception):
+                await _commit_hook_writes(link, loan)
+            raise
+        await _commit_hook_writes(link, loan)
 
     async def _prove(self, link: Link, id: str) -> None:
         """On a connection that we hold, the proof needs a query of its own only while we look for writes."""
@@ -244,7 +252,7 @@ class Transaction:
         if warning is NOTHING_WRITTEN:
             self._invocation.log("warn", NOTHING_WRITTEN, {"message_id": message.record["messageId"]})
         elif warning:
-            self._warnings.warn(warning, handling.place, repeats=True)
+            self._warnings.warn(warning, handling.place)
         self.attempt.stage = "committing"
 
     async def _send_commit(self, link: PlainLink, id: str, next: Next) -> None:
@@ -268,8 +276,10 @@ class Transaction:
         link, had_tasks = self.lease.link, self._has_tasks()
         if link and self._begun and not self.attempt.has_tried_to_commit:
             await self._begun.stop(waits_for_all=not link.can_discard)
+        # The rollback may undo the setup of a connection that the handler believes to be ready.
+        loses_setup = link and link.loan and link.loan.missed_lookups > 0 and self.attempt.stage != "committed"
         # The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong.
-        await (self.lease.discard() if deadline.has_stopped or had_tasks else self.lease.release())
+        await (self.lease.discard() if deadline.has_stopped or had_tasks or loses_setup else self.lease.release())
 
     def _note(self, error: BaseException) -> None:
         attempt, error = self.attempt, real_error(error)
@@ -277,6 +287,8 @@ class Transaction:
             if self._has_hooks:
                 self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": _text(error)})
             return
+        if self._watched and self._watched.loan.has_committed:
+            self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": _text(error)})
         if self._has_hooks and is_disconnect(error):
             self._invocation.log("error", HOOK_FAILED, {"message_id": self.message.record["messageId"], "reason": IN_DOUBT})
         if self._watched:
@@ -306,6 +318,12 @@ class Transaction:
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
         attempt.error = error
+
+
+async def _commit_hook_writes(link: PlainLink, loan: Loan) -> None:
+    if loan.has_hook_query and not link.is_idle():
+        # The SELECT raises if the transaction is aborted, while the COMMIT would roll back silently.
+        await link.commit(before="SELECT 1; ")
 
 
 def _is_chainable(message: Message) -> bool:

@@ -20,7 +20,8 @@ NOTHING_WRITTEN = (
 )
 RETRY_WROTE_NOTHING = (
     "a retry has written nothing in its transaction. If Powertools' @idempotent_function or a similar check is inside the handler, "
-    'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See the guide "Switching"'
+    'the message MAY BE LOST. If the handler writes through another client, it may be stored twice. See the guide "Switching". '
+    "If it skips such messages on purpose, ignore this warning. It is logged only once, and the metric handler_warnings counts each case"
 )
 
 _logged: set[tuple[str, str | None]] = set()
@@ -32,12 +33,11 @@ class Warnings:
     def __init__(self, invocation: Invocation, message: Message):
         self._invocation, self._message, self._is_counted = invocation, message, False
 
-    def warn(self, text: str, place: str | None, repeats: bool = False) -> None:
-        """One that repeats is logged for each message, also of a set."""
-        if repeats or (text, place) not in _logged:
+    def warn(self, text: str, place: str | None) -> None:
+        """Logs each text and place once per process."""
+        if (text, place) not in _logged:
             _logged.add((text, place))
-            for it in (repeats and self._message.members) or [self._message]:
-                self._invocation.log("warn", text, {"message_id": it.record["messageId"], "place": place})
+            self._invocation.log("warn", text, {"message_id": self._message.record["messageId"], "place": place})
         if not self._is_counted:
             self._is_counted = True
             _count(self._invocation.consumer, ["handler_warnings"])

@@ -20,6 +20,7 @@ def check_can_join(client: Client) -> None:
     has_other_driver = is_a(client.shared, "sqlalchemy", "Engine") and client.shared.driver not in ("psycopg", "psycopg2")
     if client.is_async or has_other_driver or isinstance(client, Adapted):
         raise Unusable(CANNOT_JOIN)
+    client.check_can_join()
 
 
 def join(client: Client, link: Link, is_set: bool) -> None:

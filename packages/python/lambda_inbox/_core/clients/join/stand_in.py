@@ -79,7 +79,8 @@ class StandIn:
             self._guest.is_read_only = value in (True, "on")
 
     def cursor(self, *arguments: Any, **options: Any) -> Any:
-        factory = "cursor_factory" if self._active().host.is_psycopg2 else "row_factory"
+        guest = self._guest if self._guest.host.loan.serves_hook() else self._active()
+        factory = "cursor_factory" if guest.host.is_psycopg2 else "row_factory"
         if factory in vars(self) and len(arguments) < 2:
             options.setdefault(factory, vars(self)[factory])
         cursor = self._lent.cursor(*arguments, **options)
@@ -186,6 +187,8 @@ def _joined(kind: Any) -> Any:
 
     def query(name: str) -> Any:
         def run(cursor: Any, *arguments: Any, **options: Any) -> Any:
+            if _owners[cursor]._guest.host.loan.serves_hook():
+                return getattr(kind, name)(cursor, *arguments, **options)
             guest, sql = prepare(cursor, name, arguments, options)
             if guest.controls(statements_of(sql)):
                 return None if guest.host.is_psycopg2 else cursor

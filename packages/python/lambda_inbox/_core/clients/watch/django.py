@@ -7,6 +7,7 @@ from typing import Any
 
 from django.db.backends.signals import connection_created
 
+from ...ground.patches import patch_django_connections
 from ...ground.place import place_of_caller
 from ...ground.statement import text_of
 from .run import run_on
@@ -17,13 +18,7 @@ OTHER_THREAD = "Django's connection of another thread cannot join: query in the 
 
 @cache
 def watch_threads() -> None:
-    connection_created.connect(_watch)
-
-
-def _watch(connection: Any, **_: Any) -> None:
-    if _see not in connection.execute_wrappers:
-        # The block of `execute_wrapper` removes the last one.
-        connection.execute_wrappers.insert(0, _see)
+    patch_django_connections(connection_created, _see)
 
 
 def _see(execute: Any, sql: Any, parameters: Any, many: bool, context: dict[str, Any]) -> Any:

@@ -7,10 +7,11 @@ from contextlib import suppress
 from functools import cache, partial, wraps
 from typing import Any
 
-from sqlalchemy import event, exc, orm
+from sqlalchemy import exc, orm
 
 from ...ground.driver import unwrapped
 from ...ground.errors import BoundaryViolation
+from ...ground.patches import patch_engine, patch_sessions
 from ...ground.place import place_of_caller
 from ..sqlalchemy import _driver_of
 from .pools import watch_connection
@@ -31,15 +32,10 @@ def watch_engine(run: Run) -> None:
     run.checks.append(partial(_check_all, run))
     run.cleanup.callback(_forget_all, run)
     if not hasattr(engine, "_inbox_watches"):
-        engine._inbox_watches = True
-        event.listen(engine, "before_cursor_execute", partial(_see, engine))
-        event.listen(engine, "engine_disposed", lambda _: _watch_pool(engine))
-        _watch_pool(engine)
+        patch_engine(engine, before_cursor_execute=partial(_see, engine), connect=partial(_wrap_connect, engine))
 
 
-def _watch_pool(engine: Any) -> None:
-    take = engine.pool.connect
-
+def _wrap_connect(engine: Any, take: Any) -> Any:
     def connect() -> Any:
         if not (run := run_on(engine)):
             return take()
@@ -51,7 +47,7 @@ def _watch_pool(engine: Any) -> None:
         watch_connection(getattr(pooled, "dbapi_connection", None), engine)
         return pooled
 
-    engine.pool.connect = connect
+    return connect
 
 
 def _see(engine: Any, connection: Any, _cursor: Any, sql: str, *_: Any) -> None:
@@ -73,10 +69,14 @@ def _see(engine: Any, connection: Any, _cursor: Any, sql: str, *_: Any) -> None:
 
 @cache
 def _watch_sessions() -> None:
-    event.listen(orm.Session, "after_transaction_create", lambda session, _: _note(session))
-    event.listen(orm.Session, "after_attach", lambda session, _: _note(session, has_added=True))
-    usual_close = orm.Session.close
+    patch_sessions(
+        after_transaction_create=lambda session, _: _note(session),
+        after_attach=lambda session, _: _note(session, has_added=True),
+        close=_wrap_close,
+    )
 
+
+def _wrap_close(usual_close: Any) -> Any:
     @wraps(usual_close)
     def close(session: Any) -> None:
         # After an error, the changes are dropped on purpose. The loan keeps a violation, and the session must still close.
@@ -86,7 +86,7 @@ def _watch_sessions() -> None:
                 _check_flushed(run, session, is_closing=True)
         usual_close(session)
 
-    orm.Session.close = close  # type: ignore[method-assign, assignment]
+    return close
 
 
 def _note(session: Any, has_added: bool = False) -> None:

@@ -6,11 +6,12 @@ import inspect
 import sys
 from collections.abc import Callable
 from contextlib import nullcontext
-from functools import cache, lru_cache, wraps
+from functools import cache, lru_cache, partial, wraps
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from ...ground.driver import is_a, unwrapped
+from ...ground.patches import patch_class_of, patch_cursor_factory, patch_pool, patch_psycopg2_extras
 from ...ground.statement import sql_of_call
 from .run import current_run, run_on
 
@@ -25,9 +26,9 @@ def watch_pool(pool: Any) -> None:
     if hasattr(pool, "_inbox_watches"):
         return
     if is_a(pool, "asyncpg", "Pool"):
-        pool.__class__ = _subclass(pool.__class__, ("_acquire",), _taking)
+        patch_class_of(pool, _subclass(pool.__class__, ("_acquire",), _taking))
     elif is_a(pool, "psycopg_pool", "AsyncConnectionPool"):
-        pool.__class__ = _subclass(pool.__class__, ("getconn",), _taking)
+        patch_class_of(pool, _subclass(pool.__class__, ("getconn",), _taking))
     else:
         _watch_synchronous(pool)
 
@@ -35,16 +36,16 @@ def watch_pool(pool: Any) -> None:
 def watch_connection(given: Any, owner: Any = None) -> None:
     connection = unwrapped(getattr(given, "_con", given))
     if is_a(connection, "asyncpg", "Connection"):
-        connection.__class__ = _subclass(connection.__class__, OF_ASYNCPG, _seeing)
+        patch_class_of(connection, _subclass(connection.__class__, OF_ASYNCPG, _seeing))
     elif is_a(connection, "psycopg", "BaseConnection"):
         # Each query passes one of these, while it has the connection's lock.
-        connection.cursor_factory = _subclass(connection.cursor_factory, ("_convert_query",), _seeing)
-        connection.__class__ = _subclass(connection.__class__, ("_exec_command",), _seeing)
+        patch_cursor_factory(connection, _subclass(connection.cursor_factory, ("_convert_query",), _seeing))
+        patch_class_of(connection, _subclass(connection.__class__, ("_exec_command",), _seeing))
     elif is_a(connection, "psycopg2", "connection"):
         extensions = sys.modules["psycopg2.extensions"]
         # A class such as RealDictConnection chooses its cursors only as long as it has no factory.
         if connection.cursor_factory or type(connection).cursor is extensions.connection.cursor:
-            connection.cursor_factory = _subclass(connection.cursor_factory or extensions.cursor, OF_PSYCOPG2, _seeing)
+            patch_cursor_factory(connection, _subclass(connection.cursor_factory or extensions.cursor, OF_PSYCOPG2, _seeing))
         if "psycopg2.extras" in sys.modules:
             _watch_extras()
     else:
@@ -54,8 +55,13 @@ def watch_connection(given: Any, owner: Any = None) -> None:
 
 
 def _watch_synchronous(pool: Any) -> None:
-    take, give_back = pool.getconn, pool.putconn
+    patch_pool(pool, getconn=partial(_wrap_getconn, pool), putconn=_wrap_putconn)
+    # Only psycopg2 knows those that were taken at import.
+    for connection in list(getattr(pool, "_used", {}).values()):
+        watch_connection(connection, pool)
 
+
+def _wrap_getconn(pool: Any, take: Any) -> Any:
     def getconn(*arguments: Any, **options: Any) -> Any:
         if not (run := run_on(pool)):
             return take(*arguments, **options)
@@ -67,22 +73,21 @@ def _watch_synchronous(pool: Any) -> None:
         watch_connection(connection, pool)
         return connection
 
+    return getconn
+
+
+def _wrap_putconn(give_back: Any) -> Any:
     def putconn(conn: Any = None, *arguments: Any, **options: Any) -> Any:
         return conn.close() if hasattr(conn, "_guest") else give_back(conn, *arguments, **options)
 
-    vars(pool).update(getconn=getconn, putconn=putconn, _inbox_watches=True)
-    # Only psycopg2 knows those that were taken at import.
-    for connection in list(getattr(pool, "_used", {}).values()):
-        watch_connection(connection, pool)
+    return putconn
 
 
 @cache
 def _watch_extras() -> None:
     """`cursor(cursor_factory=...)` ignores the connection's factory, and is written in C."""
-    extras = sys.modules["psycopg2.extras"]
-    for kind in extras.DictCursorBase, extras.NamedTupleCursor:
-        for name in OF_PSYCOPG2:
-            setattr(kind, name, _seeing(name, getattr(kind, name)))
+    for name in OF_PSYCOPG2:
+        patch_psycopg2_extras(name, partial(_seeing, name))
 
 
 @lru_cache(64)

@@ -33,6 +33,8 @@ class Run(Scope):
     def __init__(self, shared: Any, driver: Any, loan: Loan, warn: Callable[[str, str | None], None], is_strict: bool, joins: bool):
         super().__init__()
         self.shared, self.driver, self.loan, self.warn, self.is_strict, self.joins = shared, driver, loan, warn, is_strict, joins
+        loan.driver = driver
+        loan.warn = warn
         self.nesting, self.cleanup = Nesting(loan), ExitStack()
         # What must hold when the handler has returned.
         self.checks: list[Callable[[], None]] = []
