@@ -103,6 +103,28 @@ class Checks(SideBySide):
         self.assertIn("from payments to billing. The new name has no keys", renamed.logged())
         self.assertEqual(len(renamed.lines(METRIC)), 1)
 
+    def test_the_runbook_accepts_inboxes_on_demand_and_an_idle_consumer(self):
+        guide = (ROOT / "docs/guide/operating.md").read_text(encoding="utf-8")
+        database = self.new_database()
+
+        def accept(words):
+            database.connection.execute(re.search(rf"(?s){words}.*?```sql(.*?)```", guide)[1])
+
+        def warns_of(consumer):
+            answer = database.one(f"SELECT lambda_inbox.check_consumer('{consumer}', 'THE_FUNCTION', 'queue', '{{{consumer}}}')")
+            with database.connection.transaction():
+                database.connection.execute(f"SELECT lambda_inbox.claim('{consumer}', gen_random_uuid()::text)")
+            return "changed its consumer name" in answer
+
+        self.assertEqual([warns_of("north"), warns_of("south")], [False, True])
+        accept("creates its inboxes on demand")
+        self.assertEqual([warns_of("south"), warns_of("east"), warns_of("north")], [False] * 3)
+
+        check_prune = "SELECT lambda_inbox.check_prune('{refunds}', 'hourly')"
+        self.assertIn("nobody prunes", database.one(check_prune))
+        accept("a consumer that stays idle")
+        self.assertEqual(database.one(check_prune), "null")
+
     @for_each
     def test_on_citus_it_warns_until_the_script_has_run(self, like):
         scripts = "tests/citus/stand_in.sql", "crates/lambda-inbox-store/citus_two_phase.sql"
