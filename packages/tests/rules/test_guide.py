@@ -65,3 +65,14 @@ class Guide(unittest.TestCase):
 
 if __name__ == "__main__":
     unittest.main()
+
+
+class TestedVersions(unittest.TestCase):
+    def test_the_table_has_the_versions_that_the_tests_install(self):
+        table = (ROOT / "docs/guide/node-and-python.md").read_text("utf-8").split("### Tested versions")[1].split("\n#")[0]
+        installed = json.loads((ROOT / "packages/tests/node/package.json").read_text())["dependencies"]
+        requirements = (ROOT / "packages/tests/python/requirements.txt").read_text()
+        installed |= re.findall(r"(?m)^(\w+)(?:-binary|\[binary\])?==(.*)$", requirements)
+        listed = dict(re.findall(r"(?m)^\| ([\w-]+) \| (\d[\d.]+)", table))
+        self.assertGreater(len(listed), 10)
+        self.assertEqual(listed, {name: installed[name] for name in listed})
