@@ -1,5 +1,7 @@
 """Runs each client below a tracer, which sends nothing. Takes the tracer's name and a database's URL, and prints what has happened."""
 
+import asyncio
+import contextvars
 import inspect
 import json
 import os
@@ -68,10 +70,15 @@ def outcomes_with(name, client):
 
     async def handle(message, tx):
         # All of Django's handlers have the same `tx`.
-        for old in earlier if name != "django" else []:
+        for old, context in earlier if name != "django" else []:
+            # It is the earlier handler's own late work. The running handler would be allowed to use that `tx`.
             with suppress(Exception):
-                await run(old, f"INSERT INTO traced VALUES ('{name}', 'late')")
-        earlier.append(tx)
+                late = f"INSERT INTO traced VALUES ('{name}', 'late')"
+                if client.is_async:
+                    await context.run(asyncio.ensure_future, run(old, late))
+                else:
+                    context.run(client.run, old, late)
+        earlier.append((tx, contextvars.copy_context()))
         if (does := message.body["does"]) in ("COMMIT", "ROLLBACK"):
             with suppress(Exception):
                 await run(tx, does)
