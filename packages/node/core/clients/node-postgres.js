@@ -78,6 +78,6 @@ function prepare(pool) {
 
 /** @type {(pool: import('node:events').EventEmitter) => boolean} */
 const hasListeners = (pool) =>
-  [...pool.listeners('acquire'), ...pool.listeners('release')].some((it) => it !== ignoreErrors && it !== forgetHolder);
+  [...pool.listeners('acquire'), ...pool.listeners('release')].some((listener) => listener !== ignoreErrors && listener !== forgetHolder);
 
 module.exports = { hasListeners, hold, nodePostgres };

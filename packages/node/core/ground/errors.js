@@ -95,7 +95,7 @@ function reason(thrown, depth = 20) {
   try {
     const error = unlisted(thrown);
     const errors = chain(error);
-    const cause = unlisted(errors.filter((it) => it instanceof Error).at(-1) ?? error);
+    const cause = unlisted(errors.filter((link) => link instanceof Error).at(-1) ?? error);
     const text = errors.at(-1).originalMessage ?? messageOf(cause);
     const texts = [...outerTexts(errors), `${cause.name ?? 'Error'}: ${withoutValue(error, `${text}`)}`];
     // The stack begins with the message, in which a line of a query's value can look like a frame.
