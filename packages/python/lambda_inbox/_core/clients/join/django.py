@@ -1,4 +1,4 @@
-"""Django's models use the message's connection anyway. On a stand-in, its autocommit and its outermost `atomic` also work as alone."""
+"""Django's models use the message's connection anyway. On a connection proxy, its autocommit and its outermost `atomic` also work as alone."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ class JoinedDjangoLoan(JoinedLoan):
         self.lent = connection
         self.fences.enter_context(replaced(self.tx, on_commit=self._on_commit, run_and_clear_commit_hooks=self._keep_hooks))
         self.fences.enter_context(replaced(self.tx, close=self._check_block, close_if_unusable_or_obsolete=lambda: None))
-        self.fences.enter_context(replaced(self.tx, connection=self.stand_in()))
+        self.fences.enter_context(replaced(self.tx, connection=self.new_proxy()))
 
     async def commit(self, send: Commit, has_hooks: bool = False) -> None:
         self._check_block()
         await super().commit(send, bool(self._hooks))
         if self._hooks:
-            self.host.link.restore()
+            self.outer.link.restore()
             self.tx.run_on_commit = self._hooks
             self.tx.run_and_clear_commit_hooks()
 

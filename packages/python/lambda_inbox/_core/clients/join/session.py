@@ -19,7 +19,7 @@ class JoinedSessionLoan(JoinedLoan):
     def __init__(self, link: PlainLink, held: Any, new_session: Any):
         super().__init__(link)
         self._engine, self._new_session = held.engine, new_session
-        self._pool = NullPool(self.stand_in, dialect=held.dialect)
+        self._pool = NullPool(self.new_proxy, dialect=held.dialect)
         # The listeners for `connect` have run on the real connection. The others may set what each use needs, such as a tenant.
         event.listen(self._pool, "connect", lambda _, record: record.info.update(held.info))
         for name in "checkout", "checkin":
@@ -45,8 +45,8 @@ class JoinedSessionLoan(JoinedLoan):
             await commit(send)
         else:
             has_hooks = any(getattr(self.tx.dispatch, name) for name in HOOKS)
-            stand_in = self.tx.connection(bind_arguments={"bind": self._engine}).connection.dbapi_connection
-            with replaced(stand_in, commit=lambda: _finish(commit(send, has_hooks))):
+            proxy = self.tx.connection(bind_arguments={"bind": self._engine}).connection.dbapi_connection
+            with replaced(proxy, commit=lambda: _finish(commit(send, has_hooks))):
                 self.tx.get_transaction().commit()
         await self.end()
 
@@ -55,9 +55,9 @@ class JoinedSessionLoan(JoinedLoan):
         self.tx.close()
 
     def _mark(self, _session: Any, _transaction: Any, connection: Any) -> None:
-        guest = getattr(connection.connection.dbapi_connection, "_guest", None)
-        if not guest or guest.host is not self.host:
+        joined = getattr(connection.connection.dbapi_connection, "_joined", None)
+        if not joined or joined.outer is not self.outer:
             # The session keeps this connection, and would use it if the error is caught.
             connection.invalidate()
             self.fail(BoundaryViolation.late() if self.is_over else BoundaryViolation(SECOND_CONNECTION))
-        guest.is_tx = True
+        joined.is_tx = True

@@ -23,10 +23,10 @@ class SessionSettings:
         self._real: dict[str, str] = {}
         self._expected: WeakKeyDictionary[object, dict[str, str]] = WeakKeyDictionary()
 
-    def see(self, guest: object, sql: str, open: Collection[object], pool_resets: bool) -> None:
+    def see(self, joined: object, sql: str, open: Collection[object], pool_resets: bool) -> None:
         # Alone, it may get the same connection, but only if that is free.
-        is_taken = any(self._expected.get(it) for it in open if it is not guest)
-        expected = self._expected.setdefault(guest, {} if is_taken else dict(self._real))
+        is_taken = any(self._expected.get(it) for it in open if it is not joined)
+        expected = self._expected.setdefault(joined, {} if is_taken else dict(self._real))
         changes = [(found[2].lower(), bool(found[1])) for it in statements_of(sql) if (found := re.match(PLAIN_SET, it))]
         changes += [(name.lower(), False) for name, is_local in re.findall(SET_CONFIG, sql) if is_local[0] in "fF"]
         if pool_resets if changes else expected != self._real:

@@ -54,7 +54,7 @@ def _see(engine: Any, connection: Any, _cursor: Any, sql: str, *_: Any) -> None:
     if not (run := run_on(engine)):
         return
     driver = _driver_of(connection)
-    if hasattr(driver, "_guest"):
+    if hasattr(driver, "_joined"):
         return
     if unwrapped(driver) is not run.driver:
         # A global session's transaction may be older than the handler.

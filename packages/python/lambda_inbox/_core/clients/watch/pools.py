@@ -78,7 +78,7 @@ def _wrap_getconn(pool: Any, take: Any) -> Any:
 
 def _wrap_putconn(give_back: Any) -> Any:
     def putconn(conn: Any = None, *arguments: Any, **options: Any) -> Any:
-        return conn.close() if hasattr(conn, "_guest") else give_back(conn, *arguments, **options)
+        return conn.close() if hasattr(conn, "_joined") else give_back(conn, *arguments, **options)
 
     return putconn
 

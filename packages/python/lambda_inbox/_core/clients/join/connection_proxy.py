@@ -16,17 +16,17 @@ from ...ground.sql import level_of
 from ...ground.statement import sql_of_call, statements_of
 from ..psycopg2 import LEVELS, QUERIES
 from ..watch.run import current_run
-from .guest import Guest
+from .joined_connection import JoinedConnection
 
 JOINED_ALREADY = (
     "inbox.outside has used a session or connection that has joined the message's transaction: "
     "open a new one within it, in Flask by a new app_context(); or give create_inbox your scoped_session"
 )
 
-# Each stand-in has its own.
+# Each connection proxy has its own.
 SETTINGS = ("autocommit", "isolation_level", "readonly", "read_only", "deferrable", "row_factory", "cursor_factory")
 
-_owners: WeakKeyDictionary[Any, StandIn] = WeakKeyDictionary()
+_owners: WeakKeyDictionary[Any, ConnectionProxy] = WeakKeyDictionary()
 
 
 class _Info:
@@ -39,19 +39,19 @@ class _Info:
         return getattr(self._real, name)
 
 
-class StandIn:
-    _guest: Guest
+class ConnectionProxy:
+    _joined: JoinedConnection
     _lent: Any
 
-    def __init__(self, guest: Guest, lent: Any):
+    def __init__(self, joined: JoinedConnection, lent: Any):
         run = current_run()
-        vars(self).update(_guest=guest, _lent=lent, _shared=run and run.shared, autocommit=guest.autocommit)
+        vars(self).update(_joined=joined, _lent=lent, _shared=run and run.shared, autocommit=joined.autocommit)
         # psycopg's pool would call it between two uses.
-        guest.pool_resets = bool(getattr(self._shared, "_reset", None))
+        joined.pool_resets = bool(getattr(self._shared, "_reset", None))
 
     @property
     def info(self) -> _Info:
-        return _Info(self._lent.info, self._guest.status)
+        return _Info(self._lent.info, self._joined.status)
 
     @property  # type: ignore[misc]
     def __class__(self) -> Any:
@@ -61,7 +61,7 @@ class StandIn:
         if name == "__wrapped__":
             raise AttributeError(name)
         if name in ("pipeline", "tpc_begin", "lobject", "reset"):
-            return lambda *_, **__: self._guest.host.refuse(f"{name}()")
+            return lambda *_, **__: self._joined.outer.refuse(f"{name}()")
         if name.startswith("set_") and name[4:] in SETTINGS:
             return lambda value: setattr(self, name[4:], value)
         return getattr(self._lent, name)
@@ -72,27 +72,27 @@ class StandIn:
             return
         vars(self)[name] = value
         if name == "autocommit":
-            self._guest.autocommit = value
+            self._joined.autocommit = value
         elif name == "isolation_level":
-            self._guest.level = level_of(value.name if hasattr(value, "name") else LEVELS.get(value, value))
+            self._joined.level = level_of(value.name if hasattr(value, "name") else LEVELS.get(value, value))
         elif name in ("readonly", "read_only"):
-            self._guest.is_read_only = value in (True, "on")
+            self._joined.is_read_only = value in (True, "on")
 
     def cursor(self, *arguments: Any, **options: Any) -> Any:
-        guest = self._guest if self._guest.host.loan.serves_hook() else self._active()
-        factory = "cursor_factory" if guest.host.is_psycopg2 else "row_factory"
+        joined = self._joined if self._joined.outer.loan.serves_hook() else self._active()
+        factory = "cursor_factory" if joined.outer.is_psycopg2 else "row_factory"
         if factory in vars(self) and len(arguments) < 2:
             options.setdefault(factory, vars(self)[factory])
         cursor = self._lent.cursor(*arguments, **options)
         real = unwrapped(cursor)
-        real.__class__, _owners[real] = _joined(real.__class__), self
+        real.__class__, _owners[real] = _cursor_class(real.__class__), self
         return cursor
 
     def commit(self) -> None:
         self._active().end(commits=True)
 
     def rollback(self) -> None:
-        self._guest.host.roll_back(self._guest)
+        self._joined.outer.roll_back(self._joined)
 
     close = rollback
 
@@ -102,21 +102,21 @@ class StandIn:
     def __exit__(self, kind: object, *_: object) -> None:
         self.rollback() if kind else self.commit()
 
-    def _active(self) -> Guest:
-        guest, run = self._guest, current_run()
+    def _active(self) -> JoinedConnection:
+        joined, run = self._joined, current_run()
         loan: Any = run.loan if run and run.joins else None
-        if not guest.host.loan.is_over:
-            if not run and not guest.is_tx:
-                guest.host.loan.fail(BoundaryViolation(JOINED_ALREADY))
-        elif run and loan and run.shared is self._shared and not guest.is_tx:
+        if not joined.outer.loan.is_over:
+            if not run and not joined.is_tx:
+                joined.outer.loan.fail(BoundaryViolation(JOINED_ALREADY))
+        elif run and loan and run.shared is self._shared and not joined.is_tx:
             # The program has kept its connection since an earlier message.
-            guest.host, vars(self)["_lent"] = loan.host, loan.lent
+            joined.outer, vars(self)["_lent"] = loan.outer, loan.lent
         else:
-            (loan or guest.host.loan).fail(BoundaryViolation.late())
-        return guest
+            (loan or joined.outer.loan).fail(BoundaryViolation.late())
+        return joined
 
 
-class Psycopg2StandIn(StandIn):
+class Psycopg2Proxy(ConnectionProxy):
     def __enter__(self) -> Any:
         """The block is a transaction also with autocommit."""
         self._active().begin()
@@ -125,10 +125,10 @@ class Psycopg2StandIn(StandIn):
     @property
     def status(self) -> int:
         """STATUS_BEGIN or STATUS_READY."""
-        return 2 if self._guest.status else 1
+        return 2 if self._joined.status else 1
 
     def get_transaction_status(self) -> int:
-        return self._guest.status
+        return self._joined.status
 
     def set_isolation_level(self, level: int | None) -> None:
         self.rollback()
@@ -140,7 +140,7 @@ class Psycopg2StandIn(StandIn):
                 setattr(self, name, value)
 
 
-class PsycopgStandIn(StandIn):
+class PsycopgProxy(ConnectionProxy):
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
         return self.cursor().execute(query, params, **options)
 
@@ -155,10 +155,10 @@ class PsycopgStandIn(StandIn):
     def transaction(self, savepoint_name: str | None = None, force_rollback: bool = False) -> Iterator[Any]:
         from psycopg import Rollback
 
-        guest, commits = self._active(), False
+        joined, commits = self._active(), False
         block = SimpleNamespace(connection=self, savepoint_name=savepoint_name, force_rollback=force_rollback)
-        is_nested, name = guest in guest.host.open, savepoint_name or f"block_{id(block)}"
-        guest.savepoint("savepoint", name) if is_nested else guest.begin()
+        is_nested, name = joined in joined.outer.open, savepoint_name or f"block_{id(block)}"
+        joined.savepoint("savepoint", name) if is_nested else joined.begin()
         try:
             yield block
             commits = not block.force_rollback
@@ -171,42 +171,42 @@ class PsycopgStandIn(StandIn):
                 self.commit() if commits else self.rollback()
             else:
                 for verb in ("release",) if commits else ("rollback", "release"):
-                    guest.savepoint(verb, name)
+                    joined.savepoint(verb, name)
 
 
 @lru_cache(32)
-def _joined(kind: Any) -> Any:
-    """A class of cursors whose queries belong to their stand-in's transaction."""
+def _cursor_class(kind: Any) -> Any:
+    """A class of cursors whose queries belong to their connection proxy's transaction."""
 
-    def prepare(cursor: Any, name: str, arguments: Any, options: Any) -> tuple[Guest, str]:
-        guest, sql = _owners[cursor]._active(), sql_of_call(cursor, name, arguments, options)
+    def prepare(cursor: Any, name: str, arguments: Any, options: Any) -> tuple[JoinedConnection, str]:
+        joined, sql = _owners[cursor]._active(), sql_of_call(cursor, name, arguments, options)
         if name == "execute" and arguments[1:] and re.search(r"(?i)^\s*set\s|set_config", sql):
             # The setting's name or value may be a parameter.
-            sql = sql_of_call(cursor, name, [_merging(cursor, guest).mogrify(*arguments[:2])], {})
-        return guest, sql
+            sql = sql_of_call(cursor, name, [_merging(cursor, joined).mogrify(*arguments[:2])], {})
+        return joined, sql
 
     def query(name: str) -> Any:
         def run(cursor: Any, *arguments: Any, **options: Any) -> Any:
-            if _owners[cursor]._guest.host.loan.serves_hook():
+            if _owners[cursor]._joined.outer.loan.serves_hook():
                 return getattr(kind, name)(cursor, *arguments, **options)
-            guest, sql = prepare(cursor, name, arguments, options)
-            if guest.controls(statements_of(sql)):
-                return None if guest.host.is_psycopg2 else cursor
-            with guest.running(sql):
+            joined, sql = prepare(cursor, name, arguments, options)
+            if joined.controls(statements_of(sql)):
+                return None if joined.outer.is_psycopg2 else cursor
+            with joined.running(sql):
                 return getattr(kind, name)(cursor, *arguments, **options)
 
         return run
 
     @contextmanager
     def copy(cursor: Any, *arguments: Any, **options: Any) -> Iterator[Any]:
-        guest, sql = prepare(cursor, "copy", arguments, options)
-        with guest.running(sql), kind.copy(cursor, *arguments, **options) as rows:
+        joined, sql = prepare(cursor, "copy", arguments, options)
+        with joined.running(sql), kind.copy(cursor, *arguments, **options) as rows:
             yield rows
 
     def stream(cursor: Any, *arguments: Any, **options: Any) -> Iterator[Any]:
         """It reads all rows first, because the loop over them may use another connection."""
-        guest, sql = prepare(cursor, "stream", arguments, options)
-        with guest.running(sql):
+        joined, sql = prepare(cursor, "stream", arguments, options)
+        with joined.running(sql):
             rows = list(kind.stream(cursor, *arguments, **options))
         yield from rows
 
@@ -214,10 +214,10 @@ def _joined(kind: Any) -> Any:
     return type(kind.__name__, (kind,), {"__slots__": (), **{name: it for name, it in methods.items() if hasattr(kind, name)}})
 
 
-def _merging(cursor: Any, guest: Guest) -> Any:
+def _merging(cursor: Any, joined: JoinedConnection) -> Any:
     """A cursor that can put parameters into SQL."""
     if hasattr(cursor, "mogrify"):
         return cursor
     from psycopg import ClientCursor
 
-    return ClientCursor(guest.host.driver)
+    return ClientCursor(joined.outer.driver)

@@ -15,7 +15,7 @@ from ...ground.sql import ISOLATION_LEVELS
 from ...ground.statement import TABLE, savepoint_in, statements_of, tables_read_by, writes_in
 from ..base import PlainLink
 from ..loan import Loan
-from .joint import Joint, Stretch, Work
+from .savepoint_stack import SavepointStack, Segment, InnerTransaction
 from .settings import SET_CONFIG, SessionSettings
 
 # How long a thread waits for the end of another thread's transaction, in seconds. That one may wait for this one.
@@ -39,19 +39,19 @@ UNCOMMITTED_READ = (
 )
 
 
-class Host:
-    """What the guests of one message share."""
+class OuterTransaction:
+    """What the joined connections of one message share."""
 
     has_commits = _is_busy = False
 
     def __init__(self, link: PlainLink, loan: Loan):
-        self.link, self.loan, self.joint, self.driver = link, loan, Joint(link, loan), link.driver()
+        self.link, self.loan, self.stack, self.driver = link, loan, SavepointStack(link, loan), link.driver()
         self.is_psycopg2 = is_a(self.driver, "psycopg2", "connection")
         self.errors = sys.modules["psycopg2.errors" if self.is_psycopg2 else "psycopg.errors"]
         self.lock, self.thread = threading.Condition(), threading.get_ident()
-        self.open: dict[Guest, Work] = {}
+        self.open: dict[JoinedConnection, InnerTransaction] = {}
         self.settings = SessionSettings()
-        self._dropped: list[Guest] = []
+        self._dropped: list[JoinedConnection] = []
 
     @contextmanager
     def step(self) -> Iterator[None]:
@@ -77,24 +77,24 @@ class Host:
             while self._dropped and not was_busy:
                 self.roll_back(self._dropped.pop())
 
-    def roll_back(self, guest: Guest) -> None:
+    def roll_back(self, joined: JoinedConnection) -> None:
         """It never raises, because that would hide the error that has caused it. The loan keeps a violation."""
         with self.lock:
             if self._is_busy:
                 # The garbage collector closes a forgotten session, in the middle of another's query.
-                self._dropped.append(guest)
+                self._dropped.append(joined)
             elif self.loan.is_over or self.loan.violation:
-                self.open.pop(guest, None)
+                self.open.pop(joined, None)
                 self.lock.notify_all()
             else:
                 with suppress(Exception):
-                    guest.end(commits=False)
+                    joined.end(commits=False)
 
     def refuse(self, what: str) -> NoReturn:
         self.loan.fail(BoundaryViolation(f"{what} cannot join the message's transaction: remove it, or put it into inbox.outside"))
 
 
-class Guest:
+class JoinedConnection:
     is_tx = is_read_only = pool_resets = False
     level: str | None = None
     # The thread whose transaction the other threads wait for.
@@ -104,65 +104,65 @@ class Guest:
     # psycopg2 does not notice a COMMIT that is sent as text, and begins no transaction afterwards.
     _is_adrift = False
 
-    def __init__(self, host: Host):
-        self.host, self.autocommit = host, host.link.had_autocommit
+    def __init__(self, outer: OuterTransaction):
+        self.outer, self.autocommit = outer, outer.link.had_autocommit
 
     @property
     def status(self) -> int:
-        work = self.host.open.get(self)
+        work = self.outer.open.get(self)
         return IDLE if not work else IN_ERROR if work.has_failed else OPEN
 
-    def begin(self) -> Work:
-        host = self.host
-        with host.lock:
-            if self not in host.open:
+    def begin(self) -> InnerTransaction:
+        outer = self.outer
+        with outer.lock:
+            if self not in outer.open:
                 self._wait_for_threads()
-                with host.step():
+                with outer.step():
                     self._check_level(self.level)
-                host.open[self] = Work()
-                host.open[self].is_read_only = self.is_read_only
-            return host.open[self]
+                outer.open[self] = InnerTransaction()
+                outer.open[self].is_read_only = self.is_read_only
+            return outer.open[self]
 
     def end(self, commits: bool) -> None:
-        host, self._is_adrift = self.host, False
-        with host.step():
+        outer, self._is_adrift = self.outer, False
+        with outer.step():
             if self._shown:
                 raise BoundaryViolation(UNCOMMITTED_READ.format(self._shown))
-            if work := host.open.pop(self, None):
-                host.has_commits |= commits
-                host.lock.notify_all()
-                (host.joint.commit if commits and not work.has_failed else host.joint.undo)(work)
+            if work := outer.open.pop(self, None):
+                outer.has_commits |= commits
+                outer.lock.notify_all()
+                (outer.stack.commit if commits and not work.has_failed else outer.stack.undo)(work)
 
     def controls(self, statements: list[str]) -> bool:
         """Carries out a statement that begins or ends something, and returns whether it was one."""
         for statement in statements:
             if found := re.search(UNSUPPORTED, statement):
-                self.host.refuse(found[0].upper())
+                self.outer.refuse(found[0].upper())
         if not (verbs := [found[1].lower() for it in statements if (found := re.match(CONTROL, it))]):
             return False
         if len(statements) > 1:
-            self.host.refuse(f"{verbs[0].upper()} in one query with other statements")
+            self.outer.refuse(f"{verbs[0].upper()} in one query with other statements")
         if savepoint := savepoint_in(statements[0]):
             self.savepoint(*savepoint)
         elif verbs[0] in ("commit", "end", "rollback", "abort"):
             self.end(commits=verbs[0] in ("commit", "end"))
-            self._is_adrift = self.host.is_psycopg2
+            self._is_adrift = self.outer.is_psycopg2
         elif verbs[0] in ("begin", "start") or not self._is_lone():
             work, modes = self.begin(), " ".join(statements[0].upper().split())
-            with self.host.step():
+            with self.outer.step():
                 self._check_level(next((it for it in ISOLATION_LEVELS if it in modes), None))
-                self.host.joint.leave()
+                self.outer.stack.leave()
                 work.is_read_only = "READ ONLY" in modes or (work.is_read_only and "READ WRITE" not in modes)
         return True
 
     def savepoint(self, verb: str, name: str) -> None:
         if self._is_lone():
-            raise self.host.errors.NoActiveSqlTransaction("a savepoint can only be used in transaction blocks")
-        work, joint = self.begin() if verb == "rollback" else self._sound_work(), self.host.joint
-        with self.host.step():
+            raise self.outer.errors.NoActiveSqlTransaction("a savepoint can only be used in transaction blocks")
+        work, stack = self.begin() if verb == "rollback" else self._sound_work(), self.outer.stack
+        with self.outer.step():
             if verb == "savepoint":
-                joint.leave()
-                work.savepoints.append((name, len(work.stretches), work.settings))
+                stack.leave()
+                work.savepoints.append((name, len(work.segments), work.settings))
                 return
             while work.savepoints and work.savepoints[-1][0] != name:
                 work.savepoints.pop()
@@ -170,92 +170,92 @@ class Guest:
                 raise BoundaryViolation(f"the savepoint {name} does not exist on this connection")
             if verb == "release":
                 work.savepoints.pop()
-                joint.merge(work, _kept(work))
+                stack.merge(work, _kept(work))
             else:
-                joint.undo(work, _kept(work))
+                stack.undo(work, _kept(work))
                 work.settings, work.has_failed = work.savepoints[-1][2], False
 
     @contextmanager
     def running(self, sql: str) -> Iterator[None]:
         """Surrounds any other query."""
-        host = self.host
-        with host.lock:
+        outer = self.outer
+        with outer.lock:
             is_lone, work = self._is_lone(), self._sound_work()
-            with host.busy():
-                with host.step():
-                    host.settings.see(self, sql, host.open, self.pool_resets)
-                    stretch = host.joint.enter(work)
+            with outer.busy():
+                with outer.step():
+                    outer.settings.see(self, sql, outer.open, self.pool_resets)
+                    segment = outer.stack.enter(work)
                     for statement in statements_of(sql):
-                        self._note(statement, stretch)
-                    host.joint.hide(stretch, [name.lower() for name, is_local in re.findall(SET_CONFIG, sql) if is_local[0] in "tT"])
+                        self._note(statement, segment)
+                    outer.stack.hide(segment, [name.lower() for name, is_local in re.findall(SET_CONFIG, sql) if is_local[0] in "tT"])
                 try:
                     yield
                 except (Exception, GeneratorExit) as error:
                     self._recover(work, error)
                     raise
                 except BaseException as stop:
-                    host.loan.violation = stop
+                    outer.loan.violation = stop
                     raise
                 finally:
-                    if is_lone and not host.loan.violation:
+                    if is_lone and not outer.loan.violation:
                         was_adrift = self._is_adrift
                         self.end(commits=True)
                         self._is_adrift = was_adrift
 
     def _is_lone(self) -> bool:
-        return (self.autocommit or self._is_adrift) and self not in self.host.open
+        return (self.autocommit or self._is_adrift) and self not in self.outer.open
 
-    def _sound_work(self) -> Work:
-        if (work := self.begin()).has_failed and not self.host.loan.violation:
-            raise self.host.errors.InFailedSqlTransaction("current transaction is aborted, commands ignored until end of transaction block")
+    def _sound_work(self) -> InnerTransaction:
+        if (work := self.begin()).has_failed and not self.outer.loan.violation:
+            raise self.outer.errors.InFailedSqlTransaction("current transaction is aborted, commands ignored until end of transaction block")
         return work
 
-    def _recover(self, work: Work, error: BaseException) -> None:
+    def _recover(self, work: InnerTransaction, error: BaseException) -> None:
         """Undoes a failed transaction at once, so that the other connections can go on."""
-        host = self.host
+        outer = self.outer
         if sqlstate(error) == "25001":
-            host.refuse("a statement that needs a transaction of its own, or none,")
-        if sqlstate(error) in ("40001", "25P02") or host.driver.closed:
+            outer.refuse("a statement that needs a transaction of its own, or none,")
+        if sqlstate(error) in ("40001", "25P02") or outer.driver.closed:
             # The program's own retry would have the same snapshot, or the same connection. 25P02 follows an error that we have missed.
-            host.loan.violation = host.loan.violation or error
-        elif host.driver.info.transaction_status == IN_ERROR:
+            outer.loan.violation = outer.loan.violation or error
+        elif outer.driver.info.transaction_status == IN_ERROR:
             work.has_failed = True
-            with suppress(Exception), host.step():
-                host.joint.undo(work, _kept(work))
+            with suppress(Exception), outer.step():
+                outer.stack.undo(work, _kept(work))
 
-    def _note(self, statement: str, stretch: Stretch) -> None:
+    def _note(self, statement: str, segment: Segment) -> None:
         if re.search(r"(?i)\bpg_(try_)?advisory_lock", statement):
             raise BoundaryViolation(SESSION_LOCK)
         written = {table.lower() for verb, table in writes_in(statement) if verb != "CALL"}
         locks = re.search(LOCKS, statement)
-        others = [(guest, it) for guest, work in self.host.open.items() if guest is not self for it in work.stretches]
+        others = [(joined, it) for joined, work in self.outer.open.items() if joined is not self for it in work.segments]
         read = tables_read_by(statement) if others or locks else set()
-        for guest, other in others:
+        for joined, other in others:
             for table in read & (other.written | (other.locked if locks else other.locked & written)):
-                if not guest.is_tx:
+                if not joined.is_tx:
                     raise BoundaryViolation(UNCOMMITTED_READ.format(table))
-                guest._shown = table
+                joined._shown = table
         # The server does not count a notification as a write.
-        stretch.written |= written | set(re.findall(r"(?i)^notify\s|\bpg_notify\(", statement))
-        stretch.locked |= read if locks else set()
-        stretch.work.temporary_tables += re.findall(DROPPED_AT_COMMIT, statement)
+        segment.written |= written | set(re.findall(r"(?i)^notify\s|\bpg_notify\(", statement))
+        segment.locked |= read if locks else set()
+        segment.work.temporary_tables += re.findall(DROPPED_AT_COMMIT, statement)
         names = (" ".join(it.lower().replace('"', "").split()) for it in re.findall(SET_LOCAL, statement))
-        self.host.joint.hide(stretch, [SETTINGS.get(it, it) for it in names])
+        self.outer.stack.hide(segment, [SETTINGS.get(it, it) for it in names])
 
     def _check_level(self, wanted: Any) -> None:
         if wanted in ISOLATION_LEVELS[2:]:
-            level = self.host.joint.ask("SHOW transaction_isolation").upper()
+            level = self.outer.stack.ask("SHOW transaction_isolation").upper()
             if ISOLATION_LEVELS.index(wanted) > ISOLATION_LEVELS.index(level):
                 raise BoundaryViolation(STRONGER_LEVEL.format(wanted, level))
 
     def _wait_for_threads(self) -> None:
         """The transactions of threads take turns. Nobody waits for the handler's own thread, which usually waits for the others."""
-        host, self._thread = self.host, threading.get_ident()
-        while ahead := [it for it in host.open if it._thread not in (None, self._thread, host.thread)]:
-            if not host.lock.wait(PATIENCE):
+        outer, self._thread = self.outer, threading.get_ident()
+        while ahead := [it for it in outer.open if it._thread not in (None, self._thread, outer.thread)]:
+            if not outer.lock.wait(PATIENCE):
                 ahead[0]._thread = None
 
 
-def _kept(work: Work) -> int:
-    """How many stretches are before its last savepoint."""
+def _kept(work: InnerTransaction) -> int:
+    """How many segments are before its last savepoint."""
     return work.savepoints[-1][1] if work.savepoints else 0
