@@ -4,6 +4,7 @@ import os
 from unittest import mock
 
 from support import forms
+from support.clients import representative
 
 
 class Node(forms.InNode):
@@ -32,6 +33,6 @@ class Node(forms.InNode):
         self.passes("at-once.test.js")
 
     def test_tracers(self):
-        for tracer in "xray", "opentelemetry", "sentry", "datadog":
+        for tracer in representative("Node's tests of tracers", ["opentelemetry"], ["xray", "sentry", "datadog"]):
             with self.subTest(tracer), mock.patch.dict(os.environ, TRACER=tracer):
                 self.passes("tracers.test.js")

@@ -7,14 +7,21 @@ import sys
 import unittest
 
 from support import ROOT, TESTS, Database
-from support.clients import PYTHON
+from support.clients import PYTHON, representative
 
 # One process has one version of SQLAlchemy, and an adapter has no guards.
 CLIENTS = [it for it in PYTHON if it not in ("sqlalchemy 1.4", "sqlmodel", "own")]
+# For each tracer, a client whose queries it records.
+TRACED_CLIENT = {
+    "opentelemetry": "psycopg by a function",
+    "xray": "psycopg2",
+    "datadog": "psycopg by a function",
+    "sentry": "sqlalchemy on psycopg",
+}
 
 
 class Tracers(unittest.TestCase):
-    def works_below(self, tracer, traces="psycopg by a function"):
+    def works_below(self, tracer, traces):
         database = Database()
         self.addCleanup(database.drop)
         database.connection.execute("CREATE TABLE traced (client text, does text)")
@@ -32,14 +39,8 @@ class Tracers(unittest.TestCase):
         self.assertEqual(set(database.connection.execute(joined)), {("COMMIT",)})
         self.assertGreaterEqual(seen[traces][1], 3, "the tracer must see the handlers' queries")
 
-    def test_the_tracer_of_powertools(self):
-        self.works_below("xray", traces="psycopg2")
-
-    def test_opentelemetry(self):
-        self.works_below("opentelemetry")
-
-    def test_datadog(self):
-        self.works_below("datadog")
-
-    def test_sentry(self):
-        self.works_below("sentry", traces="sqlalchemy on psycopg")
+    def test_each_client_works_below_a_tracer(self):
+        # The tracer of Powertools is X-Ray's.
+        for tracer in representative("Python's tests of tracers", ["opentelemetry"], ["xray", "datadog", "sentry"]):
+            with self.subTest(tracer):
+                self.works_below(tracer, traces=TRACED_CLIENT[tracer])
