@@ -9,6 +9,7 @@ from typing import Any
 
 from ..ground.driver import _below_session, _execute, _first, _value, is_a, unwrapped
 from ..ground.errors import Unusable, sqlstate
+from .deferrable import HAS_DEFERRABLE, has_deferrable
 from .loan import Loan
 
 # A plain driver may return only the number of rows of a query's last statement. The claim's setting ends with its transaction.
@@ -51,7 +52,7 @@ class Link:
         raise NotImplementedError
 
     async def run(self, sql: str) -> Any:
-        """The first value of a query in the transaction."""
+        """The first value of a query in the transaction. On a PlainLink, other statements may come before the query."""
         raise NotImplementedError
 
     async def lend(self) -> Loan:
@@ -143,7 +144,12 @@ class PlainLink(Link):
             sql = ""
         if self.first_savepoint:
             sql, claim = f"{sql}SELECT {claim}; SAVEPOINT {self.first_savepoint}; ", CLAIMED_ID
-        is_new = await self.script(f"{sql}SELECT 1 WHERE {claim} IS NOT NULL")
+        if self.first_savepoint and self._connection not in has_deferrable:
+            answer = await self.run(f"{sql}SELECT {HAS_DEFERRABLE} WHERE {claim} IS NOT NULL")
+            if is_new := answer is not None:
+                has_deferrable[self._connection] = answer == "true"
+        else:
+            is_new = await self.script(f"{sql}SELECT 1 WHERE {claim} IS NOT NULL")
         if before:
             self.loan = None
         return CLAIMED_ID if is_new else None
@@ -166,6 +172,8 @@ class PlainLink(Link):
 
     async def release(self) -> None:
         await self.roll_back()
+        if self.loan:
+            await self.loan.before_release()
         self.restore()
         await _value(self._give_back(self._given, True))
 

@@ -32,12 +32,19 @@ class Loan:
     has_hook_query = False
     # How often the handler has looked for `tx` in a set or dict without finding it, as code does that then sets up the connection.
     missed_lookups = 0
-    # The driver's own connection. The run of the handler sets it, together with `warn`.
+    # The driver's own connection, and the client's pool or engine. The run of the handler sets them, together with `warn`.
     driver: Any = None
+    shared: Any = None
+    # With `join`: whether the loan serves the late reads of a failed message. postgres/late_reads.py then sets `release` and `refuse_write`.
+    is_read_only = False
+    refuse_write: Callable[[], NoReturn]
 
     def __init__(self, is_idle: Callable[[], bool]):
         self._is_idle = is_idle
         self.warn: Callable[[str, str | None], None] = lambda text, place: None
+        self.release: Callable[[], None] = lambda: None
+        # The errors of after-commit hooks that `commit` has caught in order to run the other hooks.
+        self.hook_errors: list[Exception] = []
         # Takes back what the link has changed on the connection for this loan.
         self.fences = ExitStack()
 
@@ -60,6 +67,9 @@ class Loan:
 
     async def end(self) -> None:
         """Rolls the ORM's transaction back, if it is still open."""
+
+    async def before_release(self) -> None:
+        """Runs after the real transaction has ended. If it raises, the connection is discarded."""
 
     def revoke(self) -> bool:
         """Refuses each further query. Returns whether the loan has lasted until now."""
@@ -96,6 +106,10 @@ class Loan:
     def has_commits(self) -> bool:
         """With `join`: whether the handler has committed a transaction of its own."""
         return False
+
+    def last_used(self) -> float:
+        """With `join`: when a statement last ran, by the package's clock."""
+        return 0
 
     def fail(self, violation: BoundaryViolation) -> NoReturn:
         """The message fails even if the handler catches the error."""

@@ -80,10 +80,7 @@ class PsycopgLink(PlainLink):
         return await _first(await self._execute(sql))
 
     async def script(self, sql: str) -> bool:
-        cursor = await self._execute(sql)
-        while cursor.nextset():
-            pass
-        return bool(cursor.rowcount > 0)
+        return bool((await self._execute(sql)).rowcount > 0)
 
     async def roll_back(self) -> None:
         # A thread's last query may not have been sent yet, and this waits for the lock.
@@ -125,7 +122,10 @@ class PsycopgLink(PlainLink):
         # Otherwise psycopg would send a BEGIN of its own. The public setter refuses within a transaction.
         self._connection._autocommit = self.is_idle()
         with on_psycopg(self._connection, self._is_async):
-            return await _value(self._connection.cursor(row_factory=rows.tuple_row).execute(sql, prepare=False))
+            cursor = await _value(self._connection.cursor(row_factory=rows.tuple_row).execute(sql, prepare=False))
+        while cursor.nextset():
+            pass
+        return cursor
 
 
 async def cancel_query(connection: Any) -> None:

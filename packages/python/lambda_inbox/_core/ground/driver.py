@@ -9,6 +9,9 @@ from typing import Any
 # The status of a connection of psycopg that waits for an answer.
 PSYCOPG_ACTIVE = 1
 
+# The other transaction statuses, which have the same numbers in psycopg and psycopg2.
+IDLE, OPEN, IN_ERROR = 0, 2, 3
+
 
 async def _execute(run: Any, sql: str) -> Any:
     """`run` is a function, or a cursor of the DB-API, or a connection of SQLAlchemy."""

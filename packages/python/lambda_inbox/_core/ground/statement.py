@@ -15,6 +15,12 @@ STRING = r"\b[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|(?<![\w$])(\$(?:[^\W\d]\w*)?\$).*?
 
 CHANGES = rf"(insert|merge)\s+into\s+{TABLE}|(delete)\s+from\s+{TABLE}|(update)\s+{TABLE}(?:\s+as)?(?:\s+{WORD})?\s+set\b"
 COMMANDS = rf"(truncate)\s+(?:table\s+)?{TABLE}|(call)\s+{TABLE}|(copy)\s+{TABLE}\s*(?:\([^)]*\)\s*)?\bfrom\b"
+# In these places, FROM and USING are followed by columns.
+BEFORE_COLUMNS = (
+    r"(?i)\bis\s+(?:not\s+)?distinct\s+from\b|\b(?:extract|substring|trim|overlay)\s*\([^()]*?\bfrom\b|\busing\s*\((?![^()]*\bjoin\b)"
+)
+TABLE_LIST = r"(?is)\b(?:from|using|truncate)\b(.*?)(?=\b(?:where|group\s+by|order\s+by|returning|select|update\s+set)\b|;|$)"
+INNERMOST = r"\(([^()]*)\)"
 # Code that runs at once.
 BLOCK = r"(?is)(?:^|;)\s*(?:do\b|create or replace function pg_temp\.)[^$;]*(\$\w*\$)(.*?)\1"
 
@@ -31,6 +37,8 @@ def sql_of_call(context: Any, method: str, arguments: Sequence[Any], options: di
     if method.startswith("copy_") and method != "copy_expert":
         table = options.get("table") or options.get("table_name") or arguments[0 if method.endswith("_table") else 1]
         return f'COPY "{table}" {"TO STDOUT" if method == "copy_to" else "FROM STDIN"}'
+    if method == "callproc":
+        return f"SELECT {arguments[0]}()"
     named = (options[it] for it in ("query", "sql", "statement", "command") if it in options)
     return text_of(arguments[0] if arguments else next(named, ""), context)
 
@@ -44,6 +52,22 @@ def statements_of(sql: str) -> list[str]:
         return " " if found[0][0] in "-/\ufeff" else "''"
 
     return [it.strip() for it in re.sub(rf'(?s){COMMENT}|{STRING}|"[^"]*"', blank, sql).split(";") if it.strip()]
+
+
+def masked(sql: str) -> str:
+    """SQL of the same length, in which comments are spaces, and no string or quoted name contains SQL's punctuation."""
+
+    def mask(found: re.Match[str]) -> str:
+        if found[0].startswith('"'):
+            return re.sub(r"[;(),]", "_", found[0])
+        return (" " if found[0][0] in "-/\ufeff" else "'") * len(found[0])
+
+    return re.sub(rf'(?s){COMMENT}|{STRING}|"[^"]*"', mask, sql)
+
+
+def split_statements(sql: str) -> list[str]:
+    """The original text of each statement, without the comments before and after it."""
+    return [sql[found.start() : found.end()] for found in re.finditer(r"[^;\s](?:[^;]*[^;\s])?", masked(sql))]
 
 
 def writes_in(statement: str, is_in_block: bool = False) -> list[tuple[str, str]]:
@@ -64,10 +88,16 @@ def write_of(sql: str) -> str | None:
 
 def tables_read_by(statement: str) -> set[str]:
     """In lower case, and with some names that are no tables. An INSERT does not read its own table."""
+    statement = re.sub(BEFORE_COLUMNS, lambda found: " _(" if "(" in found[0] else " = ", statement)
     names = re.findall(rf"(?i)\b(?:from|join|using|update|table|copy|truncate(?!\s+table)|merge\s+into)\b[\s(]*{TABLE}", statement)
-    for listed in re.findall(r"(?is)\b(?:from|using|truncate)\b(.*?)(?=\b(?:where|group\s+by|order\s+by|returning)\b|$)", statement):
+    # A comma separates tables only at the nesting level of its FROM.
+    levels = []
+    while inner := re.findall(INNERMOST, statement):
+        levels += inner
+        statement = re.sub(INNERMOST, " _ ", statement)
+    for listed in re.findall(TABLE_LIST, ";".join([statement, *levels])):
         names += re.findall(rf"(?i),\s*{TABLE}", listed)
-    return {it.strip('"').lower() for it in names}
+    return {name.strip('"').lower() for name in names}
 
 
 def savepoint_in(statement: str) -> tuple[str, str] | None:

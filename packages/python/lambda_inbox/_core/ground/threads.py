@@ -6,7 +6,7 @@ from __future__ import annotations
 import threading
 import time
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -20,6 +20,8 @@ from .references import reaches
 
 # How long we wait for the threads and tasks of a handler that has returned, in seconds. A library's background task costs this once.
 WAIT = 0.5
+# With `join`, the wait continues for at most this long while they keep using the database.
+WAIT_MAX = 5.0
 
 _current: ContextVar[Scope | None] = ContextVar("scope")
 
@@ -65,15 +67,20 @@ class Scope:
         """The threads and futures that still run, and were given one of these objects."""
         return [work for work, given in self._running() if reaches(given, handles)]
 
-    def wait_for_threads(self, handles: list[Any], waits_for_all: bool) -> bool:
-        """Waits a moment for those that have one of these objects, or for all. Returns whether they have ended without an error."""
-        awaited = [work for work, _ in self._running()] if waits_for_all else self.threads_with(handles)
-        if not awaited:
-            return True
-        until = clock.now() + WAIT
-        while any(map(_runs, awaited)) and clock.now() < until:
-            time.sleep(0.002)
-        return not any(_runs(it) or (isinstance(it, Future) and not it.cancelled() and it.exception()) for it in awaited)
+    def wait_for_threads(self, handles: list[Any] | None, last_used: Callable[[], float], until: float = float("inf")) -> bool:
+        """Waits a moment for the threads and jobs that have one of these objects, or with None for all, including those that they start.
+        Returns whether they have ended without an error. `last_used` returns when the database was last used."""
+        began = clock.now()
+        awaited = []
+        while running := [work for work, _ in self._running()] if handles is None else self.threads_with(handles):
+            awaited += running
+            while any(map(_runs, running)):
+                if clock.now() >= min(max(began, last_used()) + WAIT, began + WAIT_MAX, until):
+                    return False
+                time.sleep(0.002)
+            if handles is not None:
+                break
+        return not any(isinstance(work, Future) and not work.cancelled() and work.exception() for work in awaited)
 
     def _running(self) -> list[tuple[Any, list[Any]]]:
         """Each thread or future that still runs, with its function and arguments."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, over
 from ..batch.invocation import RESERVE, Form, Invocation, Worker, end_process
 from ..clients import client_of
 from ..clients.base import is_asynchronous
+from ..clients.watch import watch_from_the_start
 from ..clients.watch.run import current_run
 from ..ground import clock
 from ..ground.driver import _finish
@@ -77,6 +78,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         own_names.add(consumer)
         self._db, self._client = db, client_of(db, self._settings.joins)
         self._check_join()
+        watch_from_the_start(self._client.shared)
         if self._settings.is_strict and not self._client.can_be_watched:
             self._settings.log("warn", STRICT_CANNOT_WATCH)
         self._schema, self._is_json, self._streak = schema, json, Streak()

@@ -7,6 +7,7 @@ import inspect
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..batch.invocation import RESERVE, Invocation, Next
@@ -16,7 +17,7 @@ from ..clients.loan import Loan
 from ..clients.watch import watch
 from ..clients.watch.run import Run
 from ..ground import clock
-from ..ground.deadline import Deadline
+from ..ground.deadline import GRACE, Deadline
 from ..ground.driver import _value, unwrapped
 from ..ground.errors import BoundaryViolation, Unusable, first_line, follows_from, is_disconnect, name_the_fix, real_error, sqlstate
 from ..key.key import is_plain
@@ -25,6 +26,7 @@ from ..record.messages import Message
 from ..record.state import Attempt
 from ..source.item import Permanent
 from .claim_sql import cancel_sql, claim_message_sql, prove_sql
+from .late_reads import lend_read_only
 from .lease import Lease
 from .warnings import NOTHING_WRITTEN, Habit, Warnings, failure_in
 
@@ -156,6 +158,7 @@ class Transaction:
     def _watch(self, link: Link, loan: Loan) -> Run:
         settings, shared = self._invocation.settings, self._handling.client.shared
         self._watched = Run(shared, unwrapped(link.driver()), loan, self._warnings.warn, settings.is_strict, settings.joins)
+        self._watched.lend_read_only = partial(lend_read_only, self._handling.client)
         watch(self._watched, watches_tx=self._handling.is_async or not link.loan)
         return self._watched
 
@@ -164,7 +167,7 @@ class Transaction:
         try:
             if not self.message.is_ignored:
                 with loan.guarded():
-                    await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run_sync(run))
+                    await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run_sync(run, deadline))
         except Exception as error:
             # The handler may have turned our refusal into an error of its own.
             if not ((run.joins or run.is_strict) and follows_from(error, loan.violation)):
@@ -192,10 +195,18 @@ class Transaction:
                 raise RuntimeError(failure)
             self._warnings.warn(failure, self._handling.place)
 
-    async def _run_sync(self, run: Run) -> None:
-        await self._run(run.loan)
-        tell = run.object_to if run.threads_with(run.loan.handles()) else run.warn
-        if not run.wait_for_threads(run.loan.handles(), waits_for_all=run.joins):
+    async def _run_sync(self, run: Run, deadline: Deadline) -> None:
+        loan = run.loan
+        try:
+            await self._run(loan)
+        except Exception:
+            # The handler's threads should finish within its transaction, unless a violation already refuses all of their queries.
+            # The wait ends before the time limit, because a stop would replace the handler's error.
+            if run.joins and not loan.violation:
+                run.wait_for_threads(None, loan.last_used, deadline.until - GRACE)
+            raise
+        tell = run.object_to if run.threads_with(loan.handles()) else run.warn
+        if not run.wait_for_threads(None if run.joins else loan.handles(), loan.last_used):
             tell(THREAD_LEFT, self._handling.place)
 
     async def _run_async(self, link: Link, loan: Loan, deadline: Deadline) -> None:
@@ -237,6 +248,8 @@ class Transaction:
             with suppress(Exception):
                 await _commit_hook_writes(link, loan)
             raise
+        for error in loan.hook_errors:
+            self._note(error)
         await _commit_hook_writes(link, loan)
 
     async def _prove(self, link: Link, id: str) -> None:

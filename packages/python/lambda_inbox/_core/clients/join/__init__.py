@@ -1,4 +1,4 @@
-"""The option `join`. While a handler runs, its client hands out connection proxies, which share the message's transaction."""
+"""The option `join`. While a handler runs, its client hands out connection proxies that share the message's transaction."""
 
 from __future__ import annotations
 

@@ -1,39 +1,35 @@
-"""What a joined program gets in place of a connection of psycopg or psycopg2. Its cursors are real ones."""
+"""The object that the application gets with `join` in place of a connection of psycopg or psycopg2."""
 
 from __future__ import annotations
 
-import re
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
-from weakref import WeakKeyDictionary
 
-from ...ground.driver import unwrapped
 from ...ground.errors import BoundaryViolation
 from ...ground.sql import level_of
-from ...ground.statement import sql_of_call, statements_of
-from ..psycopg2 import LEVELS, QUERIES
+from ..psycopg2 import LEVELS
 from ..watch.run import current_run
 from .joined_connection import JoinedConnection
+from .joined_cursor import join_cursor
 
 JOINED_ALREADY = (
     "inbox.outside has used a session or connection that has joined the message's transaction: "
     "open a new one within it, in Flask by a new app_context(); or give create_inbox your scoped_session"
 )
 
-# Each connection proxy has its own.
+# Each proxy has its own values for these attributes.
 SETTINGS = ("autocommit", "isolation_level", "readonly", "read_only", "deferrable", "row_factory", "cursor_factory")
-
-_owners: WeakKeyDictionary[Any, ConnectionProxy] = WeakKeyDictionary()
 
 
 class _Info:
-    """Some code commits only if it has found no transaction open."""
+    """Reports the proxy's own transaction status, because some code commits only if it found no transaction open."""
 
     def __init__(self, real: Any, status: int):
-        self._real, self.transaction_status = real, type(real.transaction_status)(status)
+        self._real = real
+        self.transaction_status = type(real.transaction_status)(status)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._real, name)
@@ -46,8 +42,6 @@ class ConnectionProxy:
     def __init__(self, joined: JoinedConnection, lent: Any):
         run = current_run()
         vars(self).update(_joined=joined, _lent=lent, _shared=run and run.shared, autocommit=joined.autocommit)
-        # psycopg's pool would call it between two uses.
-        joined.pool_resets = bool(getattr(self._shared, "_reset", None))
 
     @property
     def info(self) -> _Info:
@@ -84,17 +78,18 @@ class ConnectionProxy:
         if factory in vars(self) and len(arguments) < 2:
             options.setdefault(factory, vars(self)[factory])
         cursor = self._lent.cursor(*arguments, **options)
-        real = unwrapped(cursor)
-        real.__class__, _owners[real] = _cursor_class(real.__class__), self
+        join_cursor(cursor, self)
         return cursor
 
     def commit(self) -> None:
-        self._active().end(commits=True)
+        self._active().commit()
 
     def rollback(self) -> None:
         self._joined.outer.roll_back(self._joined)
 
-    close = rollback
+    def close(self) -> None:
+        self.rollback()
+        self._joined.outer.loan.release()
 
     def __enter__(self) -> Any:
         return self
@@ -103,22 +98,36 @@ class ConnectionProxy:
         self.rollback() if kind else self.commit()
 
     def _active(self) -> JoinedConnection:
-        joined, run = self._joined, current_run()
-        loan: Any = run.loan if run and run.joins else None
-        if not joined.outer.loan.is_over:
-            if not run and not joined.is_tx:
-                joined.outer.loan.fail(BoundaryViolation(JOINED_ALREADY))
-        elif run and loan and run.shared is self._shared and not joined.is_tx:
-            # The program has kept its connection since an earlier message.
-            joined.outer, vars(self)["_lent"] = loan.outer, loan.lent
-        else:
-            (loan or joined.outer.loan).fail(BoundaryViolation.late())
+        """The joined connection for the caller's next statement. Raises if the caller must not use it."""
+        joined = self._joined
+        loan = joined.outer.loan
+        run = current_run()
+        caller_has_failed = bool(run and run.is_over)
+        if loan.is_read_only and not caller_has_failed:
+            loan.release()
+        if not loan.is_over:
+            if joined.is_tx or loan.is_read_only:
+                return joined
+            if not run:
+                loan.fail(BoundaryViolation(JOINED_ALREADY))
+            # A failed message's job must not write in the next message. A daemon thread may be working for the next message.
+            if caller_has_failed and run.loan is not loan and not threading.current_thread().daemon:
+                raise BoundaryViolation.late()
+            return joined
+        # On another connection, a read would lack the settings, and could return the rows of another tenant.
+        would_lose_settings = caller_has_failed and joined.outer.has_setting_changes
+        if not (run and run.joins and run.shared is self._shared) or joined.is_tx or would_lose_settings:
+            (run.loan if run and run.joins else loan).fail(BoundaryViolation.late())
+        # The application has kept this connection beyond the end of its message.
+        new_loan: Any = run.active_loan()
+        joined.outer = new_loan.outer
+        vars(self)["_lent"] = new_loan.lent
         return joined
 
 
 class Psycopg2Proxy(ConnectionProxy):
     def __enter__(self) -> Any:
-        """The block is a transaction also with autocommit."""
+        """The block is a transaction even in autocommit mode."""
         self._active().begin()
         return self
 
@@ -132,7 +141,8 @@ class Psycopg2Proxy(ConnectionProxy):
 
     def set_isolation_level(self, level: int | None) -> None:
         self.rollback()
-        self.autocommit, self.isolation_level = level == 0, level or None
+        self.autocommit = level == 0
+        self.isolation_level = level or None
 
     def set_session(self, *arguments: Any, **options: Any) -> None:
         for name, value in (*zip(("isolation_level", "readonly", "deferrable", "autocommit"), arguments), *options.items()):
@@ -147,7 +157,7 @@ class PsycopgProxy(ConnectionProxy):
     @property
     @contextmanager
     def lock(self) -> Iterator[None]:
-        """A cursor that was not made by `cursor()` takes it for each query."""
+        """A cursor that was not created by `cursor()` acquires this lock for each query."""
         with self._active().running(""), self._lent.lock:
             yield
 
@@ -155,9 +165,11 @@ class PsycopgProxy(ConnectionProxy):
     def transaction(self, savepoint_name: str | None = None, force_rollback: bool = False) -> Iterator[Any]:
         from psycopg import Rollback
 
-        joined, commits = self._active(), False
+        joined = self._active()
+        commits = False
         block = SimpleNamespace(connection=self, savepoint_name=savepoint_name, force_rollback=force_rollback)
-        is_nested, name = joined in joined.outer.open, savepoint_name or f"block_{id(block)}"
+        is_nested = joined in joined.outer.open
+        name = savepoint_name or f"block_{id(block)}"
         joined.savepoint("savepoint", name) if is_nested else joined.begin()
         try:
             yield block
@@ -172,52 +184,3 @@ class PsycopgProxy(ConnectionProxy):
             else:
                 for verb in ("release",) if commits else ("rollback", "release"):
                     joined.savepoint(verb, name)
-
-
-@lru_cache(32)
-def _cursor_class(kind: Any) -> Any:
-    """A class of cursors whose queries belong to their connection proxy's transaction."""
-
-    def prepare(cursor: Any, name: str, arguments: Any, options: Any) -> tuple[JoinedConnection, str]:
-        joined, sql = _owners[cursor]._active(), sql_of_call(cursor, name, arguments, options)
-        if name == "execute" and arguments[1:] and re.search(r"(?i)^\s*set\s|set_config", sql):
-            # The setting's name or value may be a parameter.
-            sql = sql_of_call(cursor, name, [_merging(cursor, joined).mogrify(*arguments[:2])], {})
-        return joined, sql
-
-    def query(name: str) -> Any:
-        def run(cursor: Any, *arguments: Any, **options: Any) -> Any:
-            if _owners[cursor]._joined.outer.loan.serves_hook():
-                return getattr(kind, name)(cursor, *arguments, **options)
-            joined, sql = prepare(cursor, name, arguments, options)
-            if joined.controls(statements_of(sql)):
-                return None if joined.outer.is_psycopg2 else cursor
-            with joined.running(sql):
-                return getattr(kind, name)(cursor, *arguments, **options)
-
-        return run
-
-    @contextmanager
-    def copy(cursor: Any, *arguments: Any, **options: Any) -> Iterator[Any]:
-        joined, sql = prepare(cursor, "copy", arguments, options)
-        with joined.running(sql), kind.copy(cursor, *arguments, **options) as rows:
-            yield rows
-
-    def stream(cursor: Any, *arguments: Any, **options: Any) -> Iterator[Any]:
-        """It reads all rows first, because the loop over them may use another connection."""
-        joined, sql = prepare(cursor, "stream", arguments, options)
-        with joined.running(sql):
-            rows = list(kind.stream(cursor, *arguments, **options))
-        yield from rows
-
-    methods = {"copy": copy, "stream": stream, "connection": property(_owners.get), **{name: query(name) for name in QUERIES}}
-    return type(kind.__name__, (kind,), {"__slots__": (), **{name: it for name, it in methods.items() if hasattr(kind, name)}})
-
-
-def _merging(cursor: Any, joined: JoinedConnection) -> Any:
-    """A cursor that can put parameters into SQL."""
-    if hasattr(cursor, "mogrify"):
-        return cursor
-    from psycopg import ClientCursor
-
-    return ClientCursor(joined.outer.driver)

@@ -1,4 +1,4 @@
-"""Django's models use the message's connection anyway. On a connection proxy, its autocommit and its outermost `atomic` also work as alone."""
+"""Django's models always use the message's connection. A connection proxy also makes autocommit and the outermost `atomic` work."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ class JoinedDjangoLoan(JoinedLoan):
     def __init__(self, connection: Any, link: PlainLink):
         super().__init__(link)
         self.tx = connection
-        # Those of on_commit. They wait for the real COMMIT.
-        self._hooks: list[Any] = []
+        # The on_commit hooks of each of the application's transactions. They run after the real COMMIT.
+        self._hooks: list[list[Any]] = []
 
     async def start(self, connection: Any) -> None:
         self.lent = connection
@@ -28,11 +28,19 @@ class JoinedDjangoLoan(JoinedLoan):
         await super().commit(send, bool(self._hooks))
         if self._hooks:
             self.outer.link.restore()
-            self.tx.run_on_commit = self._hooks
-            self.tx.run_and_clear_commit_hooks()
+        for hooks in self._hooks:
+            self.tx.run_on_commit = hooks
+            try:
+                self.tx.run_and_clear_commit_hooks()
+            except Exception as error:  # noqa: BLE001 - as in Django, a failing hook cancels only the later hooks of its own transaction
+                self.hook_errors.append(error)
 
     async def end(self) -> None:
         self._check_block()
+        if not self.is_committed:
+            # This tells a backend such as django-tenants that its SET may be undone. The link sends the actual ROLLBACK.
+            with replaced(self.tx, _rollback=lambda: None):
+                self.tx.rollback()
 
     def _on_commit(self, *arguments: Any, **options: Any) -> None:
         # Outside of `atomic`, Django would call the hook at once.
@@ -42,7 +50,8 @@ class JoinedDjangoLoan(JoinedLoan):
             self._keep_hooks()
 
     def _keep_hooks(self) -> None:
-        self._hooks += self.tx.run_on_commit
+        if self.tx.run_on_commit:
+            self._hooks.append(self.tx.run_on_commit)
         self.tx.run_on_commit = []
 
     def _check_block(self) -> None:

@@ -1,35 +1,31 @@
-"""One connection, as a joined program sees it. It does what the server would do with that connection's statements."""
+"""One connection as the application sees it with `join`. It does what the server would do with that connection's statements."""
 
 from __future__ import annotations
 
 import re
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, NoReturn
+from typing import Any
 
-from ...ground.driver import is_a
+from ...ground.driver import IDLE, IN_ERROR, OPEN
 from ...ground.errors import BoundaryViolation, sqlstate
+from ...ground.place import place_of_caller
 from ...ground.sql import ISOLATION_LEVELS
 from ...ground.statement import TABLE, savepoint_in, statements_of, tables_read_by, writes_in
-from ..base import PlainLink
-from ..loan import Loan
-from .savepoint_stack import SavepointStack, Segment, InnerTransaction
-from .settings import SET_CONFIG, SessionSettings
+from ..deferrable import CHECK_CONSTRAINTS, has_deferrable
+from .errors import CONFLICTS, REFUSALS
+from .outer_transaction import OuterTransaction
+from .savepoint_stack import InnerTransaction, Savepoint, Segment
+from .setting_changes import setting_changes
 
-# How long a thread waits for the end of another thread's transaction, in seconds. That one may wait for this one.
-PATIENCE = 1.0
-
-# The status of a transaction, in both drivers.
-IDLE, OPEN, IN_ERROR = 0, 2, 3
+# How long a thread waits for the end of another thread's transaction, in seconds. The two threads may be waiting for each other.
+THREAD_WAIT = 1.0
 
 CONTROL = r"(?i)(begin|start|commit|end|rollback|abort|savepoint|release|set\s+transaction)\b"
 UNSUPPORTED = r"(?i)^prepare\s+transaction|^set\s+session\s+characteristics|\band\s+chain$|\bon\s+commit\s+delete\s+rows"
 LOCKS = r"(?i)\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b"
 DROPPED_AT_COMMIT = rf"(?is)^create\s[\w\s]*?table\s+(?:if not exists\s+)?{TABLE}.*\bon\s+commit\s+drop"
-SET_LOCAL = r'(?i)^set\s+local\s+(time\s+zone|session\s+authorization|[\w."]+)'
-SETTINGS = {"time zone": "timezone", "schema": "search_path", "session authorization": "session_authorization"}
 
 SESSION_LOCK = "a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction"
 STRONGER_LEVEL = "the handler asks for {}, and its transaction has begun with {}: give create_inbox the option isolation_level"
@@ -37,80 +33,32 @@ UNCOMMITTED_READ = (
     "a statement uses the table {}, which another of the handler's connections has changed or locked and not committed; joined, it "
     "would see those rows: commit first, or use one session for both"
 )
-
-
-class OuterTransaction:
-    """What the joined connections of one message share."""
-
-    has_commits = _is_busy = False
-
-    def __init__(self, link: PlainLink, loan: Loan):
-        self.link, self.loan, self.stack, self.driver = link, loan, SavepointStack(link, loan), link.driver()
-        self.is_psycopg2 = is_a(self.driver, "psycopg2", "connection")
-        self.errors = sys.modules["psycopg2.errors" if self.is_psycopg2 else "psycopg.errors"]
-        self.lock, self.thread = threading.Condition(), threading.get_ident()
-        self.open: dict[JoinedConnection, InnerTransaction] = {}
-        self.settings = SessionSettings()
-        self._dropped: list[JoinedConnection] = []
-
-    @contextmanager
-    def step(self) -> Iterator[None]:
-        """For our own book-keeping. If that fails, we no longer know what a rollback would undo, so the message fails."""
-        with self.lock:
-            if self.loan.violation:
-                raise self.loan.violation
-            try:
-                self.loan.check()
-                with self.busy():
-                    yield
-            except BaseException as error:
-                self.loan.violation = self.loan.violation or error
-                raise
-
-    @contextmanager
-    def busy(self) -> Iterator[None]:
-        was_busy, self._is_busy = self._is_busy, True
-        try:
-            yield
-        finally:
-            self._is_busy = was_busy
-            while self._dropped and not was_busy:
-                self.roll_back(self._dropped.pop())
-
-    def roll_back(self, joined: JoinedConnection) -> None:
-        """It never raises, because that would hide the error that has caused it. The loan keeps a violation."""
-        with self.lock:
-            if self._is_busy:
-                # The garbage collector closes a forgotten session, in the middle of another's query.
-                self._dropped.append(joined)
-            elif self.loan.is_over or self.loan.violation:
-                self.open.pop(joined, None)
-                self.lock.notify_all()
-            else:
-                with suppress(Exception):
-                    joined.end(commits=False)
-
-    def refuse(self, what: str) -> NoReturn:
-        self.loan.fail(BoundaryViolation(f"{what} cannot join the message's transaction: remove it, or put it into inbox.outside"))
+UNREADABLE_SETTING = (
+    "the inbox cannot read which setting a set_config call changes, so with join, a local value lasts until the message ends instead of "
+    "ending with its transaction: pass the name and is_local as literals or as parameters"
+)
 
 
 class JoinedConnection:
-    is_tx = is_read_only = pool_resets = False
+    is_tx = False
+    is_read_only = False
     level: str | None = None
-    # The thread whose transaction the other threads wait for.
+    # The thread that began the open transaction, as long as other threads should wait for it.
     _thread: int | None = None
-    # A table of `tx` that others have read. That is right as long as `tx` stands for the message's transaction, and is never ended.
-    _shown: str | None = None
-    # psycopg2 does not notice a COMMIT that is sent as text, and begins no transaction afterwards.
-    _is_adrift = False
+    # A table that `tx` has written and others have read. That is correct only if the handler never commits or rolls back `tx` itself.
+    _table_seen_by_others: str | None = None
+    # psycopg2 does not notice a COMMIT that is sent as SQL text, and begins no transaction afterwards.
+    _has_missed_commit = False
 
     def __init__(self, outer: OuterTransaction):
-        self.outer, self.autocommit = outer, outer.link.had_autocommit
+        self.outer = outer
+        self.autocommit = outer.link.had_autocommit
 
     @property
     def status(self) -> int:
-        work = self.outer.open.get(self)
-        return IDLE if not work else IN_ERROR if work.has_failed else OPEN
+        if not (transaction := self.outer.open.get(self)):
+            return IDLE
+        return IN_ERROR if transaction.has_failed else OPEN
 
     def begin(self) -> InnerTransaction:
         outer = self.outer
@@ -123,124 +71,190 @@ class JoinedConnection:
                 outer.open[self].is_read_only = self.is_read_only
             return outer.open[self]
 
+    def commit(self) -> None:
+        """Like the server's COMMIT, it rolls the transaction back and raises if a deferred constraint is violated."""
+        outer = self.outer
+        with outer.lock:
+            try:
+                self._check_constraints()
+            except Exception:
+                self.end(commits=False)
+                # If the check still fails, an earlier statement in autocommit mode has caused the violation, and the message must fail.
+                with outer.step():
+                    outer.stack.send(CHECK_CONSTRAINTS)
+                raise
+            self.end(commits=True)
+
     def end(self, commits: bool) -> None:
-        outer, self._is_adrift = self.outer, False
+        outer = self.outer
+        self._has_missed_commit = False
         with outer.step():
-            if self._shown:
-                raise BoundaryViolation(UNCOMMITTED_READ.format(self._shown))
-            if work := outer.open.pop(self, None):
+            if self._table_seen_by_others:
+                raise BoundaryViolation(UNCOMMITTED_READ.format(self._table_seen_by_others))
+            if transaction := outer.open.pop(self, None):
                 outer.has_commits |= commits
                 outer.lock.notify_all()
-                (outer.stack.commit if commits and not work.has_failed else outer.stack.undo)(work)
+                if commits and not transaction.has_failed:
+                    outer.stack.commit(transaction)
+                    outer.settings.commit(transaction.plain_sets)
+                else:
+                    self._undo(transaction, kept=0)
+                if outer.loan.is_read_only:
+                    # The application may keep this connection, which must then hold no locks.
+                    outer.stack.send("COMMIT AND CHAIN")
 
-    def controls(self, statements: list[str]) -> bool:
-        """Carries out a statement that begins or ends something, and returns whether it was one."""
+    def must_split(self, statements: list[str]) -> bool:
+        """Whether a query has savepoint commands among other statements, which must then run one by one."""
+        commands = [statement for statement in statements if re.match(CONTROL, statement)] if len(statements) > 1 else []
+        return bool(commands) and all(map(savepoint_in, commands)) and not self._is_in_autocommit()
+
+    def run_if_control(self, statements: list[str]) -> bool:
+        """Carries out a transaction control statement, such as COMMIT, and returns whether the query was one."""
         for statement in statements:
             if found := re.search(UNSUPPORTED, statement):
                 self.outer.refuse(found[0].upper())
-        if not (verbs := [found[1].lower() for it in statements if (found := re.match(CONTROL, it))]):
+        if not (verbs := [found[1].lower() for statement in statements if (found := re.match(CONTROL, statement))]):
             return False
         if len(statements) > 1:
             self.outer.refuse(f"{verbs[0].upper()} in one query with other statements")
         if savepoint := savepoint_in(statements[0]):
             self.savepoint(*savepoint)
         elif verbs[0] in ("commit", "end", "rollback", "abort"):
-            self.end(commits=verbs[0] in ("commit", "end"))
-            self._is_adrift = self.outer.is_psycopg2
-        elif verbs[0] in ("begin", "start") or not self._is_lone():
-            work, modes = self.begin(), " ".join(statements[0].upper().split())
+            try:
+                self.commit() if verbs[0] in ("commit", "end") else self.end(commits=False)
+            finally:
+                self._has_missed_commit = self.outer.is_psycopg2
+        elif verbs[0] in ("begin", "start") or not self._is_in_autocommit():
+            transaction = self.begin()
+            modes = " ".join(statements[0].upper().split())
             with self.outer.step():
-                self._check_level(next((it for it in ISOLATION_LEVELS if it in modes), None))
+                self._check_level(next((level for level in ISOLATION_LEVELS if level in modes), None))
                 self.outer.stack.leave()
-                work.is_read_only = "READ ONLY" in modes or (work.is_read_only and "READ WRITE" not in modes)
+                transaction.is_read_only = "READ ONLY" in modes or (transaction.is_read_only and "READ WRITE" not in modes)
         return True
 
     def savepoint(self, verb: str, name: str) -> None:
-        if self._is_lone():
+        if self._is_in_autocommit():
             raise self.outer.errors.NoActiveSqlTransaction("a savepoint can only be used in transaction blocks")
-        work, stack = self.begin() if verb == "rollback" else self._sound_work(), self.outer.stack
+        transaction = self.begin() if verb == "rollback" else self._usable_transaction()
+        savepoints = transaction.savepoints
         with self.outer.step():
             if verb == "savepoint":
-                stack.leave()
-                work.savepoints.append((name, len(work.segments), work.settings))
+                self.outer.stack.leave()
+                savepoints.append(Savepoint(name, len(transaction.segments), transaction.local_settings, len(transaction.plain_sets)))
                 return
-            while work.savepoints and work.savepoints[-1][0] != name:
-                work.savepoints.pop()
-            if not work.savepoints:
+            while savepoints and savepoints[-1].name != name:
+                savepoints.pop()
+            if not savepoints:
                 raise BoundaryViolation(f"the savepoint {name} does not exist on this connection")
             if verb == "release":
-                work.savepoints.pop()
-                stack.merge(work, _kept(work))
+                savepoints.pop()
+                self.outer.stack.merge(transaction, transaction.segments_before_savepoint)
             else:
-                stack.undo(work, _kept(work))
-                work.settings, work.has_failed = work.savepoints[-1][2], False
+                self._undo(transaction, transaction.segments_before_savepoint)
+                transaction.local_settings = savepoints[-1].local_settings
+                del transaction.plain_sets[savepoints[-1].plain_set_count :]
+                transaction.has_failed = False
 
     @contextmanager
     def running(self, sql: str) -> Iterator[None]:
-        """Surrounds any other query."""
+        """Surrounds each query other than a transaction control statement."""
         outer = self.outer
+        changes = setting_changes(sql)
+        plain_sets = [change for change in changes if not change.is_local]
+        if not all(change.name for change in changes):
+            outer.loan.warn(UNREADABLE_SETTING, place_of_caller())
         with outer.lock:
-            is_lone, work = self._is_lone(), self._sound_work()
+            is_in_autocommit = self._is_in_autocommit()
+            transaction = self._usable_transaction()
             with outer.busy():
                 with outer.step():
-                    outer.settings.see(self, sql, outer.open, self.pool_resets)
-                    segment = outer.stack.enter(work)
+                    outer.has_setting_changes |= bool(changes)
+                    outer.settings.before_query(self, bool(plain_sets), outer.open, outer.loan.shared)
+                    segment = outer.stack.enter(transaction)
+                    outer.settings.note(self, plain_sets)
                     for statement in statements_of(sql):
                         self._note(statement, segment)
-                    outer.stack.hide(segment, [name.lower() for name, is_local in re.findall(SET_CONFIG, sql) if is_local[0] in "tT"])
+                    outer.stack.hide(segment, [change.name for change in changes if change.is_local and change.name])
                 try:
-                    yield
-                except (Exception, GeneratorExit) as error:
-                    self._recover(work, error)
-                    raise
-                except BaseException as stop:
-                    outer.loan.violation = stop
-                    raise
+                    with self._recovering(transaction):
+                        yield
+                    transaction.plain_sets += plain_sets
                 finally:
-                    if is_lone and not outer.loan.violation:
-                        was_adrift = self._is_adrift
+                    if is_in_autocommit and not outer.loan.violation:
+                        outer.has_autocommit_on_tx |= self.is_tx and transaction.has_written
+                        had_missed_commit = self._has_missed_commit
                         self.end(commits=True)
-                        self._is_adrift = was_adrift
+                        self._has_missed_commit = had_missed_commit
 
-    def _is_lone(self) -> bool:
-        return (self.autocommit or self._is_adrift) and self not in self.outer.open
+    def _is_in_autocommit(self) -> bool:
+        return (self.autocommit or self._has_missed_commit) and self not in self.outer.open
 
-    def _sound_work(self) -> InnerTransaction:
-        if (work := self.begin()).has_failed and not self.outer.loan.violation:
-            raise self.outer.errors.InFailedSqlTransaction("current transaction is aborted, commands ignored until end of transaction block")
-        return work
+    def _usable_transaction(self) -> InnerTransaction:
+        if (transaction := self.begin()).has_failed and not self.outer.loan.violation:
+            raise self.outer.errors.InFailedSqlTransaction(
+                "current transaction is aborted, commands ignored until end of transaction block"
+            )
+        return transaction
 
-    def _recover(self, work: InnerTransaction, error: BaseException) -> None:
-        """Undoes a failed transaction at once, so that the other connections can go on."""
+    def _check_constraints(self) -> None:
         outer = self.outer
-        if sqlstate(error) == "25001":
-            outer.refuse("a statement that needs a transaction of its own, or none,")
-        if sqlstate(error) in ("40001", "25P02") or outer.driver.closed:
-            # The program's own retry would have the same snapshot, or the same connection. 25P02 follows an error that we have missed.
-            outer.loan.violation = outer.loan.violation or error
-        elif outer.driver.info.transaction_status == IN_ERROR:
-            work.has_failed = True
-            with suppress(Exception), outer.step():
-                outer.stack.undo(work, _kept(work))
+        transaction = outer.open.get(self)
+        if not (has_deferrable.get(outer.driver) and transaction and transaction.segments) or transaction.has_failed:
+            return
+        with outer.busy():
+            with outer.step():
+                outer.stack.enter(transaction)
+            # The check covers all pending rows, and those of `tx` or of another open transaction may still be incomplete.
+            if not outer.has_autocommit_on_tx and not any(other.has_written for other in outer.open.values() if other is not transaction):
+                with self._recovering(transaction):
+                    outer.stack.send(CHECK_CONSTRAINTS)
+
+    def _undo(self, transaction: InnerTransaction, kept: int) -> None:
+        with self.outer.settings.rolling_back(self):
+            self.outer.stack.undo(transaction, kept)
+
+    @contextmanager
+    def _recovering(self, transaction: InnerTransaction) -> Iterator[None]:
+        """If the statement fails, undoes its transaction at once, so that the other connections can continue."""
+        outer = self.outer
+        try:
+            yield
+        except (Exception, GeneratorExit) as error:
+            state = sqlstate(error)
+            if state in REFUSALS:
+                outer.loan.fail(BoundaryViolation(REFUSALS[state]))
+            # 25P02 follows an error that we have missed.
+            if state in (*CONFLICTS, "25P02") or outer.driver.closed:
+                outer.loan.violation = outer.loan.violation or error
+            elif outer.driver.info.transaction_status == IN_ERROR:
+                transaction.has_failed = True
+                with suppress(Exception), outer.step():
+                    self._undo(transaction, transaction.segments_before_savepoint)
+            if state == "25006" and outer.loan.is_read_only:
+                outer.loan.refuse_write()
+            raise
+        except BaseException as stop:
+            outer.loan.violation = stop
+            raise
 
     def _note(self, statement: str, segment: Segment) -> None:
+        """Records what the statement writes and locks. Raises if it would see the uncommitted rows of another connection."""
         if re.search(r"(?i)\bpg_(try_)?advisory_lock", statement):
             raise BoundaryViolation(SESSION_LOCK)
         written = {table.lower() for verb, table in writes_in(statement) if verb != "CALL"}
         locks = re.search(LOCKS, statement)
-        others = [(joined, it) for joined, work in self.outer.open.items() if joined is not self for it in work.segments]
+        others = [(joined, other) for joined, open in self.outer.open.items() if joined is not self for other in open.segments]
         read = tables_read_by(statement) if others or locks else set()
         for joined, other in others:
             for table in read & (other.written | (other.locked if locks else other.locked & written)):
                 if not joined.is_tx:
                     raise BoundaryViolation(UNCOMMITTED_READ.format(table))
-                joined._shown = table
+                joined._table_seen_by_others = table
         # The server does not count a notification as a write.
         segment.written |= written | set(re.findall(r"(?i)^notify\s|\bpg_notify\(", statement))
         segment.locked |= read if locks else set()
-        segment.work.temporary_tables += re.findall(DROPPED_AT_COMMIT, statement)
-        names = (" ".join(it.lower().replace('"', "").split()) for it in re.findall(SET_LOCAL, statement))
-        self.outer.stack.hide(segment, [SETTINGS.get(it, it) for it in names])
+        segment.transaction.temporary_tables += re.findall(DROPPED_AT_COMMIT, statement)
 
     def _check_level(self, wanted: Any) -> None:
         if wanted in ISOLATION_LEVELS[2:]:
@@ -249,13 +263,9 @@ class JoinedConnection:
                 raise BoundaryViolation(STRONGER_LEVEL.format(wanted, level))
 
     def _wait_for_threads(self) -> None:
-        """The transactions of threads take turns. Nobody waits for the handler's own thread, which usually waits for the others."""
-        outer, self._thread = self.outer, threading.get_ident()
-        while ahead := [it for it in outer.open if it._thread not in (None, self._thread, outer.thread)]:
-            if not outer.lock.wait(PATIENCE):
+        """The transactions of different threads take turns. No thread waits for the handler's own, which usually waits for the others."""
+        outer = self.outer
+        self._thread = threading.get_ident()
+        while ahead := [other for other in outer.open if other._thread not in (None, self._thread, outer.handler_thread)]:
+            if not outer.lock.wait(THREAD_WAIT):
                 ahead[0]._thread = None
-
-
-def _kept(work: InnerTransaction) -> int:
-    """How many segments are before its last savepoint."""
-    return work.savepoints[-1][1] if work.savepoints else 0

@@ -1,4 +1,4 @@
-"""Lends a driver's connection to all of a handler's code. `tx` is one more connection proxy, which we commit when the handler returns."""
+"""Lends a driver's connection to all of a handler's code. `tx` is one more connection proxy, which commits when the handler returns."""
 
 from __future__ import annotations
 
@@ -7,13 +7,16 @@ from typing import Any
 from ...ground.errors import BoundaryViolation
 from ..base import PlainLink
 from ..loan import Commit, Loan
-from .joined_connection import JoinedConnection, OuterTransaction
-from .connection_proxy import Psycopg2Proxy, PsycopgProxy, ConnectionProxy
+from .connection_proxy import ConnectionProxy, Psycopg2Proxy, PsycopgProxy
+from .joined_connection import JoinedConnection
+from .outer_transaction import OuterTransaction
 
 UNCOMMITTED = "a session or connection has written, and has neither committed nor rolled back: call its commit() before the handler returns"
 
 
 class JoinedLoan(Loan):
+    is_committed = False
+
     def __init__(self, link: PlainLink):
         super().__init__(link.is_idle)
         self.outer = OuterTransaction(link, self)
@@ -25,7 +28,7 @@ class JoinedLoan(Loan):
         self.tx._joined.is_tx = True
 
     def connect(self, key: Any = None) -> Any:
-        """A pool of psycopg2 gives the same connection for the same key."""
+        """A pool of psycopg2 returns the same connection for the same key."""
         return self.new_proxy() if key is None else self._by_key.setdefault(key, self.new_proxy())
 
     def new_proxy(self) -> Any:
@@ -35,14 +38,22 @@ class JoinedLoan(Loan):
     def has_commits(self) -> bool:
         return self.outer.has_commits
 
+    def last_used(self) -> float:
+        return self.outer.last_used()
+
     async def commit(self, send: Commit, has_hooks: bool = False) -> None:
         outer = self.outer
         with outer.lock:
             with outer.step():
-                outer.stack.leave(is_final=all(joined.is_tx or not work.segments for joined, work in outer.open.items()))
-                for joined, work in outer.open.items():
-                    if joined.is_tx and work.has_failed:
+                outer.stack.leave(is_final=all(joined.is_tx or not transaction.segments for joined, transaction in outer.open.items()))
+                for joined, transaction in outer.open.items():
+                    if joined.is_tx and transaction.has_failed:
                         raise BoundaryViolation.swallowed()
-                    if not joined.is_tx and any(it.written for it in work.segments):
+                    if not joined.is_tx and transaction.has_written:
                         raise BoundaryViolation(UNCOMMITTED)
             await send(has_hooks)
+            self.is_committed = True
+
+    async def before_release(self) -> None:
+        if not self.is_committed and not self.is_read_only:
+            await self.outer.settings.restore()

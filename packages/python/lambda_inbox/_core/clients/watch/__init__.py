@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from ...ground.driver import is_a
-from .pools import watch_connection, watch_pool
+from .pools import watch_connection, watch_pool, watch_taken_connections
 from .run import Run
+
+
+def watch_from_the_start(shared: Any) -> None:
+    """Patches a pool in create_inbox, because the application may store one of its methods, as in `borrow = pool.getconn`."""
+    if hasattr(shared, "getconn"):
+        watch_pool(shared)
 
 
 def watch(run: Run, watches_tx: bool) -> None:
@@ -22,5 +30,6 @@ def watch(run: Run, watches_tx: bool) -> None:
     else:
         if run.shared is not None:
             watch_pool(run.shared)
+            watch_taken_connections(run.shared)
         if watches_tx:
             watch_connection(run.driver)

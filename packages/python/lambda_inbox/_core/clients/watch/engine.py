@@ -40,7 +40,7 @@ def _wrap_connect(engine: Any, take: Any) -> Any:
         if not (run := run_on(engine)):
             return take()
         if run.joins:
-            return run.connect()
+            return run.active_loan().connect()
         with run.waiting():
             pooled = take()
         # No listener sees the cursors of raw_connection().

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from functools import cache, lru_cache, partial, wraps
 from typing import Any
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from ...ground.driver import is_a, unwrapped
 from ...ground.patches import patch_class_of, patch_cursor_factory, patch_pool, patch_psycopg2_extras
@@ -20,6 +20,7 @@ OF_ASYNCPG = ("execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchm
 
 # The id() of each connection's pool or engine. The pool itself would keep its connections alive.
 _owners: WeakKeyDictionary[Any, int] = WeakKeyDictionary()
+_pools_in_use: WeakSet[Any] = WeakSet()
 
 
 def watch_pool(pool: Any) -> None:
@@ -30,7 +31,15 @@ def watch_pool(pool: Any) -> None:
     elif is_a(pool, "psycopg_pool", "AsyncConnectionPool"):
         patch_class_of(pool, _subclass(pool.__class__, ("getconn",), _taking))
     else:
-        _watch_synchronous(pool)
+        patch_pool(pool, getconn=partial(_wrap_getconn, pool), putconn=_wrap_putconn)
+
+
+def watch_taken_connections(pool: Any) -> None:
+    """Watches the connections that were taken before the first message. Only the pools of psycopg2 know them."""
+    if hasattr(pool, "_used") and pool not in _pools_in_use:
+        _pools_in_use.add(pool)
+        for connection in list(pool._used.values()):
+            watch_connection(connection, pool)
 
 
 def watch_connection(given: Any, owner: Any = None) -> None:
@@ -54,20 +63,14 @@ def watch_connection(given: Any, owner: Any = None) -> None:
         _owners[connection] = id(owner)
 
 
-def _watch_synchronous(pool: Any) -> None:
-    patch_pool(pool, getconn=partial(_wrap_getconn, pool), putconn=_wrap_putconn)
-    # Only psycopg2 knows those that were taken at import.
-    for connection in list(getattr(pool, "_used", {}).values()):
-        watch_connection(connection, pool)
-
-
 def _wrap_getconn(pool: Any, take: Any) -> Any:
     def getconn(*arguments: Any, **options: Any) -> Any:
         if not (run := run_on(pool)):
             return take(*arguments, **options)
         if run.joins:
+            loan = run.active_loan()
             has_keys = is_a(pool, "psycopg2", "AbstractConnectionPool")
-            return run.connect(*arguments, **options) if has_keys else run.connect()
+            return loan.connect(*arguments, **options) if has_keys else loan.connect()
         with run.waiting():
             connection = take(*arguments, **options)
         watch_connection(connection, pool)

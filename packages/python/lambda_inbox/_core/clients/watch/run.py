@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any
-from weakref import WeakKeyDictionary
+from typing import Any, NoReturn
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from ...ground.driver import is_a
 from ...ground.errors import BoundaryViolation
@@ -20,7 +22,10 @@ OUTSIDE = (
     "must survive a rollback, put it into inbox.outside"
 )
 NOT_JOINED = "the handler writes outside of tx ({}), on a connection that was taken before it began and cannot join: take it in the handler"
-FAILED = "a query was refused, because the handler that has started its thread has failed: start a lasting thread in inbox.outside"
+FAILED = "a write was refused, because the handler that started its thread or job has failed: start a lasting thread in inbox.outside"
+
+# The latest run with `join` for each client, by the client's id().
+_joined_runs: WeakValueDictionary[int, Run] = WeakValueDictionary()
 
 
 class Run(Scope):
@@ -29,11 +34,17 @@ class Run(Scope):
     # Whether it waited for another connection of the pool when it ended, and its last write on one.
     waits_for_pool = False
     stray_write: str | None = None
+    # With `join`: opens a read-only loan on a connection of its own.
+    lend_read_only: Callable[[Run], Loan]
 
     def __init__(self, shared: Any, driver: Any, loan: Loan, warn: Callable[[str, str | None], None], is_strict: bool, joins: bool):
         super().__init__()
-        self.shared, self.driver, self.loan, self.warn, self.is_strict, self.joins = shared, driver, loan, warn, is_strict, joins
+        self.shared, self.driver, self.loan, self.warn, self.is_strict = shared, driver, loan, warn, is_strict
+        self._joining_process = os.getpid() if joins else None
+        if joins:
+            _joined_runs[id(shared)] = self
         loan.driver = driver
+        loan.shared = shared
         loan.warn = warn
         self.nesting, self.cleanup = Nesting(loan), ExitStack()
         # What must hold when the handler has returned.
@@ -43,11 +54,21 @@ class Run(Scope):
         # Those to which it has added an object must not vanish before we have looked at them.
         self.kept: set[Any] = set()
 
-    def connect(self, *arguments: Any, **options: Any) -> Any:
-        """With `join`, it stands for the pool."""
-        if self.is_over:
-            self.warn(FAILED, place_of_caller())
-        return self.loan.connect(*arguments, **options)
+    @property
+    def joins(self) -> bool:
+        """A forked child does not join, because it would share the socket of its parent."""
+        return self._joining_process == os.getpid()
+
+    def active_loan(self) -> Loan:
+        """With `join`, the loan that stands for the pool. After the message has failed, its threads and jobs may only read."""
+        return self.lend_read_only(self) if self.is_over else self.loan
+
+    def refuse_late_write(self) -> NoReturn:
+        self.warn(FAILED, place_of_caller())
+        # A daemon thread may be the worker of a queue, and the write may belong to the message that is running now.
+        if threading.current_thread().daemon and (latest := _joined_runs.get(id(self.shared))) and not latest.is_over:
+            latest.loan.violation = latest.loan.violation or BoundaryViolation(FAILED)
+        raise BoundaryViolation(FAILED)
 
     def before_outside(self) -> None:
         """A session with changes joins now. Otherwise `inbox.outside` could commit them."""

@@ -1,0 +1,84 @@
+"""The message's real transaction, and the state that all of its joined connections share."""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, NoReturn
+
+from ...ground import clock
+from ...ground.driver import is_a
+from ...ground.errors import BoundaryViolation
+from ..base import PlainLink
+from ..loan import Loan
+from .savepoint_stack import InnerTransaction, SavepointStack
+from .session_settings import SessionSettings
+
+
+class OuterTransaction:
+    has_commits = False
+    has_setting_changes = False
+    # Whether the handler has written on a `tx` that is in autocommit mode.
+    has_autocommit_on_tx = False
+    _is_busy = False
+    _last_used = 0.0
+
+    def __init__(self, link: PlainLink, loan: Loan):
+        self.link = link
+        self.loan = loan
+        self.driver = link.driver()
+        self.stack = SavepointStack(link, loan)
+        self.settings = SessionSettings(link, self.stack)
+        self.is_psycopg2 = is_a(self.driver, "psycopg2", "connection")
+        self.errors = sys.modules["psycopg2.errors" if self.is_psycopg2 else "psycopg.errors"]
+        self.lock = threading.Condition()
+        self.handler_thread = threading.get_ident()
+        # The open transaction of each joined connection that has one.
+        self.open: dict[Any, InnerTransaction] = {}
+        self._waiting_for_rollback: list[Any] = []
+
+    def last_used(self) -> float:
+        return clock.now() if self._is_busy else self._last_used
+
+    @contextmanager
+    def step(self) -> Iterator[None]:
+        """Surrounds our own bookkeeping. If that fails, we no longer know what a rollback would undo, so the message fails."""
+        with self.lock:
+            if self.loan.violation:
+                raise self.loan.violation
+            try:
+                self.loan.check()
+                with self.busy():
+                    yield
+            except BaseException as error:
+                self.loan.violation = self.loan.violation or error
+                raise
+
+    @contextmanager
+    def busy(self) -> Iterator[None]:
+        was_busy, self._is_busy = self._is_busy, True
+        try:
+            yield
+        finally:
+            self._last_used = clock.now()
+            self._is_busy = was_busy
+            while self._waiting_for_rollback and not was_busy:
+                self.roll_back(self._waiting_for_rollback.pop())
+
+    def roll_back(self, connection: Any) -> None:
+        """Never raises, because that would hide the error that has caused the rollback. The loan records any violation."""
+        with self.lock:
+            if self._is_busy:
+                # The garbage collector is closing a forgotten session in the middle of another connection's query.
+                self._waiting_for_rollback.append(connection)
+            elif self.loan.is_over or self.loan.violation:
+                self.open.pop(connection, None)
+                self.lock.notify_all()
+            else:
+                with suppress(Exception):
+                    connection.end(commits=False)
+
+    def refuse(self, what: str) -> NoReturn:
+        self.loan.fail(BoundaryViolation(f"{what} cannot join the message's transaction: remove it, or put it into inbox.outside"))

@@ -1,0 +1,36 @@
+"""With `join`, a thread or job can outlive its failed message. Its reads must still work, because it may be filling a cache that later
+messages use. Its writes must not, because the retry repeats them. So it gets a read-only transaction on a connection of its own."""
+
+from __future__ import annotations
+
+from ..clients.base import Client, Link, PlainLink
+from ..clients.loan import Loan
+from ..clients.watch.run import Run
+from ..ground.driver import _finish
+from ..ground.threads import within
+from .lease import Lease
+
+
+def lend_read_only(client: Client, run: Run) -> Loan:
+    """The connection returns to its pool when the application closes the loan's connection proxy."""
+    from ..clients.join import join
+
+    lease = Lease(client, is_async=False)
+
+    async def begin(link: Link) -> Loan:
+        # As for a set, no savepoint is sent in advance.
+        join(client, link, is_set=True)
+        assert isinstance(link, PlainLink)
+        await link.script(f"{link.opening(None)}SET TRANSACTION READ ONLY")
+        return await link.lend()
+
+    def release() -> None:
+        with within(None):
+            _finish(lease.release())
+
+    with within(None):
+        loan: Loan = _finish(lease.start(begin))
+    loan.is_read_only = True
+    loan.release = release
+    loan.refuse_write = run.refuse_late_write
+    return loan

@@ -1,0 +1,233 @@
+"""With `join`, the threads and jobs of one message never work in the transaction of another."""
+
+# ruff: noqa: B023 - each handler runs within its turn of the loop
+
+import multiprocessing
+import queue
+import threading
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from functools import cache
+from unittest import mock
+
+import psycopg_pool
+from python import still_clock
+from python.existing import Existing, create_inbox, put, run, save, taken
+from python.short_clients import Django
+from python.test_python import Permanent
+from support import record
+from support.waiting import SECONDS_MAX, wait_until
+
+OPEN_TRANSACTIONS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state LIKE 'idle in transaction%'"
+
+
+def value_of(connection, sql):
+    cursor = connection.cursor()
+    cursor.execute(sql)
+    return cursor.fetchone()[0]
+
+
+def read(db, sql="SELECT 7"):
+    with taken(db) as connection:
+        value = value_of(connection, sql)
+        connection.commit()
+        return value
+
+
+class Worker:
+    """A daemon thread that runs the jobs of a queue. The inbox does not wait for it."""
+
+    def __init__(self):
+        self.jobs = queue.Queue()
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def serve(self):
+        while True:
+            job, result = self.jobs.get()
+            try:
+                result.set_result(job())
+            except Exception as error:  # noqa: BLE001 - the caller gets it
+                result.set_exception(error)
+
+    def call(self, job):
+        self.jobs.put((job, result := Future()))
+        return result.result(SECONDS_MAX)
+
+
+class Threads(Existing):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.database.connection.execute("CREATE FUNCTION put(text) RETURNS void LANGUAGE sql AS 'INSERT INTO effect VALUES ($1)'")
+
+    def executor(self):
+        executor = ThreadPoolExecutor(1)
+        self.addCleanup(executor.shutdown)
+        return executor
+
+    def worker_of_a_failed_message(self, db, first_job=lambda: None):
+        workers = []
+
+        def handler(message):
+            workers.append(Worker())
+            workers[0].call(first_job)
+            raise ValueError
+
+        self.assert_failed(self.handle(db, handler, join=True, logger=mock.Mock()), "ValueError")
+        return workers[0]
+
+    @still_clock.standing_still()
+    def test_a_job_that_outlives_a_failed_handler_is_rolled_back_with_it(self):
+        def job(has_raised, id):
+            has_raised.wait(SECONDS_MAX)
+            for number in range(3):
+                save(db, f"{id}{number}")
+
+        def handler(message):
+            jobs.append(executor.submit(job, has_raised := threading.Event(), message.body))
+            try:
+                return 1 / message.body
+            finally:
+                has_raised.set()
+
+        executor = self.executor()
+        for db in self.clients():
+            jobs = []
+            seen = self.handle(db, handler, record("0"), record("1"), join=True)
+            self.assertEqual((seen.outcomes, seen.rows, seen.warnings), (["failed", "processed"], ["10", "11", "12"], []))
+            self.assertEqual([job.exception() for job in jobs], [None, None])
+
+    @still_clock.standing_still()
+    def test_the_commit_waits_for_jobs_that_keep_using_the_database_and_for_the_jobs_that_they_start(self):
+        def job(letters):
+            save(engine, letters[0])
+            still_clock.advance(0.3)
+            if letters[1:]:
+                executor.submit(job, letters[1:])
+
+        executor = self.executor()
+        engine = self.engine()
+        self.assert_stored(self.handle(engine, lambda _: executor.submit(job, "abcdef") and None, seconds=60, join=True), "abcdef")
+
+    def test_the_wait_is_bounded_and_a_late_job_can_still_fill_a_cache(self):
+        @cache
+        def rate():
+            return executor.submit(lambda: may_load.wait(SECONDS_MAX) and read(engine))
+
+        def handler(message):
+            if not message.body:
+                rate()
+                raise Permanent("no currency")
+            may_load.set()
+            save(engine, rate().result())
+
+        executor = self.executor()
+        engine = self.engine()
+        may_load = threading.Event()
+        seen = self.handle(engine, handler, record("0"), record("1"), join=True)
+        self.assertEqual((seen.outcomes, seen.rows, seen.warnings), (["poison", "processed"], ["7"], []))
+
+    def test_a_failed_message_may_read_but_not_write(self):
+        autocommit = psycopg_pool.ConnectionPool(self.database.url, min_size=1, kwargs={"autocommit": True}, open=True)
+        self.addCleanup(autocommit.close)
+        for db in *self.clients(), autocommit:
+            with self.subTest(db=db):
+                worker = self.worker_of_a_failed_message(db)
+                self.assertEqual(worker.call(lambda: read(db)), 7)
+                for write in put("a"), "SELECT put('a')":
+                    with self.assertRaisesRegex(Exception, "a write was refused"):
+                        worker.call(lambda: read(db, write))
+                self.assertEqual((self.take_rows(), self.database.one(OPEN_TRANSACTIONS)), ([], 0))
+                self.assert_stored(self.handle(db, lambda _: save(db, "b"), join=True), "b")
+
+    def test_a_failed_message_of_django_may_read_but_not_write(self):
+        connection = Django(self.database.url, 1).db
+        self.addCleanup(connection.close)
+        worker = self.worker_of_a_failed_message(connection)
+        self.addCleanup(worker.call, lambda: connection.close())
+        self.assertEqual(worker.call(lambda: value_of(connection, "SELECT 7")), 7)
+        self.assertRaisesRegex(Exception, "a write was refused", worker.call, lambda: value_of(connection, "SELECT put('a')"))
+        self.assertEqual(self.take_rows(), [])
+
+    def test_a_connection_of_a_failed_message_goes_on_reading_unless_it_would_lose_a_setting(self):
+        for pool in self.pools():
+            kept = cache(lambda: pool.getconn())
+            worker = self.worker_of_a_failed_message(pool, lambda: run(kept(), "SELECT 1"))
+            self.assertEqual(worker.call(lambda: value_of(kept(), "SHOW transaction_read_only")), "on")
+            # A later message takes the connection over, and can write on it.
+            self.assert_stored(self.handle(pool, lambda _: (run(kept(), put("a")), kept().commit()), join=True), "a")
+            self.assertEqual(self.database.one(OPEN_TRANSACTIONS), 0)
+
+            kept.cache_clear()
+            worker = self.worker_of_a_failed_message(pool, lambda: run(kept(), "SET LOCAL shop.tenant = north"))
+            self.assertRaisesRegex(Exception, "transaction has ended", worker.call, lambda: run(kept(), "SELECT 1"))
+
+    def test_a_message_fails_if_the_worker_of_a_failed_message_cannot_write_for_it(self):
+        def handler(message):
+            with suppress(Exception):
+                worker.call(lambda: save(engine, "a"))
+
+        engine = self.engine()
+        worker = self.worker_of_a_failed_message(engine)
+        self.assert_failed(self.handle(engine, handler, join=True), "start a lasting thread in inbox.outside")
+
+    def test_a_late_write_of_a_committed_message_survives_the_failure_of_the_next(self):
+        def handler(message):
+            if message.body:
+                workers.append(Worker())
+                save(db, "a")
+            else:
+                save(db, "b")
+                workers[0].call(lambda: save(db, "c"))
+                raise ValueError
+
+        for db in self.clients():
+            workers = []
+            seen = self.handle(db, handler, record("1"), record("0"), join=True)
+            self.assertEqual((seen.outcomes, seen.rows), (["processed", "failed"], ["a", "c"]))
+
+    @still_clock.standing_still()
+    def test_a_handler_that_has_awaited_its_jobs_waits_for_nothing(self):
+        """The clock stands still, so any wait would never end."""
+
+        def handler(message):
+            timeout = threading.Timer(SECONDS_MAX, print)
+            timeout.start()
+            Worker()
+            executor.submit(save, engine, message.body).result()
+            timeout.cancel()
+            return 1 / message.body
+
+        executor = self.executor()
+        engine = self.engine()
+        seen = self.handle(engine, handler, record("0"), record("1"), join=True)
+        self.assertEqual((seen.outcomes, seen.rows, seen.warnings), (["failed", "processed"], ["1"], []))
+
+    def test_a_forked_child_does_not_use_the_connection_of_its_parent(self):
+        def report():
+            engine.dispose(close=False)
+            answers.put(read(engine, "SELECT pg_backend_pid()"))
+
+        def handler(message):
+            (child := fork.Process(target=report)).start()
+            child.join()
+            wait_until(lambda: not answers.empty())
+            save(engine, answers.get() == read(engine, "SELECT pg_backend_pid()"))
+
+        fork = multiprocessing.get_context("fork")
+        answers = fork.SimpleQueue()
+        engine = self.engine()
+        self.assert_stored(self.handle(engine, handler, join=True), ["False"])
+
+    def test_a_method_of_the_pool_that_is_stored_before_the_first_message_joins(self):
+        def handler(message):
+            run(connection := borrow(), put("a"))
+            connection.commit()
+            give_back(connection)
+            raise ValueError
+
+        for pool in self.pools():
+            inbox = create_inbox("payments", pool, join=True)
+            borrow = pool.getconn
+            give_back = pool.putconn
+            self.assert_failed(self.send(inbox.handler(handler)), "ValueError")
