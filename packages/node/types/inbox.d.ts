@@ -49,8 +49,8 @@ export interface InboxOptions<Body = unknown> extends Options {
   /** The level of each message's transaction. By default it is the client's, or the database's. */
   isolationLevel?: IsolationLevel | Uppercase<IsolationLevel>;
   /**
-   * All that a handler does through `db` belongs to the message's transaction, and its own transactions become savepoints. It needs
-   * node-postgres: with Prisma or Kysely, `db` is their `Pool`. One message runs at a time. The guide "Existing code" says what changes.
+   * The writes that a handler awaits through `db` belong to the message's transaction, and its own transactions become savepoints. It
+   * needs node-postgres: with Kysely, `db` is its `Pool`. One message runs at a time. The guide "Existing code" says what changes.
    */
   join?: boolean;
   /**

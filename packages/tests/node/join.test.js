@@ -179,7 +179,7 @@ test('a handler that uses only tx pays no round trip', async (t) => {
 });
 
 test('what cannot join is refused at the start', async (t) => {
-  for (const name of ['prisma', 'kysely', 'postgres', 'drizzle on postgres', 'own']) {
+  for (const name of ['kysely', 'postgres', 'drizzle on postgres', 'own']) {
     const { db } = await service(t, name);
     assert.throws(() => joined(db), /join needs node-postgres/);
   }

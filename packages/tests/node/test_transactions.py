@@ -26,6 +26,15 @@ class Node(forms.InNode):
     def test_joining(self):
         self.passes("join.test.js")
 
+    def test_leftover_work_of_joined_handlers(self):
+        self.passes("join-leftovers.test.js")
+
+    def test_commits_of_joined_code(self):
+        self.passes("join-commits.test.js")
+
+    def test_joining_with_special_setups(self):
+        self.passes("join-clients.test.js")
+
     def test_warnings_and_strict(self):
         self.passes("strict.test.js")
 

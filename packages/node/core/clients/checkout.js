@@ -4,35 +4,55 @@
 
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
 const { caller, here } = require('../ground/place');
-const { withCallback } = require('./fence');
+const { sessionOf, withCallback } = require('./fence');
 const { patchCheckout, patchPgClient, patchPgPool } = require('./patches');
-const { context, guarded, runOn, unwatched } = require('./run');
-const { sqlIn, writeIn } = require('./statement');
+const { context, guarded, openJoinedRun, runOn, unwatched } = require('./run');
+const { sqlIn, withoutQuotedText, writeIn } = require('./statement');
 const { hasCodeBelow } = require('./wrap');
 
 /** @import { Checkout } from './driver.js' */
 
-/** Who has taken each connection. @type {WeakMap<object, { isOurs: boolean, origin?: Error }>} */
+/** @typedef {InstanceType<typeof import('./run.js').Run>} HandlerRun */
+
+/**
+ * Who has taken a connection.
+ * @typedef {object} Holder
+ * @property {HandlerRun | null | undefined} context Null in our own work and in `inbox.outside`.
+ * @property {HandlerRun} [openRun] The joined handler that was running at that time.
+ * @property {Error} [origin]
+ * @property {(send: (...args: any[]) => any, args: any[]) => Promise<unknown>} [sendReadOnly] Set for the work of a failed message.
+ */
+
+/** @type {WeakMap<object, Holder>} */
 const holders = new WeakMap();
-const guests = new WeakSet();
+
+/**
+ * The connection behind each proxy that a joined handler has got.
+ * @type {WeakMap<object, { release(closes: boolean, giveBack: (client: unknown) => unknown): unknown }>}
+ */
+const proxies = new WeakMap();
+
+const LOCKING_READ = /\bfor\s+(no\s+key\s+|key\s+)?(update|share)\b|advisory_xact_lock/i;
 
 const WAITS = 'it waited for a second connection of the pool: use tx or the option join, or make the pool larger';
 const KEPT =
   'the handler uses a connection that cannot join, because it was taken before it began or by a bound connect: call pool.connect() in the handler';
-const FAILED =
-  'a query was refused, because the handler that has started its work has failed. If a timer, queue or socket serves several messages, bind its callbacks with AsyncResource.bind';
+const NO_CONTEXT =
+  "has no asynchronous context, so it has not joined the running message. If it is the handler's, it can happen twice. The native engine " +
+  'of Prisma 5 and 6 causes this: pass the PrismaClient to createInbox, which checks its engine. Bind other callbacks of the handler ' +
+  'with AsyncResource.bind, and start background work in inbox.outside()';
 
 /** @type {(pool: any) => Checkout} */
 const ofPool = (pool) => ({
   owner: pool,
   take: 'connect',
-  announce(guest) {
-    const { release } = guest;
-    guest.release = (/** @type {unknown} */ error) => {
-      pool.emit('release', error, guest);
-      release(error);
+  announce(proxy) {
+    const { release } = proxy;
+    proxy.release = (/** @type {unknown} */ error) => {
+      pool.emit('release', error, proxy);
+      release(error || pool.options?.maxUses === 1);
     };
-    pool.emit('acquire', guest);
+    pool.emit('acquire', proxy);
   },
 });
 
@@ -43,7 +63,7 @@ function watchCheckouts(checkouts, joins) {
     const { owner, take } = checkout;
     patchCheckout(checkout, {
       take: (call, args) => onTake(checkout, call, args),
-      giveBack: (call, args) => (guests.has(args[0]) ? args[0].end() : call(...args)),
+      giveBack: (method) => (call, args) => onGiveBack(method === 'destroy', call, args),
     });
     if (take === 'connect') watchPool(owner);
     if (joins && hasCodeBelow(owner, take)) {
@@ -68,6 +88,14 @@ function onTake(checkout, call, args) {
   );
 }
 
+/** @type {(closes: boolean, call: (...args: any[]) => any, args: any[]) => unknown} */
+function onGiveBack(closes, call, [client, ...rest]) {
+  const connection = proxies.get(client);
+  if (connection) return connection.release(closes, (real) => onGiveBack(closes, call, [real, ...rest]));
+  holders.delete(client);
+  return call(client, ...rest);
+}
+
 /** Code may have taken a connection, or bound `connect`, before we have wrapped that. @param {any} pool */
 function watchPool(pool) {
   patchPgPool(pool, { query: watchPoolQuery, onClient: (client) => watchClient(pool, client), onRelease: forgetHolder });
@@ -81,7 +109,7 @@ const watchClient = (owner, client) => patchPgClient(client, (send, args) => wat
 
 /** Here the stack still shows the caller, and a write need not wait for a connection to be refused. @type {import('./patches.js').Wrapper} */
 function watchPoolQuery(send, args, pool) {
-  if (runOn(pool)?.lend || typeof args.at(-1) === 'function') return send(...args);
+  if (runOn(pool)?.joined || typeof args.at(-1) === 'function') return send(...args);
   return guarded(
     pool,
     () => sqlIn(args),
@@ -95,35 +123,65 @@ const byCallback = (connect) => new Promise((resolve, reject) => connect((error,
 /** @type {(checkout: Checkout, take: () => Promise<any>) => Promise<any>} */
 async function checkOut({ owner, announce }, take) {
   const run = runOn(owner);
-  if (run?.lend && !run.hasEnded) {
-    const guest = run.lend();
-    guests.add(guest);
-    announce?.(guest);
-    return guest;
-  }
-  const [holder, wait] = [{ isOurs: context.getStore() === null, origin: run && here() }, { cause: WAITS }];
-  if (run?.lend && !(await run.committed)) {
-    run.warn(FAILED, caller(holder.origin));
-    throw new Error(FAILED);
-  }
+  /** @type {Holder} */
+  const holder = { context: context.getStore(), origin: run && here(), openRun: openJoinedRun() };
+  const takeFromPool = () => takeAndWatch(owner, run, holder, take);
+  const lent = run?.joined?.lend(takeFromPool);
+  if (!lent) return takeFromPool();
+  proxies.set(lent.proxy, lent.connection);
+  announce?.(lent.proxy);
+  return lent.proxy;
+}
+
+/** @type {(owner: unknown, run: HandlerRun | undefined, holder: Holder, take: () => Promise<any>) => Promise<any>} */
+async function takeAndWatch(owner, run, holder, take) {
+  const joined = run?.joined;
+  if (run && joined && !(await joined.endTransaction()))
+    holder.sendReadOnly = require('./join/read-only').readOnlySender(run, holder.origin);
+  const wait = { cause: WAITS };
   run?.waits.add(wait);
   // A new socket would keep the handler's context.
-  const client = await Promise.resolve(unwatched(take)).finally(() => run?.waits.delete(wait));
+  const taking = Promise.resolve(unwatched(take)).finally(() => run?.waits.delete(wait));
+  const client = await (joined?.pendingWork.track(taking) ?? taking);
   holders.set(Object(client), holder);
+  joined?.pendingWork.add(() => holders.get(client) === holder);
   watchClient(owner, client);
   return client;
 }
 
 /** @type {(owner: unknown, client: any, send: (...args: any[]) => any, args: any[]) => unknown} */
 function watchQuery(owner, client, send, args) {
-  const { isOurs, origin } = holders.get(client) ?? {};
-  const run = isOurs ? undefined : runOn(owner);
-  if (!run) return send(...args);
-  if (run.lend && !run.hasEnded) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
+  const holder = holders.get(client);
+  const sendReadOnly = holder?.sendReadOnly;
+  if (sendReadOnly) return withCallback(args, client, (rest) => sendReadOnly(send, rest));
+  if (holder?.context === null) return send(...args);
+  const run = runOn(owner);
+  if (!run) {
+    if (holder && !holder.context && context.getStore() === undefined) warnOfMissingContext(owner, args);
+    return send(...args);
+  }
+  const { joined } = run;
+  if (joined && !run.hasEnded) {
+    if (!joined.isLate) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
+    return withCallback(args, client, (rest) => joined.pendingWork.track(joined.endTransaction().then(() => client.query(...rest))));
+  }
+  // A transaction from before the open message cannot be that message's work, and it may hold a lock that the message needs.
+  const mayWait = !joined || !holder?.context || holder.openRun === openJoinedRun() || sessionOf(client).isIdle;
   const write = writeIn(sqlIn(args));
-  if (write) return withCallback(args, client, (rest) => run.guard(write, () => send(...rest), { origin }));
+  if (write) return withCallback(args, client, (rest) => run.guard(write, () => send(...rest), { origin: holder?.origin, mayWait }));
+  // Its write will wait for the open message, and must not hold a lock meanwhile.
+  if (joined && mayWait && openJoinedRun() && LOCKING_READ.test(withoutQuotedText(sqlIn(args)))) {
+    return withCallback(args, client, (rest) => run.outlastsOpenMessage(caller(holder?.origin)).then(() => send(...rest)));
+  }
   // A callback would otherwise lose the handler's context.
-  return send(...args.map((it) => (typeof it === 'function' ? AsyncResource.bind(it) : it)));
+  return send(...args.map((argument) => (typeof argument === 'function' ? AsyncResource.bind(argument) : argument)));
+}
+
+/** We cannot tell whether such a write is the handler's or another caller's, so it is not refused. @type {(pool: unknown, args: any[]) => void} */
+function warnOfMissingContext(pool, args) {
+  const open = openJoinedRun();
+  const write = open?.rules.hasBarePool && open.rules.watched.includes(pool) && writeIn(sqlIn(args));
+  if (write) open.warn(`a write (${write}) ${NO_CONTEXT}`);
 }
 
 module.exports = { forgetHolder, ofPool, watchCheckouts };

@@ -19,6 +19,7 @@
  * @typedef {object} Watchable
  * @property {string} [name] The name of this version or setup of the client in errors and warnings, if it lacks `checkouts`.
  * @property {WatchNested} [watchNested]
+ * @property {<T>(work: () => T) => T} [withoutImplicitTx] Runs `work` where the ORM does not add the message's transaction to queries.
  * @property {() => Checkout[]} [checkouts] Where it takes connections of node-postgres. Only such a client can join.
  * @property {() => unknown[]} [watch] For other clients: starts to check the queries outside of `tx`, and returns `Rules.watched`.
  */
@@ -29,8 +30,8 @@
  * @property {any} owner
  * @property {string} take The name of a method.
  * @property {boolean} [isPending] Whether it returns an object that has the `promise`, as Knex's pool does.
- * @property {string[]} [giveBack] The names of the methods that take a connection back. Without them, it has `release`.
- * @property {(guest: any) => void} [announce] Runs the user's listeners for a connection that we lend.
+ * @property {string[]} [giveBack] The methods that release and that destroy a connection. Without them, the connection has `release`.
+ * @property {(proxy: any) => void} [announce] Runs the user's listeners for a connection that we lend.
  */
 
 /**
@@ -53,6 +54,7 @@
  * @typedef {object} Connection
  * @property {(sql: string) => Promise<unknown[]>} run Sends several statements as one query. Returns the rows of all.
  * @property {() => boolean} [hasCommitted] Whether a COMMIT in that query has succeeded, also if a later statement has failed.
+ * @property {() => Promise<void>} [afterRollback] Call it between a ROLLBACK and the release.
  * @property {(loan: Loan) => Promise<void>} lend Makes a `tx` for the open transaction, and calls `handle` and then `commit`.
  * @property {() => void} release Gives it back to the pool. No transaction is open.
  * @property {() => void} discard Closes it.

@@ -46,16 +46,20 @@ class Fence {
    * @type {((args: any[]) => Promise<unknown>) | undefined}
    */
   route;
+  /**
+   * With `join`, restores the settings of the session that the message's ROLLBACK has undone.
+   * @type {((send: (...args: any[]) => Promise<unknown>) => Promise<void>) | undefined}
+   */
+  afterRollback;
   queries = new Queries();
   #hasFailed = false;
   #running = 0;
   #send;
-  #session;
 
   /** @param {any} client A transaction is open on it. */
   constructor(client) {
     this.#send = client.query.bind(client);
-    this.#session = sessionOf(client);
+    this.session = sessionOf(client);
     // An emitter writes to `this`, which must be the client itself.
     const events = { on: client.on.bind(client), removeListener: client.removeListener.bind(client) };
     /** The client, as a handler or an ORM gets it. */
@@ -64,7 +68,7 @@ class Fence {
 
   /** Whether the server has said that the transaction is over. */
   get hasEnded() {
-    return this.#session.isIdle;
+    return this.session.isIdle;
   }
 
   /** @param {any[]} args */

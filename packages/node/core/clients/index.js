@@ -12,16 +12,19 @@ const HINT =
   'TypeORM 0.3 or later, or an adapter with the functions transaction and query';
 
 const JOIN_NEEDS =
-  'join needs node-postgres: a Pool, or Drizzle, Knex, TypeORM, pg-promise or a current release of Sequelize 6 on it. With Prisma or ' +
-  'Kysely, make a Pool, and give it both to createInbox and to new PrismaPg(pool) or new PostgresDialect({ pool }), or in Prisma 8 to ' +
-  'postgres({ contract, pg: pool }). With other clients, use tx and the option strict';
+  'join needs node-postgres: a Pool, or Prisma, Drizzle, Knex, TypeORM, pg-promise or a current release of Sequelize 6 on it. With ' +
+  'Kysely, make a Pool, and pass it both to createInbox and to new PostgresDialect({ pool }). With other clients, use tx and the option ' +
+  'strict';
 
-/** @type {(db: any) => Client} */
-function clientOf(db) {
+/** @type {(db: any, joins?: boolean) => Client} */
+function clientOf(db, joins = false) {
   /** @param {string[]} names */
   const has = (...names) => names.every((name) => typeof db?.[name] === 'function');
   refuseUnfit(db);
-  if (has('$queryRawUnsafe')) return require('./orms/prisma').prisma(outsideOfATransaction(db, !has('$connect')));
+  if (has('$queryRawUnsafe')) {
+    outsideOfATransaction(db, !has('$connect'));
+    return joins ? require('./orms/prisma-joined').joinedPrisma(db) : require('./orms/prisma').prisma(db);
+  }
   if (has('then')) throw new TypeError(`${HINT}, and not a promise or a query of one: await it first`);
   if (has('unsafe')) return require('./postgres-js').postgresJs(outsideOfATransaction(db, !has('reserve')));
   if (has('connect', 'query', 'on') && !has('createQueryRunner')) return require('./node-postgres').nodePostgres(db);
@@ -70,7 +73,7 @@ function warnIfStrictCannotWatch(client, { isStrict, watched, log }) {
   );
 }
 
-/** With `join`, the inbox has only the Pool of these two. @type {(tx: any) => Client | undefined} */
+/** With `join`, the inbox may have only the Pool of these two. @type {(tx: any) => Client | undefined} */
 function ormOf(tx) {
   if (tx.$queryRawUnsafe) return require('./orms/prisma').prisma(tx);
   return tx.selectFrom && require('./orms/kysely').kysely(tx);

@@ -43,6 +43,7 @@ function hold(client, giveBack, lend) {
       if (session.lacksStandby) throw lacksStandby();
       return results.flatMap(({ rows }) => rows);
     },
+    afterRollback: async () => fence?.afterRollback?.((...args) => client.query(...args)),
     hasCommitted: () => session.hasCommitted && !session.lacksStandby,
     lend: (loan) => lend((fence = new Fence(client)), loan),
     release: () => void giveBack(false),

@@ -28,11 +28,11 @@ function ignorePoolErrors(pool) {
 
 /**
  * Wraps the methods that take a connection from a pool and return it.
- * @type {(checkout: import('./driver.js').Checkout, wrappers: { take: Wrapper, giveBack: Wrapper }) => void}
+ * @type {(checkout: import('./driver.js').Checkout, wrappers: { take: Wrapper, giveBack: (method: string) => Wrapper }) => void}
  */
 function patchCheckout({ owner, take, giveBack = [] }, wrappers) {
   wrap(owner, take, wrappers.take);
-  for (const method of giveBack) wrap(owner, method, wrappers.giveBack);
+  for (const method of giveBack) wrap(owner, method, wrappers.giveBack(method));
 }
 
 /**
@@ -80,6 +80,12 @@ const patchKyselyExecutors = (db, execute) => wrap(Object.getPrototypeOf(db.getE
 /** @type {(db: any, request: Wrapper) => void} */
 const patchPrismaRequests = (db, request) => wrap(db._requestHandler, 'request', request);
 
+/** Prisma creates a new adapter whenever it connects, so this patches their class. @type {(adapter: any, queryRaw: Wrapper) => void} */
+const patchPrismaAdapters = (adapter, queryRaw) => wrap(Object.getPrototypeOf(adapter), 'queryRaw', queryRaw);
+
+/** @type {(source: any, initialize: Wrapper) => void} */
+const patchTypeormInitialize = (source, initialize) => wrap(source, 'initialize', initialize);
+
 /** @type {(db: any, wrappers: { transaction: Wrapper, initPools: Wrapper }) => void} */
 function patchSequelize(db, { transaction, initPools }) {
   wrap(db, 'transaction', transaction);
@@ -100,7 +106,9 @@ module.exports = {
   patchPgClient,
   patchPgPool,
   patchPostgresJsQueries,
+  patchPrismaAdapters,
   patchPrismaRequests,
   patchSequelize,
   patchSequelizeQueries,
+  patchTypeormInitialize,
 };

@@ -78,6 +78,10 @@ class Queries {
     return followed;
   }
 
+  get isIdle() {
+    return !this.#queries.size && !this.#other.size;
+  }
+
   /** Resolves once no query runs. */
   async answered() {
     while (this.#queries.size) await Promise.all(this.#queries);
@@ -126,7 +130,7 @@ class Queries {
     // An ORM takes a moment to send a query.
     await nextTurn();
     this.#stage = 'draining';
-    while (this.#queries.size || this.#other.size) await Promise.all([...this.#queries, ...this.#other]).then(nextTurn);
+    while (!this.isIdle) await Promise.all([...this.#queries, ...this.#other]).then(nextTurn);
     if (this.#fault) throw new Violation(this.#fault);
   }
 

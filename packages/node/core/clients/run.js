@@ -16,6 +16,7 @@ const { writeIn } = require('./statement');
  * @property {import('../ground/log.js').Log} log
  * @property {boolean} isStrict
  * @property {boolean} joins
+ * @property {boolean} hasBarePool Whether the client is a Pool, which may be below an ORM that we do not know.
  * @property {Set<string>} warned
  * @property {unknown[]} watched The parts of its client on which we see the queries outside of `tx`.
  */
@@ -42,9 +43,10 @@ class Run {
   failure;
   /** Its queries that wait, each with the likely cause of a handler that hangs. @type {Set<{ cause: string }>} */
   waits = new Set();
-  /** With `join`, it makes what the handler gets in place of a connection of the pool. @type {(() => any) | undefined} */
-  lend;
+  /** Set with the option `join`. @type {InstanceType<typeof import('./join/index.js').JoinedHandler> | undefined} */
+  joined;
   hasEnded = false;
+  wasStopped = false;
   /** Whether it has a hook that runs after the COMMIT in its context. */
   awaitsCommit = false;
   hasWrittenOutside = false;
@@ -58,10 +60,12 @@ class Run {
   /**
    * @param {Rules} rules
    * @param {string} messageId
+   * @param {() => number} leftMs The time until the handler is stopped.
    */
-  constructor(rules, messageId) {
+  constructor(rules, messageId, leftMs) {
     this.rules = rules;
     this.messageId = messageId;
+    this.leftMs = leftMs;
     if (rules.joins) lastJoined = this;
   }
 
@@ -102,9 +106,9 @@ class Run {
 
   /**
    * Sends a write that is outside of `tx`, if the rules allow it. With only a warning it is sent at once, so it keeps its order.
-   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string }) => Promise<unknown>}
+   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string, mayWait?: boolean }) => Promise<unknown>}
    */
-  async guard(write, send, { origin, fix = USE_TX } = {}) {
+  async guard(write, send, { origin, fix = USE_TX, mayWait = true } = {}) {
     if (this.#isInHook) return send();
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
     const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
@@ -117,23 +121,39 @@ class Run {
     // The stack of a lazy query shows its caller only once that awaits it.
     const place = caller(origin) ?? (await nextTurn().then(() => caller()));
     violation.message = `${withPlace(text, place)}. Nothing was stored`;
-    if (!isAllowed) return isLate ? this.#checkLate(write, place).then(send) : Promise.reject(new Error(text));
+    if (!isAllowed) return isLate ? this.#checkLate(write, place, mayWait).then(send) : Promise.reject(new Error(text));
     this.warn(text, place);
     return answer;
   }
 
-  /** After the COMMIT, a write cannot happen twice, and refusing it would lose it. @type {(write: string, place?: string) => Promise<void>} */
-  async #checkLate(write, place) {
-    // A queue in the process may do the work of a later message in this one's context.
-    const later = this.rules.joins && !lastJoined?.hasEnded && lastJoined;
-    if (later) later.waits.add({ cause: withPlace(STALE, place) });
-    const isSafe = (await this.committed) && (!later || (await later.committed));
+  /**
+   * A queue in the process may do the work of a later joined message in this run's context, so late work waits until that message has
+   * ended. Returns false if its handler was stopped, because that handler has then most likely waited for this work.
+   * @param {string} [place]
+   */
+  async outlastsOpenMessage(place) {
+    const later = this.rules.joins && openJoinedRun();
+    if (!later) return true;
+    later.waits.add({ cause: withPlace(STALE, place) });
+    await later.committed;
+    return !later.wasStopped;
+  }
+
+  /**
+   * After the COMMIT, a write cannot happen twice, and refusing it would lose it.
+   * @type {(write: string, place: string | undefined, mayWait: boolean) => Promise<void>}
+   */
+  async #checkLate(write, place, mayWait) {
+    const isSafe = (await this.committed) && (!mayWait || (await this.outlastsOpenMessage(place)));
     const fate = isSafe ? 'so a crash can lose it' : 'and it was refused, because a message has failed';
     const text = `the handler writes outside of tx (${write}) after its end, ${fate}: await that work, or put it into inbox.outside()`;
     this.warn(text, place);
     if (!isSafe) throw new Error(text);
   }
 }
+
+/** The joined handler that is running now. */
+const openJoinedRun = () => (lastJoined?.hasEnded ? undefined : lastJoined);
 
 /** The caller's run, if its inbox has the client to which `part` belongs. @type {(part: unknown) => Run | undefined} */
 function runOn(part) {
@@ -164,4 +184,4 @@ function apart(work) {
   return unwatched(work).finally(() => run?.waits.delete(wait));
 }
 
-module.exports = { Run, apart, context, guarded, runOn, unwatched };
+module.exports = { Run, apart, context, guarded, openJoinedRun, runOn, unwatched };

@@ -20,10 +20,13 @@ const BLOCK = /^(do\b|create or replace function pg_temp\.)/i;
  * @property {string} words The same without comments, strings and quotation marks.
  */
 
+/** Blanks comments and strings, and the punctuation in quoted names. The length stays the same. @type {(sql: string) => string} */
+const withoutQuotedText = (sql) =>
+  sql.replace(QUOTED, (text) => (text[0] === '"' ? text.replace(/[\s;(),.]/g, '_') : ' '.repeat(text.length)));
+
 /** @type {(sql: string) => Statement[]} */
 function statementsOf(sql) {
-  const masked = sql.replace(QUOTED, (it) => (it[0] === '"' ? it.replace(/[\s;(),.]/g, '_') : ' '.repeat(it.length)));
-  return [...masked.matchAll(/[^;]+/g)]
+  return [...withoutQuotedText(sql).matchAll(/[^;]+/g)]
     .map(({ 0: part, index }) => ({ sql: sql.slice(index, index + part.length), words: part.replaceAll('"', '').trim() }))
     .filter(({ words }) => words);
 }
@@ -35,6 +38,24 @@ function writesOf({ sql, words }) {
     ? statementsOf(body).flatMap((it) => [...it.words.matchAll(WRITE_IN_BLOCK)])
     : words.matchAll(/^with\b/i.test(words) ? WRITE_IN_WITH : WRITE);
   return [...found].map(([, verb, table]) => ({ verb: verb.split(/\s/)[0].toUpperCase(), table }));
+}
+
+/** The names that stand in a table's place, as after FROM or JOIN, in lower case and without a schema. @type {(statement: Statement) => string[]} */
+function tablesIn({ words }) {
+  const tables = [];
+  /** For each level of parentheses, whether it is in a FROM clause, where a table follows each comma. */
+  const inFromClause = [false];
+  let expectsTable = false;
+  for (const token of words.toLowerCase().match(/(?:group|order)\s+by\b|[\p{L}\d_$.-]+|[(),]/gu) ?? []) {
+    if (token === '(') inFromClause.push(expectsTable);
+    else if (token === ')') inFromClause.pop();
+    else if (/^(from|join|table)$/.test(token)) inFromClause.splice(-1, 1, true);
+    else if (/^(select|where|having|\w+\s+by)$/.test(token)) inFromClause.splice(-1, 1, false);
+    else if (expectsTable) tables.push(token.slice(token.lastIndexOf('.') + 1));
+    const tableMayFollow = /^(from|join|table|only|[(,])$/.test(token);
+    expectsTable = tableMayFollow && Boolean(inFromClause.at(-1));
+  }
+  return tables;
 }
 
 /** The first write, such as "UPDATE stock". It has no values, so it may be logged. @type {(sql: string) => string | undefined} */
@@ -49,4 +70,4 @@ const mayWrite = (statement) => writesOf(statement).length > 0 || /^select\b(?!.
 /** The SQL in the arguments of node-postgres's `query`. @type {(args: any[]) => string} */
 const sqlIn = ([query]) => String(query?.text ?? query);
 
-module.exports = { mayWrite, sqlIn, statementsOf, writeIn, writesOf };
+module.exports = { mayWrite, sqlIn, statementsOf, tablesIn, withoutQuotedText, writeIn, writesOf };

@@ -46,15 +46,17 @@ function createInbox(consumer, db, options = {}) {
   // These two throw if their variables are wrong.
   schemaName();
   patience();
-  const client = clientOf(db);
+  const joins = flag(options.join, 'join');
+  const client = clientOf(db, joins);
   const level = checkLevel(options.isolationLevel);
   if (options.schema !== undefined) checkSchema(options.schema);
-  const [joins, isStrict] = [flag(options.join, 'join'), flag(options.strict, 'strict')];
+  const isStrict = flag(options.strict, 'strict');
   if (joins && settings.concurrency > 1) throw new TypeError('with join, one message runs at a time: remove the option concurrency');
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
-  const rules = { consumer, log: settings.log, joins, isStrict, warned: new Set(), watched: watch(client, joins) };
+  const hasBarePool = 'totalCount' in db;
+  const rules = { consumer, log: settings.log, joins, isStrict, hasBarePool, warned: new Set(), watched: watch(client, joins) };
   warnIfStrictCannotWatch(client, rules);
   const publications = new Publications(db, client, settings.outbox);
   ownNames.add(consumer);
@@ -107,7 +109,8 @@ function createInbox(consumer, db, options = {}) {
     outside(work) {
       if (typeof work !== 'function') throw new TypeError('inbox.outside takes a function: inbox.outside(() => db.query(...))');
       // Prisma sends the lists of one turn in the context of the first. A lazy query takes its connection only when it is awaited.
-      return apart(() => nextTurn().then(work));
+      const start = () => nextTurn().then(work);
+      return apart(() => client.withoutImplicitTx?.(start) ?? start());
     },
   };
 }

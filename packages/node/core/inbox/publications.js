@@ -47,7 +47,9 @@ class Publications {
   /** Returns the list of what this run publishes. @type {(run: InstanceType<typeof Run>, tx: unknown, trace?: string) => Watched[]} */
   open(run, tx, trace) {
     const own = { run, trace, published: [] };
-    this.#handlers.set(run, own).set(Object(tx), own);
+    this.#handlers.set(run, own);
+    // With a joined Prisma, all runs have the client as their `tx`.
+    if (tx !== this.db) this.#handlers.set(Object(tx), own);
     return own.published;
   }
 
@@ -66,7 +68,8 @@ class Publications {
     const stored = new Watched((resolve) => resolve(store()));
     // If nobody awaits it, its error fails the message and must not end the process.
     Promise.prototype.then.call(stored, undefined, () => {
-      if (own.run.hasEnded && !stored.isAwaited) own.run.rules.log('error', PUBLISHED_LATE, { message_id: own.run.messageId });
+      const isLate = own.run.hasEnded || own.run.joined?.isLate;
+      if (isLate && !stored.isAwaited) own.run.rules.log('error', PUBLISHED_LATE, { message_id: own.run.messageId });
     });
     own.published.push(stored);
     return stored;

@@ -22,7 +22,7 @@ const CANNOT_DISCARD =
 function adapterWorker(adapter, invocation, handler) {
   return {
     async attempt(message, limit) {
-      const steps = new Steps(invocation, handler, message);
+      const steps = new Steps(invocation, handler, message, limit);
       const { attempt } = steps;
       let giveUp = () => {};
       /** @type {{ error: unknown } | undefined} */
@@ -75,6 +75,7 @@ function adapterWorker(adapter, invocation, handler) {
         await steps.runHooks(hooks);
       };
       await steps.supervise(limit, steps.insist(run), () => giveUp());
+      await steps.finish();
       return attempt;
     },
   };

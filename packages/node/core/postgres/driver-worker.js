@@ -37,7 +37,7 @@ function driverWorker(driver, invocation, handler) {
     close,
     async attempt(message, limit, next) {
       if (carried?.message !== message) await close();
-      const steps = new Steps(invocation, handler, message);
+      const steps = new Steps(invocation, handler, message, limit);
       carried = await new Transaction(driver, steps, carried).run(limit, next);
       return steps.attempt;
     },
@@ -73,6 +73,7 @@ class Transaction {
       steps.attempt.stage === 'opening' ? this.#renew() : this.#take()?.discard(),
     );
     await rollBack(this.#take());
+    await steps.finish();
     return this.#following;
   }
 
@@ -84,7 +85,7 @@ class Transaction {
     /** @type {Loan['hooks']} */
     const hooks = [];
     const commit = () =>
-      this.#commit(hooks.length || this.driver.needsItBack?.() ? () => undefined : next).catch((error) => {
+      this.#commit(hooks.length || steps.hasLateWork || this.driver.needsItBack?.() ? () => undefined : next).catch((error) => {
         if (hooks.length && steps.attempt.stage === 'committing' && isDisconnect(error)) steps.logHook(IN_DOUBT);
         throw error;
       });
@@ -140,7 +141,9 @@ class Transaction {
 
 /** @type {(connection?: Connection) => Promise<void>} */
 async function rollBack(connection) {
-  if (connection) await within(RESERVE_MS / 4, connection.run('ROLLBACK')).then(connection.release, connection.discard);
+  if (!connection) return;
+  const rolledBack = connection.run('ROLLBACK').then(() => connection.afterRollback?.());
+  await within(RESERVE_MS / 4, rolledBack).then(connection.release, connection.discard);
 }
 
 /**

@@ -44,16 +44,19 @@ class Steps {
   /** @type {InstanceType<typeof Run> | undefined} */
   #run;
   #isRetry = false;
+  #ends;
 
   /**
    * @param {PostgresInvocation} invocation
    * @param {Handler} handler
    * @param {Message} message
+   * @param {number} limit The handler's time.
    */
-  constructor(invocation, handler, message) {
+  constructor(invocation, handler, message, limit) {
     this.invocation = invocation;
     this.handler = handler;
     this.message = message;
+    this.#ends = clock.now() + limit;
   }
 
   /** @type {(message: Message, limit: number, waitMs?: number) => string} */
@@ -98,7 +101,7 @@ class Steps {
   async handle(...lent) {
     const { attempt, handler, message } = this;
     if (!message.isIgnored && !attempt.wasStopped) {
-      this.#run = new Run(handler.rules, message.record.messageId);
+      this.#run = new Run(handler.rules, message.record.messageId, () => this.#ends - clock.now());
       this.#isRetry = handler.writes.begin(message);
       await handler.run(this.#run, message, this.invocation, lent);
     }
@@ -122,6 +125,16 @@ class Steps {
         this.logHook(error);
       }
     }
+  }
+
+  /** Whether a joined handler has left work that needs a connection of the pool before the next message. */
+  get hasLateWork() {
+    return Boolean(this.#run?.joined?.pendingWork.continuesAfterTransaction);
+  }
+
+  /** Call it after the COMMIT or ROLLBACK. It waits for that work, but at most for half of the function's remaining time. */
+  async finish() {
+    await this.#run?.joined?.finish((this.invocation.ends - RESERVE_MS - clock.now()) / 2);
   }
 
   /** @param {unknown} error */
@@ -154,6 +167,7 @@ class Steps {
         const wait = [...(this.#run?.waits ?? [])].at(-1);
         const text = `${what} after ${Math.round(limit)} ms${wait ? `; ${wait.cause}` : ''}`;
         Object.assign(attempt, { wasStopped: true, error: new Error(text) });
+        if (this.#run) this.#run.wasStopped = true;
         this.#run?.decide(false);
         giveUp();
         await this.#cancel();

@@ -29,7 +29,7 @@ const forTenant = (tenant: string) =>
     },
   });
 
-export const joined = createInbox('bonus', pool, { join: true, strict: true, schema: Bonus }).handler(async ({ body }) => {
+export const joined = createInbox('bonus', prisma, { join: true, strict: true, schema: Bonus }).handler(async ({ body }) => {
   await forTenant(body.tenant).account.updateMany({ data: { balance: { increment: body.amount } } });
 });
 

@@ -36,7 +36,7 @@ function knex(db) {
         take: 'acquire',
         isPending: true,
         giveBack: ['release'],
-        announce: (guest) => db.client.pool?.emitter?.emit('acquireSuccess', 0, guest),
+        announce: (proxy) => db.client.pool?.emitter?.emit('acquireSuccess', 0, proxy),
       },
       ofPool(db.client.config.connectionPool),
     ],

@@ -42,9 +42,18 @@ function sequelize(db) {
     },
     (tx) => (tx.finished ? undefined : tx.connection),
   );
+  /** With CLS, Sequelize adds the caller's transaction to each query. @type {<T>(work: () => T) => T} */
+  const withoutImplicitTx = (work) => {
+    const namespace = db.Sequelize?._cls;
+    if (!namespace) return work();
+    return db.Sequelize._clsRun(() => {
+      namespace.set('transaction', null);
+      return work();
+    });
+  };
   if (!db.Sequelize?.Transaction?.prototype.forceCleanup || db.options.native) {
     const name = `Sequelize ${(db.Sequelize ?? db.constructor).version}${db.options.native ? ' with pg-native' : ''}`;
-    return { ...adapter, name, watchNested, watch: () => watchCheckouts(checkouts(), false) };
+    return { ...adapter, name, watchNested, withoutImplicitTx, watch: () => watchCheckouts(checkouts(), false) };
   }
   const level = levelOf(db.options.isolationLevel);
   const lend = lendToOrm((client, work, hooks) => {
@@ -57,6 +66,7 @@ function sequelize(db) {
     query: adapter.query,
     adapter,
     watchNested,
+    withoutImplicitTx,
     level,
     checkouts,
     needsItBack: () => isOverridden(db, 'transaction') || db.hasHook('afterPoolAcquire'),

@@ -6,6 +6,7 @@ const { levelOf } = require('../isolation');
 const { both, watching } = require('../nested');
 const { atCheckout, fenced, lendToOrm } = require('../lend');
 const { hasListeners, hold } = require('../node-postgres');
+const { patchTypeormInitialize } = require('../patches');
 
 /** @import { Client } from '../driver.js' */
 /** @import { Hook } from '../hooks.js' */
@@ -18,7 +19,7 @@ function typeorm(source) {
   const checkouts = () => [source.driver.master, ...(source.driver.slaves ?? [])].map(ofPool);
   // A function in CommonJS cannot await this at its start.
   const ready = async () => {
-    if (!source.isInitialized) await (initializing ??= source.initialize().finally(() => (initializing = undefined)));
+    if (!source.isInitialized) await (initializing ??= initialize(source).finally(() => (initializing = undefined)));
     // The pool exists only now. If we took a connection before watching the pool, it would count as the handler's own.
     if (isOnPg) watchCheckouts(checkouts(), false);
     return source;
@@ -62,6 +63,18 @@ function typeorm(source) {
       return hold(client, giveBack, lend);
     },
   };
+}
+
+/** The sources that an inbox has initialized, until the application's own call of `initialize`. */
+const initializedByInbox = new WeakSet();
+
+/** A service may initialize its source lazily in the first message, and TypeORM would throw then. @param {any} source */
+async function initialize(source) {
+  patchTypeormInitialize(source, (call, args) =>
+    initializedByInbox.delete(source) && source.isInitialized ? Promise.resolve(source) : call(...args),
+  );
+  await source.initialize();
+  initializedByInbox.add(source);
 }
 
 /**

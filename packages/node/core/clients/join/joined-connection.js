@@ -1,0 +1,247 @@
+'use strict';
+
+// A connection that a joined handler has taken from its pool. It runs on the message's connection. Each of its transactions is a
+// savepoint, and so is each statement in autocommit, because code relies on such a statement failing without harm.
+
+const { hasState } = require('../../ground/errors');
+const { inOrder } = require('../../ground/in-order');
+const { caller } = require('../../ground/place');
+const { first } = require('../../ground/sql');
+const { resultOf } = require('../fence');
+const { isStronger, levelOf } = require('../isolation');
+const { mayWrite, sqlIn, statementsOf, writeIn, writesOf } = require('../statement');
+const { LocalSettings, possibleNames } = require('./local-settings');
+const { settingChanges } = require('./setting-changes');
+
+/** @import { Statement } from '../statement.js' */
+/** @import { SavepointStack } from './savepoint-stack.js' */
+/** @import { SettingQuery } from './session-settings.js' */
+
+/** @typedef {{ localSettings: InstanceType<typeof LocalSettings>, settingQueries: SettingQuery[] }} Transaction */
+
+const BEGIN = /^(begin|start\s+transaction)\b/i;
+const COMMIT = /^(commit|end)(\s+(work|transaction))?$/i;
+const ROLLBACK = /^(rollback|abort)(\s+(work|transaction))?$/i;
+const MODES = /^set\s+transaction\s+(?!snapshot)/i;
+const READ = /^\(*(select|with|show)\b(?!.*(;|set_config|advisory|pg_notify))/is;
+
+/** No row depends on these settings. */
+const HARMLESS_SETTING = /^(\w+_timeout|application_name)$/;
+
+const CURSOR = 'a cursor, a stream or COPY cannot join: run it on tx, or if it only reads, in inbox.outside()';
+const LOCK = 'a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction';
+const GAVE_UP =
+  'a transaction has given up while it waited for its turn: await one transaction after the other, or with Prisma raise maxWait';
+const MIXED = 'one query has both a transaction and a write outside of it, which cannot join: send them as two queries';
+const TWICE = 'the handler has begun two transactions on tx at once: take a connection of the pool for each';
+const LEFT_OPEN = "a connection went back to the pool in an open transaction: send BEGIN and COMMIT on one client of the pool's connect()";
+const STALE_ROWS =
+  'has ON COMMIT DELETE ROWS, but with join it still has the rows of an earlier transaction: empty it with TRUNCATE at the start of each one';
+const UNREADABLE_NAME =
+  'the name in a call of set_config cannot be read, so with join that local setting may last until the message ends: pass the name as a string or a parameter';
+
+/** If a transaction has waited so long, and then only rolls back, its client has timed out. Without `join` it would have run. */
+const LONG_WAIT_MS = 1000;
+
+/** @param {Statement} statement */
+const isControl = ({ words }) => [BEGIN, COMMIT, ROLLBACK, MODES].some((pattern) => pattern.test(words));
+
+/** @returns {Transaction} */
+const newTransaction = () => ({ localSettings: new LocalSettings(), settingQueries: [] });
+
+class JoinedConnection {
+  /** The open explicit transaction. @type {Transaction | undefined} */
+  #transaction;
+  /** After a plain SET, this connection keeps its turn until its release, because the others would get the setting too. */
+  #hasSettings = false;
+  #hasWaitedLong = false;
+  #queue = inOrder();
+
+  /**
+   * @param {InstanceType<typeof SavepointStack>} stack
+   * @param {{ isTx: boolean }} kind `tx` takes turns too, but its statements get no savepoints.
+   */
+  constructor(stack, { isTx }) {
+    this.stack = stack;
+    this.isTx = isTx;
+  }
+
+  /** @param {any[]} args */
+  query(args) {
+    return this.#inOrder(() => this.#inTurn(args));
+  }
+
+  /** Closing a connection rolls its transaction back, and ends its settings. @type {(closes: boolean, giveBack?: unknown) => Promise<void>} */
+  release(closes) {
+    const { stack } = this;
+    const released = this.#inOrder(async () => {
+      if (this.#transaction && !closes) this.#fail(LEFT_OPEN);
+      if (this.#transaction) await this.#inTurn(['ROLLBACK']);
+      if (this.#hasSettings && closes) await stack.exclusively(() => stack.sessionSettings.reset((sql) => stack.control(sql)));
+      stack.endTurn(this);
+      stack.connections.delete(this);
+    });
+    return released.catch(() => {});
+  }
+
+  /** @type {<T>(work: () => Promise<T>) => Promise<T>} */
+  #inOrder(work) {
+    return this.stack.fence.queries.waitFor(this.#queue(work));
+  }
+
+  /** @param {any[]} args */
+  async #inTurn(args) {
+    const { stack } = this;
+    if (args[0]?.submit && !this.isTx) throw this.#fail(CURSOR);
+    const statements = statementsOf(sqlIn(args));
+    const words = statements.map((statement) => statement.words).join('; ');
+    if (!this.isTx && /\bpg_(try_)?advisory_lock/i.test(words)) throw this.#fail(LOCK);
+    // An ORM would otherwise log that it cannot roll back.
+    if (stack.isOver && ROLLBACK.test(words)) return resultOf('ROLLBACK');
+    if (stack.holder !== this) {
+      const mayPass = stack.letsReadsPass && READ.test(words) && !args[0].submit;
+      const result = mayPass && (await stack.exclusively(() => stack.letReadPass(statements[0], args)));
+      if (result) return result;
+      const began = Date.now();
+      await stack.takeTurn(this, `a query (${writeIn(sqlIn(args)) ?? /\w*/.exec(words)?.[0].toUpperCase()})`);
+      this.#hasWaitedLong = Date.now() - began >= LONG_WAIT_MS;
+    }
+    try {
+      return await stack.exclusively(() => (statements.some(isControl) ? this.#sendOneByOne(statements) : this.#send(statements, args)));
+    } finally {
+      stack.letsReadsPass = Boolean(this.#transaction) && !this.#hasSettings;
+      if (!this.#transaction && !this.#hasSettings) stack.endTurn(this);
+    }
+  }
+
+  /** @type {(statements: Statement[], args: any[]) => Promise<unknown>} */
+  async #send(statements, args) {
+    const { stack } = this;
+    this.#hasWaitedLong = false;
+    if (this.isTx) for (const statement of statements) stack.fence.queries.checkRollback(statement);
+    else if (statements.some(mayWrite)) stack.fence.queries.share();
+    if (this.isTx && !this.#transaction) return this.#sendOnTx(statements, args);
+
+    const transaction = this.#transaction ?? newTransaction();
+    for (const statement of statements) {
+      const table = await stack.temporaryTables.findStale(statement, transaction, (sql) => stack.control(sql));
+      if (table) throw this.#fail(`the temporary table ${table} ${STALE_ROWS}`);
+    }
+    const settingQueries = await this.#rememberSettings(transaction, statements, args);
+    if (this.#transaction) {
+      await stack.sessionSettings.remember(settingQueries, async (sql) => sql && stack.control(sql));
+      stack.restoreSql = transaction.localSettings.restoreSql;
+      for (const { table } of statements.flatMap(writesOf)) stack.written.add(table.toLowerCase());
+      transaction.settingQueries.push(...settingQueries);
+      return stack.send(args);
+    }
+    await stack.sessionSettings.remember(settingQueries, (sql) => stack.begin(sql));
+    const result = await stack.send(args).catch(async (error) => {
+      // If this fails, so does the message.
+      await stack.rollBack().catch(() => {});
+      throw error;
+    });
+    stack.releaseLater();
+    stack.sessionSettings.commit(settingQueries);
+    if (transaction.localSettings.restoreSql) await stack.control(transaction.localSettings.restoreSql);
+    return result;
+  }
+
+  /** @type {(statements: Statement[], args: any[]) => Promise<unknown>} */
+  async #sendOnTx(statements, args) {
+    const { stack } = this;
+    stack.hasWritesOnTx ||= statements.some(mayWrite);
+    try {
+      stack.isAborted = false;
+      return await stack.send(args);
+    } catch (error) {
+      stack.isAborted = true;
+      throw error;
+    }
+  }
+
+  /**
+   * Reads the settings that the statements will change locally. Returns the statements that change the session.
+   * @type {(transaction: Transaction, statements: Statement[], args: any[]) => Promise<SettingQuery[]>}
+   */
+  async #rememberSettings({ localSettings }, statements, args) {
+    const { stack } = this;
+    const values = args[1] ?? args[0].values;
+    const localNames = [];
+    const settingQueries = [];
+    for (const statement of statements) {
+      const changes = settingChanges(statement, values);
+      for (const { name } of changes.filter(({ isLocal }) => isLocal)) {
+        if (!name) stack.run.warn(UNREADABLE_NAME, caller(stack.connections.get(this)));
+        localNames.push(...(name ? [name] : possibleNames(statement, values)));
+      }
+      const lasting = changes.filter(({ isLocal }) => !isLocal);
+      if (lasting.length) settingQueries.push({ changes: lasting, args: [statement.sql, values] });
+      this.#hasSettings ||= !this.isTx && lasting.some(({ name = '', isReset }) => !isReset && !HARMLESS_SETTING.test(name));
+    }
+    await localSettings.remember(localNames, (sql) => stack.control(sql));
+    return settingQueries;
+  }
+
+  /** @param {Statement[]} statements */
+  async #sendOneByOne(statements) {
+    const results = [];
+    for (const statement of statements) {
+      if (!this.#transaction && writesOf(statement).length) throw this.#fail(MIXED);
+      results.push(await (isControl(statement) ? this.#control(statement) : this.#send([statement], [statement.sql])));
+    }
+    return results.length > 1 ? results : results[0];
+  }
+
+  /** Translates BEGIN, SET TRANSACTION, COMMIT and ROLLBACK. @param {Statement} statement */
+  async #control({ sql, words }) {
+    const { stack } = this;
+    const transaction = this.#transaction;
+    if (BEGIN.test(words)) {
+      if (transaction && this.isTx) throw this.#fail(TWICE);
+      if (!transaction) await stack.beginTransaction();
+      this.#transaction ??= newTransaction();
+      return this.#setModes(words).then(() => resultOf('BEGIN'));
+    }
+    // The server ignores these outside of a transaction. On `tx`, it refuses them.
+    if (!transaction) return this.isTx ? stack.fence.send([sql]) : resultOf(words.split(/\s/)[0].toUpperCase());
+    if (MODES.test(words)) return this.#setModes(words).then(() => resultOf('SET'));
+    this.#transaction = undefined;
+    if (COMMIT.test(words)) return this.#commit(transaction);
+    if (this.#hasWaitedLong) this.#fail(GAVE_UP);
+    else await stack.rollBack();
+    return resultOf('ROLLBACK');
+  }
+
+  /** @param {Transaction} transaction */
+  async #commit({ localSettings, settingQueries }) {
+    const { stack } = this;
+    try {
+      await stack.commit(localSettings.restoreSql);
+    } catch (error) {
+      if (!stack.isOver) await stack.rollBack();
+      // After an error, the server treats a COMMIT as a ROLLBACK.
+      if (hasState(error, /^25P02$/)) return resultOf('ROLLBACK');
+      throw error;
+    }
+    stack.sessionSettings.commit(settingQueries);
+    return resultOf('COMMIT');
+  }
+
+  /** @param {string} words */
+  async #setModes(words) {
+    const { stack } = this;
+    const level = levelOf(words);
+    if (isStronger(level, 'read committed') && isStronger(level, first(await stack.control('SHOW transaction_isolation')))) {
+      throw this.#fail(`a transaction of the handler asks for ${level}: give createInbox the option isolationLevel: '${level}'`);
+    }
+    if (/\bread\s+only\b/i.test(words)) await stack.control('SET TRANSACTION READ ONLY');
+  }
+
+  /** @param {string} why */
+  #fail(why) {
+    return this.stack.run.fail(why, caller(this.stack.connections.get(this)));
+  }
+}
+
+module.exports = { JoinedConnection };

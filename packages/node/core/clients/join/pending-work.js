@@ -1,0 +1,122 @@
+'use strict';
+
+// The work that a joined handler has started and has not awaited. We wait for it, because the asynchronous context misleads when two
+// messages overlap: a limiter such as p-limit 3 starts each job in the context of the job that has just ended.
+
+const { asyncHooks, builtin } = require('../../ground/builtin');
+const { nextTurn } = require('../../ground/deadline');
+const { context } = require('../run');
+
+/** @import { Run } from '../run.js' */
+
+/** The short wait, and how long promises may make no progress. A timer that is as long as the wait counts as a timeout, which need not end. */
+const WAIT_MS = 1000;
+/** How long a patient wait lasts for one query, request or timer. */
+const ACTIVE_WAIT_MS = 5000;
+/** How long a patient wait lasts for work that keeps making progress. */
+const WAIT_MAX_MS = 30_000;
+const POLL_MS = 2;
+
+/** One joined handler runs at a time. @type {PendingWork | undefined} */
+let current;
+
+const ofCaller = () => (current && context.getStore() === current.run ? current : undefined);
+
+const hook = asyncHooks.createHook({
+  init(id, type, triggerId, /** @type {any} */ resource) {
+    const work = ofCaller();
+    if (!work) return;
+    work.started += 1;
+    // Only the promises of `await` and `then`, because V8 does not report the rejection of a promise without a listener.
+    if (type === 'PROMISE' && triggerId !== asyncHooks.executionAsyncId()) work.promises.add(id);
+    if (type === 'Timeout') work.add((limitMs) => isRunningTimer(resource) && resource._idleTimeout < limitMs);
+  },
+  before: (id) => void current?.promises.delete(id),
+  promiseResolve: (id) => void current?.promises.delete(id),
+});
+
+/** Intervals and timers with `unref` are background work. @type {(timer: any) => boolean} */
+const isRunningTimer = (timer) => !timer._destroyed && !timer._repeat && timer.hasRef();
+
+/** The requests of `fetch` whose response has begun. */
+const answered = new WeakSet();
+
+/** A request counts until its response begins, because healthy code may never read the body. @type {Record<string, (event: any) => unknown>} */
+const CHANNELS = {
+  'undici:request:create': ({ request }) => ofCaller()?.add(() => !answered.has(request) && !request.aborted),
+  'undici:request:headers': ({ request }) => answered.add(request),
+  'http.client.request.start': ({ request }) => ofCaller()?.add(() => !request.res && !request.destroyed),
+};
+
+/** A test's fake timers replace Date.now and performance.now, but not this clock. */
+const nowMs = () => process.uptime() * 1000;
+
+class PendingWork {
+  /** The ids of the promises whose continuation has not run. @type {Set<number>} */
+  promises = new Set();
+  /** The number of asynchronous resources so far. It grows while the work makes progress. */
+  started = 0;
+  /** Whether some work needs the message's transaction to end first. We then wait for it afterwards. */
+  continuesAfterTransaction = false;
+  /** @type {((limitMs: number) => boolean)[]} */
+  #activities = [];
+
+  /** @param {InstanceType<typeof Run>} run */
+  constructor(run) {
+    this.run = run;
+  }
+
+  /** Starts to follow the work in the run's context. */
+  start() {
+    current?.stop();
+    current = this;
+    hook.enable();
+    for (const [name, listener] of Object.entries(CHANNELS)) builtin('node:diagnostics_channel').subscribe(name, listener);
+  }
+
+  stop() {
+    if (current !== this) return;
+    current = undefined;
+    this.promises.clear();
+    this.#activities = [];
+    hook.disable();
+    for (const [name, listener] of Object.entries(CHANNELS)) builtin('node:diagnostics_channel').unsubscribe(name, listener);
+  }
+
+  /** Adds a query, request or timer. @param {(limitMs: number) => boolean} isRunning */
+  add(isRunning) {
+    if (current === this) this.#activities.push(isRunning);
+  }
+
+  /** @type {<T>(work: Promise<T>) => Promise<T>} */
+  track(work) {
+    let isRunning = true;
+    this.add(() => isRunning);
+    return work.finally(() => (isRunning = false));
+  }
+
+  /**
+   * Waits until the work has ended, or until `isOver` returns true. Returns true if it has given up on a running query, request or timer.
+   * Call it outside of the run's context.
+   * @param {{ isPatient: boolean, maxMs: number, isOver?: () => boolean }} options
+   */
+  async wait({ isPatient, maxMs, isOver }) {
+    const limitMs = isPatient ? ACTIVE_WAIT_MS : WAIT_MS;
+    const ends = nowMs() + Math.min(maxMs, isPatient ? WAIT_MAX_MS : WAIT_MS);
+    let seen = this.started;
+    let lastProgress = nowMs();
+    await nextTurn();
+    while (current === this && !isOver?.()) {
+      const isActive = this.#activities.some((isRunning) => isRunning(limitMs));
+      // Healthy code leaves promises that never settle, such as the loser of a Promise.race, so only a patient wait includes them.
+      if (!isActive && !(isPatient && this.promises.size)) return false;
+      if (seen !== this.started) lastProgress = nowMs();
+      seen = this.started;
+      if (nowMs() >= Math.min(ends, lastProgress + (isActive ? limitMs : WAIT_MS))) return isActive;
+      await builtin('node:timers/promises').scheduler.wait(POLL_MS);
+    }
+    return false;
+  }
+}
+
+module.exports = { PendingWork, WAIT_MS };

@@ -1,0 +1,63 @@
+'use strict';
+
+// A real connection that the work of a failed message takes after its ROLLBACK. That work may read, because later messages may wait for
+// it, as for a cache that it loads. The server makes sure that it does not write.
+
+const { hasState } = require('../../ground/errors');
+const { inOrder } = require('../../ground/in-order');
+const { caller } = require('../../ground/place');
+const { openJoinedRun } = require('../run');
+const { sqlIn, statementsOf, writesOf } = require('../statement');
+
+/** @import { Run } from '../run.js' */
+
+const REFUSED =
+  'a write was refused, because the handler that has started its work has failed. If a timer, queue or socket serves several messages, bind its callbacks with AsyncResource.bind';
+
+const BEGINS = /^(begin|start)\b/i;
+const ENDS = /^(commit|end|abort|rollback(?!.*\bto\b))\b/is;
+
+/** The failed runs whose work has already failed a later message. */
+const blamed = new WeakSet();
+
+/**
+ * Returns the function that sends the connection's queries.
+ * @type {(run: InstanceType<typeof Run>, origin?: Error) => (send: (...args: any[]) => Promise<unknown>, args: any[]) => Promise<unknown>}
+ */
+function readOnlySender(run, origin) {
+  const queue = inOrder();
+  let isInTransaction = false;
+  return (send, args) =>
+    queue(async () => {
+      const statements = statementsOf(sqlIn(args));
+      const escapesReadOnly = statements.some(
+        ({ words }, index) => /\bread\s+write\b|^notify\b|\bpg_notify\b/i.test(words) || (ENDS.test(words) && statements[index + 1]),
+      );
+      if (escapesReadOnly || statements.some((statement) => writesOf(statement).length)) throw refuse(run, origin);
+      if (!isInTransaction) await send('BEGIN READ ONLY');
+      const ends = statements.some(({ words }) => ENDS.test(words));
+      isInTransaction = !ends && (isInTransaction || statements.some(({ words }) => BEGINS.test(words)));
+      try {
+        return await send(...args);
+      } catch (error) {
+        throw hasState(error, /^25006$/) ? refuse(run, origin) : error;
+      } finally {
+        if (!isInTransaction) await send('COMMIT');
+      }
+    });
+}
+
+/** @type {(run: InstanceType<typeof Run>, origin?: Error) => Error} */
+function refuse(run, origin) {
+  run.warn(REFUSED, caller(origin));
+  // A limiter may have started a job of the open message in this context, and that message must not commit without it. This happens
+  // only once, because a failed handler may also have started an interval that writes for the life of the process.
+  const open = openJoinedRun();
+  if (open && !blamed.has(run)) {
+    open.failure ??= new Error(REFUSED);
+    blamed.add(run);
+  }
+  return new Error(REFUSED);
+}
+
+module.exports = { readOnlySender };

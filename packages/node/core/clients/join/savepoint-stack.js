@@ -1,0 +1,213 @@
+'use strict';
+
+// The message's connection, which all joined connections of a handler share. Savepoints form a stack and share their locks, so a joined
+// connection with an open transaction keeps the turn, and the others wait.
+
+const { hasState, reason } = require('../../ground/errors');
+const { inOrder } = require('../../ground/in-order');
+const { caller } = require('../../ground/place');
+const { hasEnded } = require('../driver');
+const { tablesIn } = require('../statement');
+const { CHECK_DEFERRED_SQL, FIND_DEFERRABLE_SQL } = require('./deferred-constraints');
+const { SessionSettings } = require('./session-settings');
+const { TemporaryTables } = require('./temporary-tables');
+
+/** @import { Fence } from '../fence.js' */
+/** @import { Run } from '../run.js' */
+/** @import { Statement } from '../statement.js' */
+
+/** If the connection with the turn sends nothing for so long, we conclude that it waits for another one, which would never end. */
+const STALL_MS = 3000;
+
+/**
+ * Joining can cause these errors, so they fail the message even if the code catches them. A conflict is retried as usual.
+ * tests/conformance/handlers/joined_errors.json explains each.
+ */
+const CONFLICTS = /^(40001|40P01)$/;
+const CAUSED_BY_JOINING = /^(25001|2D000|55006|55P04|42P03|53200)$/;
+
+const STALLED =
+  'waits for a transaction that the handler has open, or for a connection with a plain SET, and with join they share one connection. If it runs inside of that transaction, pass the transaction to it';
+
+const CANCELLED =
+  'a query was cancelled or has timed out. With join that fails the message, because a cancel may be meant for another query';
+
+/**
+ * What we know about a real connection, across messages.
+ * @typedef {{ hasDeferrable?: boolean, initialSettings: Map<string, string | null>, temporaryTables: Map<string, string> }} Session
+ */
+
+/** @type {WeakMap<object, Session>} */
+const sessions = new WeakMap();
+
+class SavepointStack {
+  /** The joined connection that has the turn. @type {unknown} */
+  holder;
+  letsReadsPass = false;
+  /** The tables that the holder's transaction has written, in lower case. @type {Set<string>} */
+  written = new Set();
+  /** Undoes the holder's SET LOCAL. */
+  restoreSql = '';
+  /** The joined connections that are not released, with the place at which each was taken. @type {Map<unknown, Error>} */
+  connections = new Map();
+  /** The rows of `tx` need not satisfy the deferred constraints before the message commits. */
+  hasWritesOnTx = false;
+  /** Whether a query of `tx` has failed, after which the server refuses all others. */
+  isAborted = false;
+  /** @type {{ connection: unknown, wake: () => void }[]} */
+  #waiting = [];
+  #queue = inOrder();
+  #busy = 0;
+  #mustRelease = false;
+  /** @type {Session} */
+  #session;
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+
+  /**
+   * @param {InstanceType<typeof Run>} run
+   * @param {InstanceType<typeof Fence>} fence
+   */
+  constructor(run, fence) {
+    this.run = run;
+    this.fence = fence;
+    this.#session = sessions.get(fence.session) ?? { initialSettings: new Map(), temporaryTables: new Map() };
+    sessions.set(fence.session, this.#session);
+    this.sessionSettings = new SessionSettings(this.#session.initialSettings);
+    this.temporaryTables = new TemporaryTables(this.#session.temporaryTables);
+    run.committed.then(() => this.#wakeAll());
+  }
+
+  get isOver() {
+    return Boolean(this.run.failure) || this.run.hasEnded;
+  }
+
+  /** @type {(connection: unknown, what: string) => Promise<void>} */
+  async takeTurn(connection, what) {
+    this.holder ??= connection;
+    if (this.holder === connection || this.isOver) return;
+    const wait = { cause: `${what} ${STALLED}` };
+    this.run.waits.add(wait);
+    await new Promise((resolve) => {
+      if (this.#waiting.push({ connection, wake: () => resolve(undefined) }) === 1) this.#restartTimer();
+    });
+    this.run.waits.delete(wait);
+    if (this.holder !== connection && !this.isOver) throw this.run.fail(wait.cause, caller(this.connections.get(connection)));
+  }
+
+  /** @param {unknown} connection */
+  endTurn(connection) {
+    if (this.holder !== connection) return;
+    const next = this.#waiting.shift();
+    this.holder = next?.connection;
+    this.letsReadsPass = false;
+    this.restoreSql = '';
+    this.written.clear();
+    next?.wake();
+  }
+
+  /** Nobody else sends anything while `work` runs. @type {<T>(work: () => Promise<T>) => Promise<T>} */
+  exclusively(work) {
+    this.#busy += 1;
+    clearTimeout(this.#timer);
+    return this.#queue(work).finally(() => {
+      this.#busy -= 1;
+      this.#restartTimer();
+    });
+  }
+
+  /** Sends a query of the handler. @param {any[]} args */
+  async send(args) {
+    if (this.#mustRelease) await this.control('');
+    try {
+      return await this.#send(args);
+    } catch (error) {
+      if (hasState(error, /^57014$/) && !this.isOver) this.run.failure ??= new Error(CANCELLED);
+      if (hasState(error, CONFLICTS)) this.run.failure ??= error;
+      if (hasState(error, CAUSED_BY_JOINING) && !this.isOver) {
+        this.run.fail(
+          `a statement cannot run in the message's transaction (${reason(error, 0)}): remove it, or put it into inbox.outside()`,
+        );
+      }
+      throw error;
+    }
+  }
+
+  /** Sends SQL of our own, and returns the last result. @param {string} sql */
+  async control(sql) {
+    const release = this.#mustRelease ? 'RELEASE inbox_joined; ' : '';
+    this.#mustRelease = false;
+    try {
+      return [await this.#send([release + sql])].flat().at(-1);
+    } catch (error) {
+      if (!hasState(error, /^25P02$/)) this.run.failure ??= error;
+      throw error;
+    }
+  }
+
+  /** Creates a savepoint. `sql` follows in the same round trip, and its result is returned. */
+  begin(sql = '') {
+    return this.control(`SAVEPOINT inbox_joined; ${sql}`);
+  }
+
+  /** Creates the savepoint of an explicit transaction. */
+  async beginTransaction() {
+    const isKnown = this.#session.hasDeferrable !== undefined;
+    const result = await this.begin(isKnown ? '' : FIND_DEFERRABLE_SQL);
+    if (!isKnown) this.#session.hasDeferrable = result.rowCount > 0;
+  }
+
+  /** Checks the deferred constraints and releases the savepoint. If it throws, the savepoint is still there. @param {string} restoreSql */
+  async commit(restoreSql) {
+    const sql = `RELEASE inbox_joined; ${restoreSql}`;
+    await (this.checkDeferredSql ? this.send([`${this.checkDeferredSql} ${sql}`]) : this.control(sql));
+  }
+
+  get checkDeferredSql() {
+    return this.#session.hasDeferrable === false || this.hasWritesOnTx ? '' : CHECK_DEFERRED_SQL;
+  }
+
+  /** The RELEASE goes with our next statement, which saves a round trip. The message's COMMIT needs none. */
+  releaseLater() {
+    this.#mustRelease = true;
+  }
+
+  rollBack() {
+    return this.control('ROLLBACK TO inbox_joined; RELEASE inbox_joined');
+  }
+
+  /**
+   * Runs another connection's read inside the open transaction, unless it uses a table that the transaction has written. The server
+   * makes sure that it only reads. Returns undefined if the read must wait for its turn.
+   * @type {(statement: Statement, args: any[]) => Promise<unknown>}
+   */
+  async letReadPass(statement, args) {
+    if (tablesIn(statement).some((table) => this.written.has(table))) return undefined;
+    try {
+      await this.begin(`SET TRANSACTION READ ONLY; ${this.restoreSql}`);
+      return await this.send(args).finally(() => this.rollBack());
+    } catch (error) {
+      if (!hasState(error, /^25(006|P02)$/)) throw error;
+    }
+  }
+
+  /** @param {any[]} args */
+  async #send(args) {
+    if (this.run.failure) throw new Error(`the message has failed: ${reason(this.run.failure, 0)}`);
+    if (this.run.hasEnded) throw hasEnded();
+    return this.fence.send(args);
+  }
+
+  #restartTimer() {
+    clearTimeout(this.#timer);
+    if (this.#waiting.length && !this.#busy) this.#timer = setTimeout(() => this.#wakeAll(), STALL_MS);
+  }
+
+  #wakeAll() {
+    clearTimeout(this.#timer);
+    // The newest is most likely the one that the open transaction waits for.
+    for (const { wake } of this.#waiting.splice(0).reverse()) wake();
+  }
+}
+
+module.exports = { SavepointStack };

@@ -1,0 +1,220 @@
+'use strict';
+
+// With the option join, the code's own COMMIT, its errors and its settings behave as without it. test_transactions.py runs this file.
+
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { deliver } = require('lambda-inbox/testing');
+const { Client, Pool } = require('pg');
+const ERRORS = require('../../../tests/conformance/handlers/joined_errors.json');
+const { outcomes, shop } = require('./forms');
+const { inboxOn, insert, orders } = require('./opened');
+const { JOINING, ignore, refuse, service } = require('./services');
+
+const QUEUE = 'https://sqs.eu-west-1.amazonaws.com/123456789012/next.fifo';
+const BOOK_TENANT = "INSERT INTO booking SELECT coalesce(nullif(current_setting('shop.tenant', true), ''), 'none')";
+const joined = (db) => inboxOn(db, { join: true, strict: true });
+
+async function assertProcessed(db, handle, rows) {
+  const [{ outcome, reason }] = await deliver(joined(db).handler(handle), orders('a'));
+  assert.equal(outcome, 'processed', reason);
+  assert.deepEqual(await shop.booked(), rows);
+}
+
+test('an error that joining may have caused is not caught', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  for (const { sqlstate, outcome } of ERRORS) {
+    let runs = 0;
+    const handler = joined(db).handler(async () => {
+      runs += 1;
+      await run(insert(sqlstate));
+      if (runs === 1) await run(`DO $$ BEGIN RAISE SQLSTATE '${sqlstate}'; END $$`).catch(ignore);
+    });
+    const [result] = await deliver(handler, orders('a'));
+    const rows = (await shop.booked()).filter((row) => row === sqlstate).length;
+    const expected = { retry: ['processed', 2, 1], fail: ['failed', 1, 0], catchable: ['processed', 1, 1] }[outcome];
+    assert.deepEqual([result.outcome, runs, rows], expected, sqlstate);
+  }
+});
+
+async function createFamily(t) {
+  await shop.pool.query(`
+    CREATE SCHEMA "Family"; CREATE TABLE "Family".parent (id int PRIMARY KEY);
+    CREATE TABLE "Family".child (parent int CONSTRAINT "has parent" REFERENCES "Family".parent DEFERRABLE INITIALLY DEFERRED)`);
+  t.after(() => shop.pool.query('DROP SCHEMA "Family" CASCADE'));
+}
+
+const child = (id) => `INSERT INTO "Family".child VALUES (${id})`;
+const parent = (id) => `INSERT INTO "Family".parent VALUES (${id})`;
+
+for (const name of JOINING) {
+  test(`${name}: a deferred constraint is checked at the code's COMMIT, and stays deferred`, async (t) => {
+    await createFamily(t);
+    const { db, joinable, run, transaction } = await service(t, name);
+    const store = (...statements) =>
+      transaction(async (own) => {
+        for (const sql of statements) await run(sql, own);
+      });
+    const inbox = joined(joinable);
+    const handler = inbox.handler(async () => {
+      await inbox.publish(db, QUEUE, 'sent', { group: 'g' });
+      await store(child(1), parent(1), insert('first'));
+      await store(child(2), insert('orphan')).catch(() => run(insert('caught')));
+      await store(child(3), parent(3), insert('third'));
+    });
+    assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['processed']);
+    assert.deepEqual(await shop.booked(), ['caught', 'first', 'third']);
+  });
+}
+
+test("the rows of tx may be incomplete at the code's COMMIT", async (t) => {
+  await createFamily(t);
+  const { db, run, transaction } = await service(t, 'pg');
+  const handle = async (_, tx) => {
+    await tx.query(child(1));
+    await transaction((own) => run(insert('own'), own));
+    await tx.query(parent(1));
+  };
+  await assertProcessed(db, handle, ['own']);
+});
+
+test('without deferred constraints, a transaction and a plain SET take no more round trips than their savepoints', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const { mock } = t.mock.method(Client.prototype, 'query');
+  let sent;
+  const handle = async () => {
+    mock.resetCalls();
+    await transaction((own) => run(insert('a'), own));
+    await run("SET shop.tenant = 'x'");
+    sent = mock.calls.map(({ arguments: [sql] }) => sql);
+  };
+  await assertProcessed(db, handle, ['a']);
+  assert.deepEqual(
+    sent.map((sql) => /\w+/.exec(sql)[0]),
+    ['SAVEPOINT', 'INSERT', 'RELEASE', 'SAVEPOINT', 'SET'],
+  );
+});
+
+const LOCAL_SETTINGS = {
+  'parameters with casts': [
+    false,
+    "SELECT pg_catalog.set_config($2::text, lower(concat($1::text, '')), CAST($3 AS boolean))",
+    ['X', 'shop.tenant', true],
+  ],
+  'a comment before SET': [false, "/* set local other */ SET LOCAL shop.tenant = 'x'"],
+  'a row of settings': [
+    true,
+    'SELECT set_config(name, value, true) FROM json_to_recordset($1) AS s (name text, value text)',
+    ['[{"name":"shop.tenant","value":"x"}]'],
+  ],
+  'a prefix': [true, "SELECT set_config('shop.' || $1, $2, true)", ['tenant', 'x']],
+};
+
+for (const [what, [warns, ...query]] of Object.entries(LOCAL_SETTINGS)) {
+  test(`a local setting ends at the code's COMMIT: ${what}`, async (t) => {
+    const { db, run, transaction } = await service(t, 'pg');
+    const handle = () => transaction((own) => own.query(...query).then(() => own.query(BOOK_TENANT))).then(() => run(BOOK_TENANT));
+    await assertProcessed(db, handle, ['none', 'x']);
+    assert.equal(/the name in a call of set_config cannot be read/.test(shop.logged), warns);
+  });
+}
+
+test("a query's values are read when it is called", async (t) => {
+  const { db } = await service(t, 'pg');
+  const handle = async () => {
+    const client = await db.connect();
+    const values = [['kept'], { state: 'kept' }, Buffer.from('kept'), new Date(2001, 1, 1)];
+    const text =
+      "INSERT INTO booking VALUES (concat_ws(' ', ($1::text[])[1], $2::json ->> 'state', encode($3, 'escape'), extract(year FROM $4::date)))";
+    const sent = client.query({ text, values });
+    values[0].pop();
+    values[1].state = 'changed';
+    values[2].fill('x');
+    values[3].setFullYear(1999);
+    await sent.finally(client.release);
+  };
+  await assertProcessed(db, handle, ['kept kept kept 2001']);
+});
+
+for (const name of JOINING) {
+  test(`${name}: a plain SET that the code has committed survives the message's rollback`, async (t) => {
+    const { joinable, run, transaction } = await service(t, name, 1);
+    const handler = joined(joinable).handler(async ({ body }) => {
+      if (body.id === 'b') return void (await run(BOOK_TENANT));
+      await run("SET shop.tenant = 'first'");
+      await transaction((own) => run("SELECT set_config('shop.tenant', 'committed', false)", own));
+      await transaction((own) => run("SET shop.tenant = 'undone'", own).then(refuse));
+    });
+    assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), ['failed, retried', 'processed']);
+    assert.deepEqual(await shop.booked(), ['committed']);
+  });
+}
+
+test('a statement that sets and writes is not repeated after the rollback', async (t) => {
+  const { db, run } = await service(t, 'pg', 1);
+  const handler = joined(db).handler(({ body }) =>
+    body.id === 'bad' ? run("INSERT INTO booking SELECT set_config('shop.tenant', 'x', false)").then(refuse) : run(insert('b')),
+  );
+  await deliver(handler, orders('bad', 'b'));
+  assert.deepEqual(await shop.booked(), ['b']);
+});
+
+for (const [what, options, closes] of [
+  ['that the code closes', {}, true],
+  ['that the pool uses only once', { maxUses: 1 }, false],
+]) {
+  test(`a plain SET ends with a connection ${what}`, async (t) => {
+    const db = new Pool({ connectionString: shop.database.url, ...options });
+    t.after(() => db.end());
+    db.on('connect', (client) => client.query("SET shop.tenant = 'initial'"));
+    const handle = async () => {
+      const client = await db.connect();
+      await client.query(`SET shop.tenant = 'own'; ${BOOK_TENANT}`);
+      client.release(closes);
+      await db.query(BOOK_TENANT);
+    };
+    await assertProcessed(db, handle, ['initial', 'own']);
+  });
+}
+
+test('ON COMMIT DELETE ROWS fails the message only if a later transaction would see the rows', async (t) => {
+  const { db, transaction } = await service(t, 'pg', 1);
+  const stage = (id, last = '') => `
+    CREATE TEMP TABLE IF NOT EXISTS "Incoming" (id text) ON COMMIT DELETE ROWS;
+    INSERT INTO "Incoming" VALUES ('${id}'); INSERT INTO booking SELECT * FROM "Incoming"; ${last}`;
+  const PROGRAMS = {
+    once: [stage('once')],
+    emptied: [stage('emptied 1', 'DELETE FROM "Incoming" WHERE id IS NOT NULL'), stage('emptied 2')],
+    twice: [stage('twice 1'), stage('twice 2')],
+  };
+  const handler = joined(db).handler(async ({ body }) => {
+    for (const sql of PROGRAMS[body.id]) await transaction((own) => own.query(sql)).catch(ignore);
+  });
+  const results = await deliver(handler, orders(...Object.keys(PROGRAMS)));
+  assert.match(results[2].reason, /incoming has ON COMMIT DELETE ROWS/);
+  assert.deepEqual(await shop.booked(), ['emptied 1', 'emptied 2', 'once']);
+});
+
+test("only a name in a table's place makes a read wait for the open transaction", async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const count = async (sql) => (await db.query(sql)).rowCount;
+  const counts = [];
+  const handle = async () => {
+    let waiting;
+    await transaction(async (own) => {
+      await run(insert('undone'), own);
+      counts.push(await count("SELECT booking, 1 FROM (VALUES ('x')) AS other (booking) WHERE booking <> '' ORDER BY 2, booking"));
+      waiting = [
+        'SELECT FROM (SELECT) AS one, public.booking',
+        'SELECT FROM (SELECT) AS one JOIN ONLY "booking" ON true',
+        'SELECT WHERE EXISTS (TABLE booking)',
+        'SELECT FROM (booking CROSS JOIN (SELECT) AS one)',
+      ].map(count);
+      for (let trips = 0; trips < 3; trips += 1) await own.query('SELECT 1');
+      await refuse();
+    }).catch(ignore);
+    counts.push(...(await Promise.all(waiting)));
+  };
+  await assertProcessed(db, handle, []);
+  assert.deepEqual(counts, [1, 0, 0, 0, 0]);
+});

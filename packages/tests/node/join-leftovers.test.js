@@ -1,0 +1,255 @@
+'use strict';
+
+// With the option join, the work that a handler leaves running does not meet the next message. test_transactions.py runs this file.
+
+const assert = require('node:assert/strict');
+const { EventEmitter, once } = require('node:events');
+const http = require('node:http');
+const { test } = require('node:test');
+const { scheduler, setTimeout: sleep } = require('node:timers/promises');
+const { deliver, deliverWithFailure, lambdaContext } = require('lambda-inbox/testing');
+const { outcomes, shop } = require('./forms');
+const { inboxOn, insert, orders } = require('./opened');
+const { JOINING, gate, ignore, refuse, service } = require('./services');
+
+const FAILED = 'failed, retried';
+const joined = (db) => inboxOn(db, { join: true, strict: true });
+
+/** Runs one job at a time, and starts each in the context of the job that has just ended. */
+function limiter() {
+  const waiting = [];
+  const runNext = async () => {
+    await waiting[0]();
+    waiting.shift();
+    if (waiting.length) runNext();
+  };
+  return (job) => new Promise((resolve, reject) => waiting.push(() => job().then(resolve, reject)) === 1 && runNext());
+}
+
+async function listen(t, respond) {
+  const server = http.createServer(respond).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.after(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+for (const name of JOINING) {
+  test(`${name}: the queued jobs of a failed message are rolled back with it`, async (t) => {
+    const { joinable, run, transaction } = await service(t, name, 1);
+    const limit = limiter();
+    const store = (row) => sleep(5).then(() => (row === 'bad 1' ? refuse() : transaction((own) => run(insert(row), own))));
+    const handler = joined(joinable).handler(({ body }) => Promise.all([1, 2, 3].map((line) => limit(() => store(`${body.id} ${line}`)))));
+    assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, 'processed']);
+    assert.deepEqual(await shop.booked(), ['b 1', 'b 2', 'b 3']);
+  });
+
+  test(`${name}: a listener's write commits once, with its message`, async (t) => {
+    const { joinable, run } = await service(t, name, 1);
+    const events = new EventEmitter().on('placed', (id) => sleep(10).then(() => run(insert(`receipt ${id}`))));
+    const handler = joined(joinable).handler(({ body }) => void events.emit('placed', body.id));
+    assert.deepEqual(outcomes(await deliverWithFailure(handler, orders('a'))), [FAILED, 'processed']);
+    assert.deepEqual(await shop.booked(), ['receipt a']);
+    assert.doesNotMatch(shop.logged, /after its end/);
+  });
+
+  test(`${name}: a listener's transaction that cannot join runs between two messages`, async (t) => {
+    const { joinable, run, transaction } = await service(t, name, 1);
+    const listener = async (id) => {
+      await sleep(10);
+      await transaction(async (own) => {
+        await run('SELECT 1 FROM pg_advisory_lock(7)', own);
+        await run(insert(`receipt ${id}`), own);
+        await run('SELECT 1 FROM pg_advisory_unlock(7)', own);
+      });
+    };
+    let seenByNext;
+    const handler = joined(joinable).handler(async ({ body }) => {
+      if (body.id === 'bad') return refuse((seenByNext = await shop.booked()));
+      await run(insert(body.id));
+      listener(body.id);
+    });
+    assert.deepEqual(outcomes(await deliver(handler, orders('a', 'bad'))), ['processed', FAILED]);
+    assert.deepEqual(seenByNext, ['a', 'receipt a']);
+    assert.match(shop.logged, /after its end, so a crash can lose it/);
+  });
+}
+
+const CANNOT_JOIN = {
+  'a statement that no transaction allows': ({ run }) => run('VACUUM booking'),
+  'a stronger isolation level': ({ run }) => run('BEGIN ISOLATION LEVEL SERIALIZABLE; COMMIT'),
+  'an error that it catches': ({ run }) => assert.rejects(run('SELECT 1 / 0'), { code: '22012' }),
+  'a connection from before the handler': ({ early }) => early.query('SELECT 1'),
+  'a second connection inside of its transaction': ({ run, transaction }) =>
+    transaction(() => run("UPDATE booking SET id = id WHERE id = ''")),
+  'a notification that it listens for': async ({ db }) => {
+    const client = await db.connect();
+    await Promise.all([new Promise((resolve) => client.once('notification', resolve)), client.query('LISTEN done; NOTIFY done')]);
+    client.release(true);
+  },
+};
+
+for (const [what, work] of Object.entries(CANNOT_JOIN)) {
+  test(`a listener does not fail its message with ${what}`, async (t) => {
+    const client = await service(t, 'pg', 4);
+    client.early = await client.db.connect();
+    let listening;
+    const handler = joined(client.db).handler(() => {
+      listening = sleep(10).then(async () => [await work(client), await client.run(insert('listener'))]);
+    });
+    const results = await deliver(handler, orders('a'));
+    await listening.finally(client.early.release);
+    assert.deepEqual([outcomes(results), await shop.booked()], [['processed'], ['listener']]);
+  });
+}
+
+test("a listener's statement that waits for a lock does not hold up its message", async (t) => {
+  const { db, run } = await service(t, 'pg');
+  const other = await shop.pool.connect();
+  await other.query('BEGIN; LOCK booking');
+  let listening;
+  const handler = joined(db).handler(() => void (listening = sleep(10).then(() => run(insert('listener')))));
+  const response = await handler(orders('a'), lambdaContext({ timeoutMs: 2500 }));
+  await other.query('COMMIT').finally(other.release);
+  await listening;
+  assert.deepEqual([response.batchItemFailures, await shop.booked()], [[], ['listener']]);
+});
+
+test('a message waits for a transaction that is open when its handler returns, and for a late query of tx', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const handler = joined(db).handler(({ body }, tx) => {
+    if (body.id === 'a') transaction((own) => sleep(10).then(() => run(insert('own'), own)));
+    else sleep(10).then(() => tx.query(insert('tx')));
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
+  assert.deepEqual(await shop.booked(), ['own', 'tx']);
+});
+
+test('a message waits for the requests of its listeners', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  const url = await listen(t, (_, response) => setTimeout(() => response.end(), 20));
+  const handler = joined(db).handler(({ body }) => {
+    if (body.id === 'fetch') fetch(url).then(() => run(insert('fetch')));
+    else http.get(url, () => run(insert('http')));
+  });
+  for (const id of ['fetch', 'http']) await deliverWithFailure(handler, orders(id));
+  assert.deepEqual(await shop.booked(), ['fetch', 'http']);
+});
+
+test('a healthy handler waits for nothing', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  // The body never ends, and nobody reads it.
+  const url = await listen(t, (_, response) => response.write('x'));
+  const polls = t.mock.method(scheduler, 'wait');
+  const timers = [];
+  t.after(() => timers.forEach(clearTimeout));
+  const handler = joined(db).handler(async () => {
+    await fetch(url, { signal: AbortSignal.timeout(900) }).catch(ignore);
+    await new Promise((resolve) => http.get(url, (response) => resolve(response.on('error', ignore))));
+    await Promise.race([run(insert('a')), new Promise((resolve) => timers.push(setTimeout(resolve, 5000)))]);
+    timers.push(setInterval(ignore, 100), setTimeout(ignore, 900).unref());
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['processed']);
+  assert.equal(polls.mock.callCount(), 0);
+});
+
+const FAILURES = {
+  throws: refuse,
+  'aborts the transaction': ({ tx }) => tx.query('SELECT 1 / 0'),
+  'breaks a rule of join': ({ run }) => run('VACUUM'),
+};
+
+for (const [what, fail] of Object.entries(FAILURES)) {
+  test(`a cache is loaded although the message that began to load it ${what}`, async (t) => {
+    const { db, run } = await service(t, 'pg', 1);
+    let cache;
+    const handler = joined(db).handler(async ({ body }, tx) => {
+      cache ??= sleep(50).then(() => db.query("SELECT 'rate' AS value"));
+      if (body.id === 'bad') await fail({ run, tx });
+      await run(insert((await cache).rows[0].value));
+    });
+    assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, 'processed']);
+    assert.deepEqual(await shop.booked(), ['rate']);
+  });
+}
+
+/** Returns a function that runs work in the context of the running handler, which our wait cannot see. */
+const inThisContext = () => require('node:async_hooks').AsyncResource.bind((work) => work());
+
+test('after its ROLLBACK, the work of a failed message can read and cannot write', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  await run(`CREATE FUNCTION hidden_write() RETURNS void LANGUAGE sql AS $$ ${insert('hidden')} $$`);
+  let late;
+  await deliver(
+    joined(db).handler(() => refuse((late = inThisContext()))),
+    orders('a'),
+  );
+  let tenant;
+  await late(() =>
+    transaction(async (own) => {
+      await own.query("SET LOCAL shop.tenant = 'x'");
+      tenant = (await own.query("SELECT current_setting('shop.tenant') AS name")).rows[0].name;
+    }),
+  );
+  assert.equal(tenant, 'x');
+  for (const sql of [
+    insert('plain'),
+    'SELECT hidden_write()',
+    'COMMIT; SELECT hidden_write()',
+    'BEGIN READ WRITE; SELECT hidden_write()',
+  ]) {
+    await assert.rejects(
+      late(() => run(sql)),
+      /a write was refused/,
+    );
+  }
+  await run(insert('other caller'));
+  assert.deepEqual(await shop.booked(), ['other caller']);
+});
+
+test('a message does not commit without its job that was refused in the context of a failed one', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  let stale;
+  const handler = joined(db).handler(async ({ body }) => {
+    if (body.id === 'bad') await refuse((stale = inThisContext()));
+    await stale(() => run(insert(body.id))).catch(ignore);
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, FAILED]);
+});
+
+test("a committed message's late write is stored although the next message fails, and locks nothing that it needs", async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  let late;
+  let rewarding;
+  const hasBegun = gate();
+  const reward = async (own) => {
+    const locking = own.query('SELECT * FROM booking FOR UPDATE');
+    hasBegun.open();
+    await locking;
+    await own.query("UPDATE booking SET id = id || ' rewarded'");
+  };
+  const handler = joined(db).handler(async ({ body }) => {
+    if (body.id === 'a') return void [await run(insert('a')), (late = inThisContext())];
+    rewarding = late(() => transaction(reward));
+    await hasBegun;
+    await run("UPDATE booking SET id = 'changed'");
+    await refuse();
+  });
+  const results = await deliver(handler, orders('a', 'bad'));
+  await rewarding;
+  assert.match(results[1].reason, /sold out/);
+  assert.deepEqual(await shop.booked(), ['a rewarded']);
+});
+
+test("a job that a message awaits in an earlier message's context is not stored", async (t) => {
+  const { db, run } = await service(t, 'pg');
+  let stale;
+  let job;
+  const handler = joined(db).handler(({ body }) =>
+    body.id === 'a' ? void (stale = inThisContext()) : (job = stale(() => run(insert('job')))),
+  );
+  await deliver(handler, orders('a'));
+  const response = await handler(orders('b'), lambdaContext({ timeoutMs: 1500 }));
+  await assert.rejects(job, /it was refused/);
+  assert.deepEqual([response.batchItemFailures.length, await shop.booked()], [1, []]);
+  assert.match(shop.logged, /AsyncResource\.bind/);
+});
