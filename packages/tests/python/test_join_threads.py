@@ -15,6 +15,8 @@ from python import still_clock
 from python.existing import Existing, create_inbox, put, run, save, taken
 from python.short_clients import Django
 from python.test_python import Permanent
+from sqlalchemy import select
+from sqlalchemy.orm import Session
 from support import record
 from support.waiting import SECONDS_MAX, wait_until
 
@@ -110,9 +112,14 @@ class Threads(Existing):
         self.assert_stored(self.handle(engine, lambda _: executor.submit(job, "abcdef") and None, seconds=60, join=True), "abcdef")
 
     def test_the_wait_is_bounded_and_a_late_job_can_still_fill_a_cache(self):
+        def load():
+            may_load.wait(SECONDS_MAX)
+            with Session(engine) as session:
+                return session.scalar(select(7))
+
         @cache
         def rate():
-            return executor.submit(lambda: may_load.wait(SECONDS_MAX) and read(engine))
+            return executor.submit(load)
 
         def handler(message):
             if not message.body:

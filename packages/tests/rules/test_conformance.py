@@ -9,6 +9,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
+from lambda_inbox._core.clients.join.errors import CONFLICTS, REFUSALS
 from lambda_inbox._core.ground.statement import write_of
 from lambda_inbox._core.key.key import idempotency_key
 from lambda_inbox._core.key.strategy import Attribute, DeduplicationId, EventBridgeId, JsonPointer, MessageId, SnsId
@@ -160,6 +161,11 @@ class Conformance(unittest.TestCase):
     def test_a_write_is_told_from_a_read(self):
         for case in json.loads((FOLDER / "handlers/writes.json").read_bytes()):
             self.assertEqual(write_of(case["sql"]), case["write"], case["sql"])
+
+    def test_join_has_exactly_the_listed_errors_that_a_handler_cannot_catch(self):
+        cases = json.loads((FOLDER / "handlers/joined_errors.json").read_bytes())
+        listed = {case["sqlstate"]: case["outcome"] for case in cases if case["outcome"] != "catchable"}
+        self.assertEqual(dict.fromkeys(CONFLICTS, "retry") | dict.fromkeys(REFUSALS, "fail"), listed)
 
     def test_a_result_may_mean_failure(self):
         for case in json.loads((FOLDER / "handlers/results.json").read_bytes()):

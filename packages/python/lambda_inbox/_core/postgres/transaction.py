@@ -43,7 +43,9 @@ TASK_LEFT = (
 PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
 LEVEL_FIX = "; if the handler needs another isolation level, give create_inbox the option isolation_level"
 LISTENER_FIX = "; a listener has run a query before the level could be set, so set isolation_level on the engine instead"
-CURSOR_FIX = "; this function of psycopg2 does not take `tx`, so give it `tx.cursor()`"
+CURSOR_FIX = (
+    "; this function of psycopg2 takes neither `tx` nor a joined connection, so give it `tx.cursor()` or a cursor of that connection"
+)
 DURABLE_FIX = "; the handler runs within the inbox's `atomic`, so remove durable=True, or give create_inbox the option join"
 THREAD_LEFT = "the handler has left a thread running, which has then failed or not ended. If that thread should write, wait for it"
 HOOK_FAILED = "a hook after the commit has failed"
