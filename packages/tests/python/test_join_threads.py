@@ -5,7 +5,7 @@
 import multiprocessing
 import queue
 import threading
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import cache
 from unittest import mock
@@ -133,6 +133,22 @@ class Threads(Existing):
         may_load = threading.Event()
         seen = self.handle(engine, handler, record("0"), record("1"), join=True)
         self.assertEqual((seen.outcomes, seen.rows, seen.warnings), (["poison", "processed"], ["7"], []))
+
+    def test_a_job_can_still_read_after_an_error_that_fails_its_message(self):
+        def handler(message):
+            save(db, "a")
+            with suppress(Exception):
+                read(db, "VACUUM effect")
+            for sql in "SELECT put('b')", "SELECT 1 / 0", "SELECT count(*) FROM effect":
+                jobs.append(executor.submit(read, db, sql))
+            wait(jobs)
+
+        executor = self.executor()
+        for db in *self.pools(), *self.engines(pool_size=1, max_overflow=0):
+            jobs = []
+            self.assert_failed(self.handle(db, handler, join=True), "needs a transaction of its own")
+            self.assertEqual([type(job.exception()).__name__ for job in jobs[:2]], ["BoundaryViolation", "DivisionByZero"])
+            self.assertEqual(jobs[2].result(), 0)
 
     def test_a_failed_message_may_read_but_not_write(self):
         autocommit = psycopg_pool.ConnectionPool(self.database.url, min_size=1, kwargs={"autocommit": True}, open=True)

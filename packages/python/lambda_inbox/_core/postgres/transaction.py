@@ -202,9 +202,8 @@ class Transaction:
         try:
             await self._run(loan)
         except Exception:
-            # The handler's threads should finish within its transaction, unless a violation already refuses all of their queries.
-            # The wait ends before the time limit, because a stop would replace the handler's error.
-            if run.joins and not loan.violation:
+            # The wait must end before the time limit, because a stop would replace the handler's error.
+            if run.joins:
                 run.wait_for_threads(None, loan.last_used, deadline.until - GRACE)
             raise
         tell = run.object_to if run.threads_with(loan.handles()) else run.warn

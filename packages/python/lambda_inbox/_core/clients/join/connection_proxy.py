@@ -115,7 +115,7 @@ class ConnectionProxy:
                 raise BoundaryViolation.late()
             return joined
         # On another connection, a read would lack the settings, and could return the rows of another tenant.
-        would_lose_settings = caller_has_failed and joined.outer.has_setting_changes
+        would_lose_settings = caller_has_failed and joined.depends_on_settings
         if not (run and run.joins and run.shared is self._shared) or joined.is_tx or would_lose_settings:
             (run.loan if run and run.joins else loan).fail(BoundaryViolation.late())
         # The application has kept this connection beyond the end of its message.

@@ -36,6 +36,7 @@ class JoinedDjangoLoan(JoinedLoan):
                 self.hook_errors.append(error)
 
     async def end(self) -> None:
+        await super().end()
         self._check_block()
         if not self.is_committed:
             # This tells a backend such as django-tenants that its SET may be undone. The link sends the actual ROLLBACK.

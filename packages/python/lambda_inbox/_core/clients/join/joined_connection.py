@@ -49,6 +49,7 @@ class JoinedConnection:
     _table_seen_by_others: str | None = None
     # psycopg2 does not notice a COMMIT that is sent as SQL text, and begins no transaction afterwards.
     _has_missed_commit = False
+    _has_changed_settings = False
 
     def __init__(self, outer: OuterTransaction):
         self.outer = outer
@@ -60,13 +61,19 @@ class JoinedConnection:
             return IDLE
         return IN_ERROR if transaction.has_failed else OPEN
 
+    @property
+    def depends_on_settings(self) -> bool:
+        """Whether its reads could return other rows after the message's ROLLBACK, which undoes the settings."""
+        return self._has_changed_settings or bool(self.outer.stack.session)
+
     def begin(self) -> InnerTransaction:
         outer = self.outer
         with outer.lock:
             if self not in outer.open:
                 self._wait_for_threads()
-                with outer.step():
-                    self._check_level(self.level)
+                if not self._can_only_read():
+                    with outer.step():
+                        self._check_level(self.level)
                 outer.open[self] = InnerTransaction()
                 outer.open[self].is_read_only = self.is_read_only
             return outer.open[self]
@@ -75,6 +82,8 @@ class JoinedConnection:
         """Like the server's COMMIT, it rolls the transaction back and raises if a deferred constraint is violated."""
         outer = self.outer
         with outer.lock:
+            if self._can_only_read():
+                return outer.roll_back(self)
             try:
                 self._check_constraints()
             except Exception:
@@ -117,6 +126,8 @@ class JoinedConnection:
             return False
         if len(statements) > 1:
             self.outer.refuse(f"{verbs[0].upper()} in one query with other statements")
+        if self._can_only_read():
+            return True
         if savepoint := savepoint_in(statements[0]):
             self.savepoint(*savepoint)
         elif verbs[0] in ("commit", "end", "rollback", "abort"):
@@ -134,6 +145,8 @@ class JoinedConnection:
         return True
 
     def savepoint(self, verb: str, name: str) -> None:
+        if self._can_only_read():
+            return
         if self._is_in_autocommit():
             raise self.outer.errors.NoActiveSqlTransaction("a savepoint can only be used in transaction blocks")
         transaction = self.begin() if verb == "rollback" else self._usable_transaction()
@@ -162,14 +175,20 @@ class JoinedConnection:
         outer = self.outer
         changes = setting_changes(sql)
         plain_sets = [change for change in changes if not change.is_local]
+        self._has_changed_settings |= bool(changes)
         if not all(change.name for change in changes):
             outer.loan.warn(UNREADABLE_SETTING, place_of_caller())
         with outer.lock:
             is_in_autocommit = self._is_in_autocommit()
             transaction = self._usable_transaction()
+            if self._can_only_read():
+                if is_in_autocommit:
+                    outer.roll_back(self)
+                with outer.reading_after_violation():
+                    yield
+                return
             with outer.busy():
                 with outer.step():
-                    outer.has_setting_changes |= bool(changes)
                     outer.settings.before_query(self, bool(plain_sets), outer.open, outer.loan.shared)
                     segment = outer.stack.enter(transaction)
                     outer.settings.note(self, plain_sets)
@@ -186,6 +205,12 @@ class JoinedConnection:
                         had_missed_commit = self._has_missed_commit
                         self.end(commits=True)
                         self._has_missed_commit = had_missed_commit
+
+    def _can_only_read(self) -> bool:
+        """After a violation, each statement of the handler raises it again. Other threads may still read, because they may be filling
+        a cache that later messages use."""
+        is_other_thread = threading.get_ident() != self.outer.handler_thread
+        return isinstance(self.outer.loan.violation, Exception) and is_other_thread and not self.depends_on_settings
 
     def _is_in_autocommit(self) -> bool:
         return (self.autocommit or self._has_missed_commit) and self not in self.outer.open

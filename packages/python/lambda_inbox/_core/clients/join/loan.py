@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...ground.errors import BoundaryViolation
-from ..base import PlainLink
+from ..base import CLOSE, PlainLink
 from ..loan import Commit, Loan
 from .connection_proxy import ConnectionProxy, Psycopg2Proxy, PsycopgProxy
 from .joined_connection import JoinedConnection
@@ -53,6 +53,13 @@ class JoinedLoan(Loan):
                         raise BoundaryViolation(UNCOMMITTED)
             await send(has_hooks)
             self.is_committed = True
+
+    async def end(self) -> None:
+        """Another thread may be about to send SQL that must not reach the next message. If we raise, the connection is discarded."""
+        self.revoke()
+        if not self.outer.lock.acquire(timeout=CLOSE):
+            raise BoundaryViolation.late()
+        self.outer.lock.release()
 
     async def before_release(self) -> None:
         if not self.is_committed and not self.is_read_only:

@@ -9,8 +9,8 @@ from contextlib import contextmanager, suppress
 from typing import Any, NoReturn
 
 from ...ground import clock
-from ...ground.driver import is_a
-from ...ground.errors import BoundaryViolation
+from ...ground.driver import IN_ERROR, _finish, is_a
+from ...ground.errors import BoundaryViolation, sqlstate
 from ..base import PlainLink
 from ..loan import Loan
 from .savepoint_stack import InnerTransaction, SavepointStack
@@ -19,10 +19,10 @@ from .session_settings import SessionSettings
 
 class OuterTransaction:
     has_commits = False
-    has_setting_changes = False
     # Whether the handler has written on a `tx` that is in autocommit mode.
     has_autocommit_on_tx = False
     _is_busy = False
+    _has_rolled_back = False
     _last_used = 0.0
 
     def __init__(self, link: PlainLink, loan: Loan):
@@ -66,6 +66,21 @@ class OuterTransaction:
             self._is_busy = was_busy
             while self._waiting_for_rollback and not was_busy:
                 self.roll_back(self._waiting_for_rollback.pop())
+
+    @contextmanager
+    def reading_after_violation(self) -> Iterator[None]:
+        """Runs a query in a read-only transaction that replaces the message's, which can no longer commit and may be aborted."""
+        with self.busy():
+            self.loan.check()
+            if not self._has_rolled_back or self.driver.info.transaction_status == IN_ERROR:
+                self._has_rolled_back = True
+                _finish(self.link.script("ROLLBACK; BEGIN READ ONLY"))
+            try:
+                yield
+            except Exception as error:
+                if sqlstate(error) == "25006" and self.loan.violation:
+                    raise self.loan.violation from None
+                raise
 
     def roll_back(self, connection: Any) -> None:
         """Never raises, because that would hide the error that has caused the rollback. The loan records any violation."""

@@ -51,7 +51,7 @@ class JoinedSessionLoan(JoinedLoan):
         await self.end()
 
     async def end(self) -> None:
-        self.revoke()
+        await super().end()
         self.tx.close()
 
     def _mark(self, _session: Any, _transaction: Any, connection: Any) -> None:
