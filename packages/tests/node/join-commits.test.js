@@ -105,7 +105,7 @@ const LOCAL_SETTINGS = {
   'a row of settings': [
     true,
     'SELECT set_config(name, value, true) FROM json_to_recordset($1) AS s (name text, value text)',
-    ['[{"name":"shop.tenant","value":"x"}]'],
+    ['[{"name":"shop.tenant","value":"x","note":"private.word"}]'],
   ],
   'a prefix': [true, "SELECT set_config('shop.' || $1, $2, true)", ['tenant', 'x']],
 };
@@ -113,9 +113,11 @@ const LOCAL_SETTINGS = {
 for (const [what, [warns, ...query]] of Object.entries(LOCAL_SETTINGS)) {
   test(`a local setting ends at the code's COMMIT: ${what}`, async (t) => {
     const { db, run, transaction } = await service(t, 'pg');
+    const { mock } = t.mock.method(Client.prototype, 'query');
     const handle = () => transaction((own) => own.query(...query).then(() => own.query(BOOK_TENANT))).then(() => run(BOOK_TENANT));
     await assertProcessed(db, handle, ['none', 'x']);
     assert.equal(/the name in a call of set_config cannot be read/.test(shop.logged), warns);
+    assert.doesNotMatch(mock.calls.map(({ arguments: [sent] }) => sent.text ?? sent).join(), /private\.word/);
   });
 }
 
@@ -147,6 +149,32 @@ for (const name of JOINING) {
     });
     assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), ['failed, retried', 'processed']);
     assert.deepEqual(await shop.booked(), ['committed']);
+  });
+}
+
+const CLEANUPS = {
+  'a RESET after a deadlock': async ({ db }) => {
+    const client = await db.connect();
+    await client.query("SET shop.tenant = 'x'");
+    await client
+      .query("DO $$ BEGIN RAISE SQLSTATE '40P01'; END $$")
+      .finally(() => client.query('RESET shop.tenant').finally(client.release));
+  },
+  'a RESET after an error of tx': ({ run }, tx) =>
+    run("SET shop.tenant = 'x'").then(() => tx.query('SELECT 1 / 0').finally(() => run('RESET ALL'))),
+  'a ROLLBACK TO': ({ transaction }) => transaction((own) => own.query("SAVEPOINT a; SET shop.tenant = 'x'; ROLLBACK TO a")).then(refuse),
+  'a connection that is never released': ({ db }) => db.connect().then((client) => client.query("SET shop.tenant = 'x'").then(refuse)),
+  'a role that cannot use the inbox': ({ run }) => run("SET shop.tenant = 'x'; SET ROLE pg_monitor").then(refuse),
+};
+
+for (const [what, fail] of Object.entries(CLEANUPS)) {
+  test(`a failed message's SET does not reach the next one, given ${what}`, async (t) => {
+    const client = await service(t, 'pg', 1);
+    const handler = joined(client.db).handler(
+      async ({ body }, tx) => void (await (body.id === 'bad' ? fail(client, tx) : client.run(BOOK_TENANT))),
+    );
+    assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), ['failed, retried', 'processed']);
+    assert.deepEqual(await shop.booked(), ['none']);
   });
 }
 

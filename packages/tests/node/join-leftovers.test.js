@@ -3,15 +3,18 @@
 // With the option join, the work that a handler leaves running does not meet the next message. test_transactions.py runs this file.
 
 const assert = require('node:assert/strict');
+const { AsyncResource, createHook } = require('node:async_hooks');
 const { EventEmitter, once } = require('node:events');
 const http = require('node:http');
 const { test } = require('node:test');
-const { scheduler, setTimeout: sleep } = require('node:timers/promises');
+const { setTimeout: sleep } = require('node:timers/promises');
 const { deliver, deliverWithFailure, lambdaContext } = require('lambda-inbox/testing');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, orders } = require('./opened');
 const { JOINING, gate, ignore, refuse, service } = require('./services');
 
+/** While the inbox waits, it polls with timers of this length. */
+const POLL_MS = 2;
 const FAILED = 'failed, retried';
 const joined = (db) => inboxOn(db, { join: true, strict: true });
 
@@ -124,22 +127,59 @@ test('a message waits for a transaction that is open when its handler returns, a
   assert.deepEqual(await shop.booked(), ['own', 'tx']);
 });
 
-test('a message waits for the requests of its listeners', async (t) => {
+test("a message commits before its listeners' requests are answered, and the next message waits for them", async (t) => {
   const { db, run } = await service(t, 'pg');
-  const url = await listen(t, (_, response) => setTimeout(() => response.end(), 20));
-  const handler = joined(db).handler(({ body }) => {
-    if (body.id === 'fetch') fetch(url).then(() => run(insert('fetch')));
-    else http.get(url, () => run(insert('http')));
+  const url = await listen(t, async (request, response) => {
+    while (!(await shop.booked()).includes(request.url.slice(1))) await sleep(2);
+    response.end();
   });
-  for (const id of ['fetch', 'http']) await deliverWithFailure(handler, orders(id));
-  assert.deepEqual(await shop.booked(), ['fetch', 'http']);
+  let seenByLast;
+  const handler = joined(db).handler(async ({ body: { id } }) => {
+    if (id === 'last') return void (seenByLast = await shop.booked());
+    await run(insert(id));
+    const confirm = () => run(insert(`${id} confirmed`));
+    if (id === 'fetch') fetch(`${url}/${id}`).then(confirm);
+    else http.get(`${url}/${id}`, confirm);
+  });
+  await deliver(handler, orders('fetch', 'http', 'last'));
+  assert.deepEqual(seenByLast, ['fetch', 'fetch confirmed', 'http', 'http confirmed']);
+});
+
+test('a failed message waits for its requests, and rolls back what follows them', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const url = await listen(t, (_, response) => setTimeout(() => response.end(), 20));
+  const handler = joined(db).handler(() => void http.get(url, () => transaction((own) => run(insert('listener'), own))));
+  assert.deepEqual(outcomes(await deliverWithFailure(handler, orders('a'))), [FAILED, 'processed']);
+  assert.deepEqual(await shop.booked(), ['listener']);
+});
+
+test('timeouts that nobody clears do not use up the time of later messages', async (t) => {
+  const { db, run } = await service(t, 'pg');
+  const timers = [];
+  t.after(() => timers.forEach(clearTimeout));
+  const handler = joined(db).handler(async ({ body: { id } }) => {
+    await Promise.race([run(insert(id)), new Promise((resolve) => timers.push(setTimeout(resolve, id === 'bad' ? 4900 : 990)))]);
+    if (id === 'bad') await refuse();
+  });
+  const response = await handler(orders('bad', 'bad', ...'abcdef'), lambdaContext({ timeoutMs: 5000 }));
+  assert.deepEqual([response.batchItemFailures.length, await shop.booked()], [2, [...'abcdef']]);
+});
+
+test("the wait does not depend on a test's fake timers", async (t) => {
+  const { db, run } = await service(t, 'pg');
+  t.mock.timers.enable();
+  const handler = joined(db).handler(() => Promise.all([run('SELECT pg_sleep(0.02)'), refuse()]));
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), [FAILED]);
+  t.mock.timers.reset();
 });
 
 test('a healthy handler waits for nothing', async (t) => {
   const { db, run } = await service(t, 'pg');
   // The body never ends, and nobody reads it.
   const url = await listen(t, (_, response) => response.write('x'));
-  const polls = t.mock.method(scheduler, 'wait');
+  const delays = [];
+  const hook = createHook({ init: (_id, type, _trigger, timer) => void (type === 'Timeout' && delays.push(timer._idleTimeout)) }).enable();
+  t.after(() => hook.disable());
   const timers = [];
   t.after(() => timers.forEach(clearTimeout));
   const handler = joined(db).handler(async () => {
@@ -149,7 +189,7 @@ test('a healthy handler waits for nothing', async (t) => {
     timers.push(setInterval(ignore, 100), setTimeout(ignore, 900).unref());
   });
   assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['processed']);
-  assert.equal(polls.mock.callCount(), 0);
+  assert.ok(delays.includes(5000) && !delays.includes(POLL_MS));
 });
 
 const FAILURES = {
@@ -173,7 +213,7 @@ for (const [what, fail] of Object.entries(FAILURES)) {
 }
 
 /** Returns a function that runs work in the context of the running handler, which our wait cannot see. */
-const inThisContext = () => require('node:async_hooks').AsyncResource.bind((work) => work());
+const inThisContext = () => AsyncResource.bind((work) => work());
 
 test('after its ROLLBACK, the work of a failed message can read and cannot write', async (t) => {
   const { db, run, transaction } = await service(t, 'pg');
@@ -206,14 +246,16 @@ test('after its ROLLBACK, the work of a failed message can read and cannot write
   assert.deepEqual(await shop.booked(), ['other caller']);
 });
 
-test('a message does not commit without its job that was refused in the context of a failed one', async (t) => {
+test('a message runs again if its job was refused in the context of a failed one', async (t) => {
   const { db, run } = await service(t, 'pg');
-  let stale;
+  const contexts = [];
   const handler = joined(db).handler(async ({ body }) => {
-    if (body.id === 'bad') await refuse((stale = inThisContext()));
-    await stale(() => run(insert(body.id))).catch(ignore);
+    if (body.id === 'bad') await refuse(contexts.push(inThisContext()));
+    const inContext = contexts.pop() ?? inThisContext();
+    await inContext(() => run(insert(body.id))).catch(ignore);
   });
-  assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, FAILED]);
+  assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, 'processed']);
+  assert.deepEqual(await shop.booked(), ['b']);
 });
 
 test("a committed message's late write is stored although the next message fails, and locks nothing that it needs", async (t) => {
@@ -240,16 +282,22 @@ test("a committed message's late write is stored although the next message fails
   assert.deepEqual(await shop.booked(), ['a rewarded']);
 });
 
-test("a job that a message awaits in an earlier message's context is not stored", async (t) => {
-  const { db, run } = await service(t, 'pg');
-  let stale;
-  let job;
-  const handler = joined(db).handler(({ body }) =>
-    body.id === 'a' ? void (stale = inThisContext()) : (job = stale(() => run(insert('job')))),
-  );
-  await deliver(handler, orders('a'));
-  const response = await handler(orders('b'), lambdaContext({ timeoutMs: 1500 }));
-  await assert.rejects(job, /it was refused/);
-  assert.deepEqual([response.batchItemFailures.length, await shop.booked()], [1, []]);
-  assert.match(shop.logged, /AsyncResource\.bind/);
-});
+for (const [what, wait] of Object.entries({
+  'is stopped': (job) => job,
+  'gives up': (job) => Promise.race([job, sleep(20).then(refuse)]),
+})) {
+  test(`a job in an earlier message's context is not stored if the message that waits for it ${what}`, async (t) => {
+    const { db, run } = await service(t, 'pg');
+    let stale;
+    let job;
+    const handler = joined(db).handler(({ body }) => {
+      if (body.id === 'a') return void (stale = inThisContext());
+      job = stale(() => run(insert('job')));
+      return wait(job.then(ignore));
+    });
+    await deliver(handler, orders('a'));
+    const response = await handler(orders('b'), lambdaContext({ timeoutMs: 1500 }));
+    await assert.rejects(job, /it was refused/);
+    assert.deepEqual([response.batchItemFailures.length, await shop.booked()], [1, []]);
+  });
+}

@@ -144,7 +144,7 @@ async function takeAndWatch(owner, run, holder, take) {
   const taking = Promise.resolve(unwatched(take)).finally(() => run?.waits.delete(wait));
   const client = await (joined?.pendingWork.track(taking) ?? taking);
   holders.set(Object(client), holder);
-  joined?.pendingWork.add(() => holders.get(client) === holder);
+  joined?.pendingWork.add('query', () => holders.get(client) === holder);
   watchClient(owner, client);
   return client;
 }

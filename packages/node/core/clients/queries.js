@@ -165,4 +165,4 @@ function hold(running) {
   };
 }
 
-module.exports = { Queries };
+module.exports = { Queries, SAVEPOINT };

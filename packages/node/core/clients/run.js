@@ -47,6 +47,8 @@ class Run {
   joined;
   hasEnded = false;
   wasStopped = false;
+  /** With `join`, whether a failed handler was still waiting for something when its message ended. */
+  hasPendingPromises = false;
   /** Whether it has a hook that runs after the COMMIT in its context. */
   awaitsCommit = false;
   hasWrittenOutside = false;
@@ -128,15 +130,14 @@ class Run {
 
   /**
    * A queue in the process may do the work of a later joined message in this run's context, so late work waits until that message has
-   * ended. Returns false if its handler was stopped, because that handler has then most likely waited for this work.
+   * ended. Returns false if that message has failed while it was waiting for something, which may have been this work.
    * @param {string} [place]
    */
   async outlastsOpenMessage(place) {
     const later = this.rules.joins && openJoinedRun();
     if (!later) return true;
     later.waits.add({ cause: withPlace(STALE, place) });
-    await later.committed;
-    return !later.wasStopped;
+    return (await later.committed) || !(later.wasStopped || later.hasPendingPromises);
   }
 
   /**

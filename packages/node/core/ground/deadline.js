@@ -31,4 +31,10 @@ function endsWithin(ms, work) {
 /** Waits for one turn of the event loop. The fake timers of a user's test would stop setImmediate. @type {() => Promise<void>} */
 const nextTurn = () => builtin('node:timers/promises').scheduler.yield();
 
-module.exports = { Late, endsWithin, nextTurn, within };
+// We keep this function from the start, because a user's test may install fake timers later.
+const { setTimeout: setRealTimeout } = builtin('node:timers');
+
+/** @type {(ms: number) => Promise<void>} */
+const realSleep = (ms) => new Promise((resolve) => setRealTimeout(resolve, ms));
+
+module.exports = { Late, endsWithin, nextTurn, realSleep, within };

@@ -55,7 +55,8 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
         if (queries.doubt) run.objectTo(queries.doubt);
       };
       try {
-        if (rules.joins) await require('../clients/join/index').runJoined(run, fence, () => client.withoutImplicitTx?.(work) ?? work());
+        if (rules.joins)
+          await require('../clients/join/index').runJoined(run, fence, invocation, () => client.withoutImplicitTx?.(work) ?? work());
         else await context.run(run, work);
       } catch (error) {
         throw run.failure ?? error;

@@ -5,6 +5,7 @@
 const { clock } = require('../../ground/clock');
 const { inOrder } = require('../../ground/in-order');
 const { caller, here } = require('../../ground/place');
+const { RESERVE_MS } = require('../../record/messages');
 const { withCallback } = require('../fence');
 const { context, unwatched } = require('../run');
 const { JoinedConnection } = require('./joined-connection');
@@ -13,6 +14,7 @@ const { PendingWork, WAIT_MS } = require('./pending-work');
 const { withCopiedValues } = require('./query-values');
 const { SavepointStack } = require('./savepoint-stack');
 
+/** @import { Invocation } from '../../batch/invocation.js' */
 /** @import { Fence } from '../fence.js' */
 /** @import { Run } from '../run.js' */
 
@@ -28,23 +30,36 @@ const MARGIN_MS = 100;
 
 const LISTENER_METHODS = ['on', 'once', 'off', 'addListener', 'removeListener'];
 
+/** @type {WeakMap<Invocation, { leftMs: number }>} */
+const budgets = new WeakMap();
+
+/** The waits of an invocation take at most a quarter of its time, so that its later messages can still run. @param {Invocation} invocation */
+function budgetOf(invocation) {
+  const budget = budgets.get(invocation) ?? { leftMs: (invocation.time - RESERVE_MS) / 4 };
+  budgets.set(invocation, budget);
+  return budget;
+}
+
 /** One run of a handler with `join`, including the work that it leaves running. */
 class JoinedHandler {
   /** @type {'running' | 'succeeded' | 'failed'} */
   #stage = 'running';
   /** After a success, the time until which late statements may join. */
   #joinsUntil = 0;
+  #failsInTest;
   #stack;
   #latePhase;
 
   /**
    * @param {InstanceType<typeof Run>} run
    * @param {InstanceType<typeof Fence>} fence
+   * @param {Invocation} invocation
    */
-  constructor(run, fence) {
+  constructor(run, fence, invocation) {
     this.run = run;
     this.fence = fence;
-    this.pendingWork = new PendingWork(run);
+    this.#failsInTest = Boolean(invocation.context?.lambdaInbox?.failsBeforeCommit);
+    this.pendingWork = new PendingWork(run, budgetOf(invocation));
     this.#stack = new SavepointStack(run, fence);
     const leftMs = () => (this.pendingWork.continuesAfterTransaction ? 0 : this.#joinsUntil - clock.now());
     this.#latePhase = { stack: this.#stack, pendingWork: this.pendingWork, leftMs };
@@ -60,14 +75,14 @@ class JoinedHandler {
     const { run, fence, pendingWork } = this;
     const tx = new JoinedConnection(this.#stack, { isTx: true });
     fence.route = (args) => (this.#stage === 'succeeded' ? this.#lateQueryOnTx(args) : tx.query(withCopiedValues(args)));
-    fence.afterRollback = (send) => this.#stack.sessionSettings.sendAgain(send);
+    fence.afterRollback = (send) => this.#stack.sessionSettings.sendAgain(send, { isInUse: Boolean(this.#stack.holder) });
     run.committed.then((hasCommitted) => hasCommitted && (fence.afterRollback = undefined));
     pendingWork.start();
-    pendingWork.add(() => this.#stage !== 'succeeded' && !fence.queries.isIdle);
+    pendingWork.add('query', () => this.#stage !== 'succeeded' && !fence.queries.isIdle);
     try {
       await context.run(run, handle);
       await this.#waitForConnections();
-      await this.#waitAfterSuccess();
+      await (this.#failsInTest ? this.#waitAfterFailure() : this.#waitAfterSuccess());
     } catch (error) {
       await this.#waitAfterFailure();
       throw error;
@@ -91,10 +106,15 @@ class JoinedHandler {
 
   async #waitAfterSuccess() {
     this.#stage = 'succeeded';
-    // Half of the time stays for the next messages.
-    const maxMs = Math.min(WAIT_MS, this.run.leftMs() / 2);
+    const { pendingWork } = this;
+    const maxMs = Math.min(WAIT_MS, pendingWork.budget.leftMs, this.run.leftMs() / 2);
     this.#joinsUntil = clock.now() + maxMs;
-    await this.pendingWork.wait({ isPatient: false, maxMs, isOver: () => this.#mustEndTransaction });
+    const isOver = () => {
+      // A request may tell another service to read what the handler has written.
+      pendingWork.continuesAfterTransaction ||= pendingWork.isRunning('request');
+      return this.#mustEndTransaction;
+    };
+    await pendingWork.wait({ isPatient: false, maxMs, isOver });
     this.#joinsUntil = 0;
     // A late statement may still be running.
     await this.#stack.exclusively(async () => {});
@@ -107,6 +127,7 @@ class JoinedHandler {
     this.fence.queries.finish().catch(() => {});
     const maxMs = run.leftMs() - MARGIN_MS;
     if (await this.pendingWork.wait({ isPatient: true, maxMs, isOver: () => this.#mustEndTransaction })) run.warn(STILL_RUNNING);
+    run.hasPendingPromises = this.pendingWork.promises.size > 0;
   }
 
   get #mustEndTransaction() {
@@ -136,6 +157,7 @@ class JoinedHandler {
    */
   lend(takeFromPool) {
     const stack = this.#stack;
+    this.pendingWork.noteQuery();
     if (this.run.hasEnded || (this.#stage === 'failed' && (stack.isOver || stack.isAborted))) return undefined;
     if (this.#stage === 'succeeded') return this.#proxyFor(new LateConnection(this.#latePhase, takeFromPool));
     const connection = new JoinedConnection(stack, { isTx: false });
@@ -170,10 +192,10 @@ class JoinedHandler {
   }
 }
 
-/** @type {(run: InstanceType<typeof Run>, fence: InstanceType<typeof Fence> | undefined, handle: () => Promise<void>) => Promise<void>} */
-async function runJoined(run, fence, handle) {
+/** @type {(run: InstanceType<typeof Run>, fence: InstanceType<typeof Fence> | undefined, invocation: Invocation, handle: () => Promise<void>) => Promise<void>} */
+async function runJoined(run, fence, invocation, handle) {
   if (!fence) throw run.fail('this version or wrapper of the client cannot join: give createInbox its Pool');
-  const joined = new JoinedHandler(run, fence);
+  const joined = new JoinedHandler(run, fence, invocation);
   run.joined = joined;
   // Our own promises must not count as the handler's work.
   await unwatched(() => joined.handle(handle));

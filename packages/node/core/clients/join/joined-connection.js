@@ -9,24 +9,27 @@ const { caller } = require('../../ground/place');
 const { first } = require('../../ground/sql');
 const { resultOf } = require('../fence');
 const { isStronger, levelOf } = require('../isolation');
+const { SAVEPOINT } = require('../queries');
 const { mayWrite, sqlIn, statementsOf, writeIn, writesOf } = require('../statement');
-const { LocalSettings, possibleNames } = require('./local-settings');
-const { settingChanges } = require('./setting-changes');
+const { LocalSettings } = require('./local-settings');
+const { mayAffectRows, settingsChangedBy } = require('./setting-changes');
 
 /** @import { Statement } from '../statement.js' */
 /** @import { SavepointStack } from './savepoint-stack.js' */
-/** @import { SettingQuery } from './session-settings.js' */
+/** @import { SettingQuery } from './setting-changes.js' */
 
-/** @typedef {{ localSettings: InstanceType<typeof LocalSettings>, settingQueries: SettingQuery[] }} Transaction */
+/**
+ * @typedef {object} Transaction
+ * @property {InstanceType<typeof LocalSettings>} localSettings
+ * @property {SettingQuery[]} settingQueries Its statements that have changed the session.
+ * @property {Map<string, number>} savepoints For each savepoint of the code, how many of those statements came before it.
+ */
 
 const BEGIN = /^(begin|start\s+transaction)\b/i;
 const COMMIT = /^(commit|end)(\s+(work|transaction))?$/i;
 const ROLLBACK = /^(rollback|abort)(\s+(work|transaction))?$/i;
 const MODES = /^set\s+transaction\s+(?!snapshot)/i;
 const READ = /^\(*(select|with|show)\b(?!.*(;|set_config|advisory|pg_notify))/is;
-
-/** No row depends on these settings. */
-const HARMLESS_SETTING = /^(\w+_timeout|application_name)$/;
 
 const CURSOR = 'a cursor, a stream or COPY cannot join: run it on tx, or if it only reads, in inbox.outside()';
 const LOCK = 'a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction';
@@ -47,7 +50,20 @@ const LONG_WAIT_MS = 1000;
 const isControl = ({ words }) => [BEGIN, COMMIT, ROLLBACK, MODES].some((pattern) => pattern.test(words));
 
 /** @returns {Transaction} */
-const newTransaction = () => ({ localSettings: new LocalSettings(), settingQueries: [] });
+const newTransaction = () => ({ localSettings: new LocalSettings(), settingQueries: [], savepoints: new Map() });
+
+/** @type {(args: any[]) => unknown[] | undefined} */
+const valuesIn = (args) => args[1] ?? args[0].values;
+
+/** Also forgets those that a ROLLBACK TO has undone. @type {(transaction: Transaction, statements: Statement[], sent: SettingQuery[]) => void} */
+function noteSettingQueries({ settingQueries, savepoints }, statements, sent) {
+  for (const statement of statements) {
+    const [, verb, name] = SAVEPOINT.exec(statement.words.toLowerCase()) ?? [];
+    if (verb === 'savepoint') savepoints.set(name, settingQueries.length);
+    if (verb?.startsWith('rollback')) settingQueries.splice(savepoints.get(name) ?? Infinity);
+    settingQueries.push(...sent.filter(({ args }) => args[0] === statement.sql));
+  }
+}
 
 class JoinedConnection {
   /** The open explicit transaction. @type {Transaction | undefined} */
@@ -77,7 +93,10 @@ class JoinedConnection {
     const released = this.#inOrder(async () => {
       if (this.#transaction && !closes) this.#fail(LEFT_OPEN);
       if (this.#transaction) await this.#inTurn(['ROLLBACK']);
-      if (this.#hasSettings && closes) await stack.exclusively(() => stack.sessionSettings.reset((sql) => stack.control(sql)));
+      if (this.#hasSettings && closes) {
+        const sql = stack.sessionSettings.reset();
+        if (!stack.isOver && !stack.isAborted) await stack.exclusively(() => stack.control(sql));
+      }
       stack.endTurn(this);
       stack.connections.delete(this);
     });
@@ -97,7 +116,11 @@ class JoinedConnection {
     const words = statements.map((statement) => statement.words).join('; ');
     if (!this.isTx && /\bpg_(try_)?advisory_lock/i.test(words)) throw this.#fail(LOCK);
     // An ORM would otherwise log that it cannot roll back.
-    if (stack.isOver && ROLLBACK.test(words)) return resultOf('ROLLBACK');
+    if (stack.isOver && ROLLBACK.test(words)) {
+      this.#transaction = undefined;
+      return resultOf('ROLLBACK');
+    }
+    if ((stack.isOver || stack.isAborted) && this.#postponeSettings(statements, args)) return resultOf('SET');
     if (stack.holder !== this) {
       const mayPass = stack.letsReadsPass && READ.test(words) && !args[0].submit;
       const result = mayPass && (await stack.exclusively(() => stack.letReadPass(statements[0], args)));
@@ -114,6 +137,18 @@ class JoinedConnection {
     }
   }
 
+  /**
+   * The message has failed, but the code's cleanup, such as a RESET in `finally`, must still take effect. It is sent after the ROLLBACK.
+   * @type {(statements: Statement[], args: any[]) => boolean}
+   */
+  #postponeSettings(statements, args) {
+    const { settingQueries } = settingsChangedBy(statements, valuesIn(args));
+    const onlySets = statements.length > 0 && settingQueries.length === statements.length;
+    if (!onlySets || this.isTx || this.#transaction || this.stack.run.hasEnded) return false;
+    this.stack.sessionSettings.commit(settingQueries);
+    return true;
+  }
+
   /** @type {(statements: Statement[], args: any[]) => Promise<unknown>} */
   async #send(statements, args) {
     const { stack } = this;
@@ -127,23 +162,33 @@ class JoinedConnection {
       const table = await stack.temporaryTables.findStale(statement, transaction, (sql) => stack.control(sql));
       if (table) throw this.#fail(`the temporary table ${table} ${STALE_ROWS}`);
     }
-    const settingQueries = await this.#rememberSettings(transaction, statements, args);
+    const { localSettings } = transaction;
+    const { localNames, unreadable, settingQueries } = settingsChangedBy(statements, valuesIn(args));
+    if (unreadable) stack.run.warn(UNREADABLE_NAME, caller(stack.connections.get(this)));
+    this.#hasSettings ||= !this.isTx && settingQueries.some(({ changes }) => changes.some(mayAffectRows));
+    await localSettings.remember(localNames, (sql) => stack.control(sql));
+    const send = () =>
+      localSettings.rememberAround(
+        unreadable ?? [],
+        (query) => stack.send(query),
+        () => stack.send(args),
+      );
     if (this.#transaction) {
       await stack.sessionSettings.remember(settingQueries, async (sql) => sql && stack.control(sql));
-      stack.restoreSql = transaction.localSettings.restoreSql;
       for (const { table } of statements.flatMap(writesOf)) stack.written.add(table.toLowerCase());
-      transaction.settingQueries.push(...settingQueries);
-      return stack.send(args);
+      const result = await send().finally(() => (stack.restoreSql = localSettings.restoreSql));
+      noteSettingQueries(transaction, statements, settingQueries);
+      return result;
     }
     await stack.sessionSettings.remember(settingQueries, (sql) => stack.begin(sql));
-    const result = await stack.send(args).catch(async (error) => {
+    const result = await send().catch(async (error) => {
       // If this fails, so does the message.
       await stack.rollBack().catch(() => {});
       throw error;
     });
     stack.releaseLater();
     stack.sessionSettings.commit(settingQueries);
-    if (transaction.localSettings.restoreSql) await stack.control(transaction.localSettings.restoreSql);
+    if (localSettings.restoreSql) await stack.control(localSettings.restoreSql);
     return result;
   }
 
@@ -158,29 +203,6 @@ class JoinedConnection {
       stack.isAborted = true;
       throw error;
     }
-  }
-
-  /**
-   * Reads the settings that the statements will change locally. Returns the statements that change the session.
-   * @type {(transaction: Transaction, statements: Statement[], args: any[]) => Promise<SettingQuery[]>}
-   */
-  async #rememberSettings({ localSettings }, statements, args) {
-    const { stack } = this;
-    const values = args[1] ?? args[0].values;
-    const localNames = [];
-    const settingQueries = [];
-    for (const statement of statements) {
-      const changes = settingChanges(statement, values);
-      for (const { name } of changes.filter(({ isLocal }) => isLocal)) {
-        if (!name) stack.run.warn(UNREADABLE_NAME, caller(stack.connections.get(this)));
-        localNames.push(...(name ? [name] : possibleNames(statement, values)));
-      }
-      const lasting = changes.filter(({ isLocal }) => !isLocal);
-      if (lasting.length) settingQueries.push({ changes: lasting, args: [statement.sql, values] });
-      this.#hasSettings ||= !this.isTx && lasting.some(({ name = '', isReset }) => !isReset && !HARMLESS_SETTING.test(name));
-    }
-    await localSettings.remember(localNames, (sql) => stack.control(sql));
-    return settingQueries;
   }
 
   /** @param {Statement[]} statements */

@@ -4,11 +4,6 @@
 
 const { first, literal } = require('../../ground/sql');
 
-/** @import { Statement } from '../statement.js' */
-
-/** Limits the size of our queries if the values of a statement are large. */
-const CANDIDATES_MAX = 200;
-
 /** The settings that one joined transaction has changed locally. */
 class LocalSettings {
   /** The earlier values. Null stands for a custom setting that did not exist. @type {Map<string, string | null>} */
@@ -19,6 +14,22 @@ class LocalSettings {
     const unknown = [...new Set(names)].filter((name) => !this.#earlier.has(name));
     if (!unknown.length) return;
     for (const [name, value] of settingsIn(await run(readSettingsSql(unknown)), unknown)) this.#earlier.set(name, value);
+  }
+
+  /**
+   * Runs a statement whose set_config gets its name from an expression. The possible names may be private values, so they are sent as a
+   * parameter, and we keep only those that are settings afterwards.
+   * @type {<T>(names: string[], send: (args: any[]) => Promise<any>, statement: () => Promise<T>) => Promise<T>}
+   */
+  async rememberAround(names, send, statement) {
+    if (!names.length) return statement();
+    const sql = 'SELECT name, value FROM unnest(CAST($1 AS text[])) AS name, current_setting(name, true) AS value WHERE value IS NOT NULL';
+    /** @type {() => Promise<Map<string, string>>} */
+    const read = async () => new Map((await send([{ text: sql, values: [names], rowMode: 'array' }])).rows);
+    const before = await read();
+    const result = await statement();
+    for (const name of (await read()).keys()) if (!this.#earlier.has(name)) this.#earlier.set(name, before.get(name) ?? null);
+    return result;
   }
 
   /** Empty if there is nothing to restore. */
@@ -46,17 +57,4 @@ function restoreSettingSql(name, value, { isLocal }) {
   return `SELECT set_config(${literal(name)}, ${literal(value ?? '')}, ${isLocal}) WHERE ${exists};`;
 }
 
-/**
- * For a set_config whose name the server computes, as from the keys of a JSON object or from `'app.' || $1`. Returns each word of the
- * statement and its values that looks like the name of a setting. Restoring a setting that has not changed does no harm.
- * @type {(statement: Statement, values?: unknown[]) => string[]}
- */
-function possibleNames({ sql }, values = []) {
-  const words = `${sql} ${values.flat()}`.toLowerCase().match(/\b[a-z_][\w.]*/g) ?? [];
-  const prefixes = words.filter((word) => word.endsWith('.'));
-  const candidates = ['', ...new Set(prefixes)].slice(0, CANDIDATES_MAX).flatMap((prefix) => words.map((word) => prefix + word));
-  const names = candidates.filter((word) => /^(\w+(\.[a-z_]\w*)+|role|search_path|timezone|(lock|statement)_timeout)$/.test(word));
-  return [...new Set(names)].slice(0, CANDIDATES_MAX);
-}
-
-module.exports = { LocalSettings, possibleNames, readSettingsSql, restoreSettingSql, settingsIn };
+module.exports = { LocalSettings, readSettingsSql, restoreSettingSql, settingsIn };

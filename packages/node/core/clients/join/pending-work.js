@@ -4,10 +4,12 @@
 // messages overlap: a limiter such as p-limit 3 starts each job in the context of the job that has just ended.
 
 const { asyncHooks, builtin } = require('../../ground/builtin');
-const { nextTurn } = require('../../ground/deadline');
+const { nextTurn, realSleep } = require('../../ground/deadline');
 const { context } = require('../run');
 
 /** @import { Run } from '../run.js' */
+
+/** @typedef {'query' | 'request' | 'timer'} Kind */
 
 /** The short wait, and how long promises may make no progress. A timer that is as long as the wait counts as a timeout, which need not end. */
 const WAIT_MS = 1000;
@@ -29,7 +31,7 @@ const hook = asyncHooks.createHook({
     work.started += 1;
     // Only the promises of `await` and `then`, because V8 does not report the rejection of a promise without a listener.
     if (type === 'PROMISE' && triggerId !== asyncHooks.executionAsyncId()) work.promises.add(id);
-    if (type === 'Timeout') work.add((limitMs) => isRunningTimer(resource) && resource._idleTimeout < limitMs);
+    if (type === 'Timeout') work.add('timer', (limitMs) => isRunningTimer(resource) && resource._idleTimeout < limitMs);
   },
   before: (id) => void current?.promises.delete(id),
   promiseResolve: (id) => void current?.promises.delete(id),
@@ -43,9 +45,9 @@ const answered = new WeakSet();
 
 /** A request counts until its response begins, because healthy code may never read the body. @type {Record<string, (event: any) => unknown>} */
 const CHANNELS = {
-  'undici:request:create': ({ request }) => ofCaller()?.add(() => !answered.has(request) && !request.aborted),
+  'undici:request:create': ({ request }) => ofCaller()?.add('request', () => !answered.has(request) && !request.aborted),
   'undici:request:headers': ({ request }) => answered.add(request),
-  'http.client.request.start': ({ request }) => ofCaller()?.add(() => !request.res && !request.destroyed),
+  'http.client.request.start': ({ request }) => ofCaller()?.add('request', () => !request.res && !request.destroyed),
 };
 
 /** A test's fake timers replace Date.now and performance.now, but not this clock. */
@@ -58,12 +60,17 @@ class PendingWork {
   started = 0;
   /** Whether some work needs the message's transaction to end first. We then wait for it afterwards. */
   continuesAfterTransaction = false;
-  /** @type {((limitMs: number) => boolean)[]} */
-  #activities = [];
+  /** For each activity, whether it is still running. @type {Record<Kind, ((limitMs: number) => boolean)[]>} */
+  #activities = { query: [], request: [], timer: [] };
+  #hasQueried = false;
 
-  /** @param {InstanceType<typeof Run>} run */
-  constructor(run) {
+  /**
+   * @param {InstanceType<typeof Run>} run
+   * @param {{ leftMs: number }} budget The time that the waits of this invocation may still take.
+   */
+  constructor(run, budget) {
     this.run = run;
+    this.budget = budget;
   }
 
   /** Starts to follow the work in the run's context. */
@@ -78,21 +85,31 @@ class PendingWork {
     if (current !== this) return;
     current = undefined;
     this.promises.clear();
-    this.#activities = [];
+    this.#activities = { query: [], request: [], timer: [] };
     hook.disable();
     for (const [name, listener] of Object.entries(CHANNELS)) builtin('node:diagnostics_channel').unsubscribe(name, listener);
   }
 
-  /** Adds a query, request or timer. @param {(limitMs: number) => boolean} isRunning */
-  add(isRunning) {
-    if (current === this) this.#activities.push(isRunning);
+  /** @type {(kind: Kind, isRunning: (limitMs: number) => boolean) => void} */
+  add(kind, isRunning) {
+    if (current === this) this.#activities[kind].push(isRunning);
   }
 
-  /** @type {<T>(work: Promise<T>) => Promise<T>} */
-  track(work) {
+  /** @type {<T>(query: Promise<T>) => Promise<T>} */
+  track(query) {
     let isRunning = true;
-    this.add(() => isRunning);
-    return work.finally(() => (isRunning = false));
+    this.add('query', () => isRunning);
+    return query.finally(() => (isRunning = false));
+  }
+
+  /** A query may begin and end between two polls. */
+  noteQuery() {
+    this.#hasQueried = true;
+  }
+
+  /** @param {Kind} kind */
+  isRunning(kind, limitMs = WAIT_MS) {
+    return this.#activities[kind].some((isRunning) => isRunning(limitMs));
   }
 
   /**
@@ -105,17 +122,29 @@ class PendingWork {
     const ends = nowMs() + Math.min(maxMs, isPatient ? WAIT_MAX_MS : WAIT_MS);
     let seen = this.started;
     let lastProgress = nowMs();
+    let chargedSince = nowMs();
+    let hasGivenUp = false;
     await nextTurn();
     while (current === this && !isOver?.()) {
-      const isActive = this.#activities.some((isRunning) => isRunning(limitMs));
+      const isQuerying = this.isRunning('query');
+      const isActive = isQuerying || this.isRunning('request') || this.isRunning('timer', limitMs);
       // Healthy code leaves promises that never settle, such as the loser of a Promise.race, so only a patient wait includes them.
-      if (!isActive && !(isPatient && this.promises.size)) return false;
-      if (seen !== this.started) lastProgress = nowMs();
+      if (!isActive && !(isPatient && this.promises.size)) break;
+      const now = nowMs();
+      if (seen !== this.started) lastProgress = now;
       seen = this.started;
-      if (nowMs() >= Math.min(ends, lastProgress + (isActive ? limitMs : WAIT_MS))) return isActive;
-      await builtin('node:timers/promises').scheduler.wait(POLL_MS);
+      // The handler would also have needed the time for these queries if it had succeeded.
+      if (isPatient && (isQuerying || this.#hasQueried)) chargedSince = now;
+      this.#hasQueried = false;
+      const isOverBudget = now - chargedSince > Math.max(this.budget.leftMs, 0);
+      if (isOverBudget || now >= Math.min(ends, lastProgress + (isActive ? limitMs : WAIT_MS))) {
+        hasGivenUp = isActive;
+        break;
+      }
+      await realSleep(POLL_MS);
     }
-    return false;
+    this.budget.leftMs -= nowMs() - chargedSince;
+    return hasGivenUp;
   }
 }
 

@@ -54,7 +54,8 @@ function refuse(run, origin) {
   // only once, because a failed handler may also have started an interval that writes for the life of the process.
   const open = openJoinedRun();
   if (open && !blamed.has(run)) {
-    open.failure ??= new Error(REFUSED);
+    // As after a serialization failure, it runs again at once, and so uses up no receive.
+    open.failure ??= Object.assign(new Error(REFUSED), { code: '40001' });
     blamed.add(run);
   }
   return new Error(REFUSED);

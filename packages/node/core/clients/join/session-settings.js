@@ -3,11 +3,10 @@
 // Plain SETs in a joined handler. Without `join` they would last exactly as long as their connection. Code may rely on that to know
 // the connection's tenant, so a SET must survive the message's ROLLBACK, and must end when the code closes its connection.
 
+const { schema } = require('../../ground/sql');
 const { readSettingsSql, restoreSettingSql, settingsIn } = require('./local-settings');
 
-/** @import { SettingChange } from './setting-changes.js' */
-
-/** @typedef {{ changes: SettingChange[], args: any[] }} SettingQuery A statement that changes settings of the session. */
+/** @import { SettingQuery } from './setting-changes.js' */
 
 class SessionSettings {
   /** The last committed query for each setting, in the order in which they ran. @type {Map<unknown, any[]>} */
@@ -38,20 +37,25 @@ class SessionSettings {
     }
   }
 
-  /** Gives the connection the settings of a new one. @param {(sql: string) => Promise<unknown>} run */
-  async reset(run) {
+  /** Notes that the code has closed its connection. Returns the SQL that restores the settings of a new one. */
+  reset() {
     const statements = [...this.#initial].reverse().map(([name, value]) => restoreSettingSql(name, value, { isLocal: false }));
     const sql = statements.join(' ');
-    await run(sql);
     this.commit([{ changes: [{ isLocal: false }], args: [sql] }]);
+    return sql;
   }
 
-  /** Call it after the message's ROLLBACK. A statement that also writes makes it throw. @param {(...args: any[]) => Promise<unknown>} send */
-  async sendAgain(send) {
+  /**
+   * Call it after the message's ROLLBACK. If it throws, as for a statement that also writes, the connection must be closed.
+   * @type {(send: (...args: any[]) => Promise<unknown>, state: { isInUse: boolean }) => Promise<void>}
+   */
+  async sendAgain(send, { isInUse }) {
     if (!this.#committed.size) return;
+    if (isInUse) throw new Error('the code still has the connection, and may have meant to reset its settings');
     await send('BEGIN READ ONLY');
     for (const args of this.#committed.values()) await send(...args);
-    await send('COMMIT');
+    // A SET ROLE must not lock the inbox out of this connection.
+    await send(`SELECT FROM ${schema()}.inbox LIMIT 0; COMMIT`);
   }
 }
 

@@ -13,6 +13,8 @@ const { withoutQuotedText } = require('../statement');
  * @property {boolean} [isReset]
  */
 
+/** @typedef {{ changes: SettingChange[], args: any[] }} SettingQuery A statement that changes settings of the session. */
+
 const SET = /^(set|reset)\s+(?:(local|session)\s+)?([\w."]+)/i;
 
 /** The settings for which SET has a special syntax, by its first keyword. @type {Record<string, string | undefined>} */
@@ -29,6 +31,31 @@ const KEYWORDS = {
 
 /** A parameter, a string or a boolean, with an optional cast. */
 const CONSTANT = /^(?:cast\s*\(\s*)?(?:\$(\d+)|e?'([^']*)'|(true|false))\s*(?:::[\w ]+|as\s[\w ]+\))?$/i;
+
+/** Limits the size of our queries if the values of a statement are large. */
+const CANDIDATES_MAX = 200;
+
+/**
+ * `unreadable` is set if the name of a local setting cannot be read, and has its possible names.
+ * @type {(statements: Statement[], values?: unknown[]) => { localNames: string[], unreadable?: string[], settingQueries: SettingQuery[] }}
+ */
+function settingsChangedBy(statements, values) {
+  /** @type {ReturnType<typeof settingsChangedBy>} */
+  const found = { localNames: [], settingQueries: [] };
+  for (const statement of statements) {
+    const changes = settingChanges(statement, values);
+    for (const { name } of changes.filter(({ isLocal }) => isLocal)) {
+      if (name) found.localNames.push(name);
+      else found.unreadable = [...(found.unreadable ?? []), ...possibleNames(statement, values)];
+    }
+    const lasting = changes.filter(({ isLocal }) => !isLocal);
+    if (lasting.length) found.settingQueries.push({ changes: lasting, args: [statement.sql, values] });
+  }
+  return found;
+}
+
+/** @type {(change: SettingChange) => boolean} */
+const mayAffectRows = ({ name = '', isReset }) => !isReset && !/^(\w+_timeout|application_name)$/.test(name);
 
 /** @type {(statement: Statement, values?: unknown[]) => SettingChange[]} */
 function settingChanges({ sql, words }, values = []) {
@@ -69,4 +96,17 @@ function constantOf(text, values) {
   return position ? String(values[Number(position) - 1]) : (string ?? keyword);
 }
 
-module.exports = { settingChanges };
+/**
+ * For a set_config whose name the server computes, as from the keys of a JSON object or from `'app.' || $1`. Returns each word of the
+ * statement and its values that looks like the name of a setting.
+ * @type {(statement: Statement, values?: unknown[]) => string[]}
+ */
+function possibleNames({ sql }, values = []) {
+  const words = `${sql} ${values.flat()}`.toLowerCase().match(/\b[a-z_][\w.]*/g) ?? [];
+  const prefixes = words.filter((word) => word.endsWith('.'));
+  const candidates = ['', ...new Set(prefixes)].slice(0, CANDIDATES_MAX).flatMap((prefix) => words.map((word) => prefix + word));
+  const names = candidates.filter((word) => /^(\w+(\.[a-z_]\w*)+|role|search_path|timezone|(lock|statement)_timeout)$/.test(word));
+  return [...new Set(names)].slice(0, CANDIDATES_MAX);
+}
+
+module.exports = { mayAffectRows, settingsChangedBy };
