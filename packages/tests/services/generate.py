@@ -2,47 +2,79 @@
 
 import random
 
-from .program import CLIENTS, ONE_CONNECTION, TABLES, Program
+from support import conformance
 
-ROWS = (1, 2, 3)
-# Only transactions that roll back change this row, so a read beside them has one right answer.
-UNCHANGED_ROW = 4
-# Nothing reads this row, so it does not matter when a write arrives.
-UNREAD_ROW = 5
+from . import features
+from .program import BACKGROUND_FEATURES, CLIENTS, FEATURES, ONE_CONNECTION, ROWS, TABLES, UNCHANGED_ROW, UNREAD_ROW, Message, Program
 
 READS = ("read", "read", "count", "setting")
 WRITES = ("insert", "insert", "add", "add", "edit")
 # The share of programs whose connections may get in each other's way. In Node, a refusal of that takes three seconds.
 DARING = {"node": 0.06, "python": 0.3}
 
+ERRORS = conformance("handlers/joined_errors")
+# When the server raises an error, by its outcome in that list. A deadlock usually does not happen again in the retry.
+RAISED = {"catchable": "always", "retry": "once if joined", "fail": "if joined"}
+
 
 def generate(language, seed):
     dice = random.Random(f"{language} {seed}")
     client = CLIENTS[language][seed % len(CLIENTS[language])]
-    author = Author(dice, language, client)
-    messages = [author.message() for _ in range(dice.choice([1, 1, 1, 2, 3]))]
+    # These clients have no connection for a second thread.
+    possible = [feature for feature in FEATURES if client not in ONE_CONNECTION or feature not in BACKGROUND_FEATURES]
+    chosen = dice.sample(possible, min(dice.choice([0, 0, 0, 1, 1, 1, 1, 2, 3]), len(possible)))
+    author = Author(dice, language, client, chosen)
+    can_overlap = any(feature in BACKGROUND_FEATURES for feature in chosen)
+    messages = [author.message() for _ in range(dice.choice([2, 2, 3] if can_overlap else [1, 1, 1, 2, 3]))]
     # Kills are rare, because each one costs the start of a process.
-    acts = dice.choices(["throw", "cut", "kill"], [70, 26, 4], k=dice.choice([0, 1, 1, 1, 2]))
-    faults = [{"act": act, "after": dice.randint(1, author.count)} for act in acts]
-    return Program(language, seed, client, dice.random() < 0.2, messages, author.is_plain, faults)
+    acts = dice.choices(["throw", "cut", "kill"], [70, 26, 4], k=dice.choice([1, 1, 2] if can_overlap else [0, 1, 1, 1, 2]))
+    faults = [{"act": act, "after": author.fault_position()} for act in acts]
+    has_constraints = "deferred" in chosen or author.chance(0.4)
+    return Program(language, seed, client, author.chance(0.2), chosen, has_constraints, messages, faults)
 
 
 class Author:
-    def __init__(self, dice, language, client):
-        self.dice, self.language, self.client = dice, language, client
-        self.is_daring, self.is_plain, self.count = dice.random() < DARING[language], True, 0
+    def __init__(self, dice, language, client, features):
+        self.dice = dice
+        self.language = language
+        self.client = client
+        self.features = features
+        self.is_daring = self.chance(DARING[language])
+        # That of the limiter which all messages share.
+        self.concurrency = dice.choice([1, 1, 2])
+        self.count = 0
+        self.is_first_message = True
+        # What the judge expects of the current message.
+        self.is_plain = True
+        self.must_fail = False
         # For each connection, the tables and rows that it has written and not committed. An insert has the row None.
         self.held = {}
+        # The numbers of the steps after which a failure is likely to meet unfinished work.
+        self.critical_steps = []
+        # The numbers of the steps that no handler awaits. An error there would not fail the message, so they get no fault.
+        self.background_steps = set()
 
     def message(self):
-        parts = [self.lone, self.lone, self.transaction, self.transaction]
+        first_number = self.count + 1
+        self.is_plain = True
+        self.must_fail = False
+        usual = [self.lone, self.lone, self.transaction, self.transaction]
         if self.language == "node":
-            parts = [*parts, self.parallel] * 3 + [self.unawaited, self.batch]
+            usual = [*usual, self.parallel] * 3 + [self.unawaited, self.batch]
         elif self.client != "django":
-            parts += [self.sessions] * 3
-        steps = [step for _ in range(self.dice.randint(1, 4)) for step in self.dice.choice(parts)()]
+            usual += [self.sessions] * 3
+        parts = self.dice.choices(usual, k=self.dice.randint(1, 2 if self.features else 4))
         # Without the insert, no row would show the last reads. With it, no other step would ever be the last.
-        return steps + (self.statement("db", ["insert"]) if self.chance(0.7) else [])
+        ending = [lambda: self.statement("db", ["insert"])] if self.chance(0.7) else []
+        parts = features.mix_in(self, parts, ending)
+        steps = [step for part in parts for step in part()]
+        self.is_first_message = False
+        return Message(steps, range(first_number, self.count + 1), self.is_plain and not self.must_fail, self.must_fail)
+
+    def fault_position(self):
+        if self.critical_steps and self.chance(0.7):
+            return self.dice.choice(self.critical_steps)
+        return self.dice.choice([number for number in range(1, self.count + 1) if number not in self.background_steps])
 
     def chance(self, share):
         return self.dice.random() < share
@@ -52,6 +84,11 @@ class Author:
         return {"number": self.count, "on": on, "do": do, **details}
 
     def on_row(self, on, do, table, row):
+        if do in ("violate", "duplicate") and "error" in self.features:
+            outcome = self.dice.choice(["catchable", "catchable", "retry", "fail"])
+            sqlstate = self.dice.choice([error["sqlstate"] for error in ERRORS if error["outcome"] == outcome])
+            self.must_fail |= outcome == "fail"
+            return self.step(on, "raise" if do == "violate" else "catch", table=table, row=row, sqlstate=sqlstate, when=RAISED[outcome])
         return self.step(on, do, table=table, **({"row": row} if row else {}), by=self.dice.choice(["model", "model", "sql"]))
 
     def statement(self, on, acts):
@@ -84,21 +121,28 @@ class Author:
             return self.transaction(on)
         return self.statement(on, [*READS, *WRITES, "lock", "lock", "set_local", "set_config"])
 
-    def transaction(self, on="db"):
+    def beside_or_inside(self, on):
+        return self.lone() if self.client not in ONE_CONNECTION and self.chance(0.2) else self.inside(on)
+
+    def transaction(self, on="db", error_share=0.2):
         """The program catches its failure. If it catches an error inside, its COMMIT rolls back."""
         name = "own" if on == "db" else f"{on}/nested"
         step = self.step(on, "transaction", name=name, ends=self.dice.choice(["commit", "commit", "rollback"]), steps=[])
         self.held.setdefault(name.partition("/")[0], set())
         for _ in range(self.dice.randint(1, 4)):
-            step["steps"] += self.lone() if self.client not in ONE_CONNECTION and self.chance(0.2) else self.inside(name)
-        if self.chance(0.2):
+            step["steps"] += self.beside_or_inside(name)
+        if self.chance(error_share):
             step["steps"] += self.statement(name, ["violate", "duplicate"] if on == "db" else ["violate"])
         if on == "db":
             del self.held[name]
         return [step]
 
     def parallel(self):
-        """Promise.all. All branches add to one row, so they meet and cannot deadlock."""
+        """Promise.all."""
+        return [self.step("db", "all") | {"steps": self.branches(self.dice.randint(2, 3))}]
+
+    def branches(self, count):
+        """All branches add to one row, so they meet and cannot deadlock."""
         table, row = self.dice.choice(TABLES), self.dice.choice(ROWS)
 
         def lone():
@@ -111,7 +155,7 @@ class Author:
             if self.chance(0.3):
                 step["steps"].append(self.step("own", "set_local"))
             step["steps"].append(self.on_row("own", self.dice.choice(["add", "lock"]), table, its_row))
-            if self.chance(0.3):
+            if self.language == "node" and self.chance(0.3):
                 step["steps"].append(self.step("own", "all") | {"steps": [self.on_row("own", "add", table, its_row) for _ in range(2)]})
             return step
 
@@ -120,10 +164,9 @@ class Author:
             steps = [self.dice.choice([lone, transaction])() for _ in range(self.dice.randint(1, 2))]
             return step | {"steps": [*steps, self.on_row("db", "insert", table, None)]}
 
-        return [self.step("db", "all") | {"steps": [branch() for _ in range(self.dice.randint(2, 3))]}]
+        return [branch() for _ in range(count)]
 
     def unawaited(self):
-        self.is_plain = False
         return [self.on_row("db", "unawaited", self.dice.choice(TABLES), UNREAD_ROW)]
 
     def batch(self):

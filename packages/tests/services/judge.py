@@ -41,14 +41,14 @@ def judge(program, rows_alone, histories):
     lines, mistakes = [], []
     for number, (rows, history) in enumerate(zip(rows_alone, histories)):
         lines += [f"message {number}", f"  alone:    {' '.join(rows) or 'no rows'}", *(f"  delivery: {it}" for it in history)]
-        mistakes += _mistakes(program, rows, history)
+        mistakes += _mistakes(program, program.messages[number], rows, history)
     refusals = [it[-1].refusal for it in histories if it[-1].refusal]
     name, cause = ("wrong", mistakes[0]) if mistakes else ("refused", refusals[0]) if refusals else ("right", "")
     faults = tuple(it["act"] for it in program.faults if any(delivery.fault is it for history in histories for delivery in history))
     return Verdict(program, name, cause, faults, "\n".join(lines))
 
 
-def _mistakes(program, rows_alone, history):
+def _mistakes(program, message, rows_alone, history):
     may_be_stored = False
     for delivery in history:
         # A kill or a cut can hide a neighbour's COMMIT.
@@ -60,5 +60,16 @@ def _mistakes(program, rows_alone, history):
             yield "a failed message has stored rows"
     if history[-1].failure and not history[-1].refusal:
         yield "a message fails, and no cause is named"
-    if history[-1].refusal and program.is_plain:
-        yield "a plain program is refused"
+    if history[-1].refusal and message.is_plain:
+        yield "a plain message is refused"
+    if message.must_fail and not all(delivery.failure for delivery in history):
+        yield "a message is acknowledged after an error that joining has caused"
+    if message.is_plain and any(delivery.failure and not _may_fail(program, message, delivery) for delivery in history):
+        yield "a message fails without a fault of its own"
+
+
+def _may_fail(program, message, delivery):
+    """A throw may fail only the handler call in which it happens. A cut or a kill can also fail other messages and later deliveries."""
+    if any(fault["act"] != "throw" for fault in program.faults):
+        return True
+    return bool(delivery.fault) and (program.is_bulk or delivery.fault["after"] in message.numbers)

@@ -17,10 +17,10 @@ RETRIES = 3
 
 
 def play_all(programs, mode="joined", on_verdict=lambda _: None):
-    """Returns the verdicts. The programs of one client share a database and two processes."""
+    """Returns the verdicts. Programs with the same client and tables share a database and two processes."""
     groups, stop = {}, threading.Event()
     for program in programs:
-        groups.setdefault((program.language, program.client), []).append(program)
+        groups.setdefault((program.language, program.client, program.has_constraints), []).append(program)
     with ThreadPoolExecutor(4) as threads:
         try:
             return [it for verdicts in threads.map(partial(_play_group, mode, on_verdict, stop), groups.values()) for it in verdicts]
@@ -30,7 +30,7 @@ def play_all(programs, mode="joined", on_verdict=lambda _: None):
 
 
 def _play_group(mode, on_verdict, stop, programs):
-    tables, verdicts = Tables(), []
+    tables, verdicts = Tables(programs[0].has_constraints), []
     with ExitStack() as stack:
         stack.callback(tables.drop)
         start = partial(Process, programs[0].language, programs[0].client, tables)
@@ -47,7 +47,9 @@ def _play_group(mode, on_verdict, stop, programs):
 
 
 def _bodies(program, tables):
-    return [{"owner": tables.new_owner(), "steps": steps} for steps in program.messages]
+    """The messages of one run share a cache, which starts empty."""
+    owners = [tables.new_owner() for _ in program.messages]
+    return [{"owner": owner, "cache": owners[0], "steps": message.steps} for owner, message in zip(owners, program.messages)]
 
 
 def _run_alone(program, tables, process):

@@ -9,25 +9,42 @@ from support.clients import included
 from services.generate import generate
 from services.judge import Delivery, judge
 from services.play import play_all
-from services.program import CLIENTS
+from services.program import CLIENTS, FEATURES, Message
 
 
-def drawn(language, each):
-    """So many programs for each client. It leaves out what is slow: Node's refusals, and the new start of an ORM after a kill."""
-    programs = [generate(language, seed) for seed in range(400)]
-    programs = [it for it in programs if it.is_plain or language == "python"]
-    programs = [it for it in programs if all(fault["act"] != "kill" for fault in it.faults)]
+def is_quick(program):
+    """Node's refusals of overlapping connections are slow. So is a second database for a client, which needs its own processes."""
+    may_stall = program.language == "node" and any(message.expectation == "may be refused" for message in program.messages)
+    return program.has_constraints and not may_stall
+
+
+def drawn(language):
+    """For each client, one program for each feature and one without any. They have no kills, because an ORM takes long to start."""
     # The test without join needs psycopg2.
     clients = [client for client in CLIENTS[language] if included(language, [client]) or client == "psycopg2"]
-    return [program for client in clients for program in [it for it in programs if it.client == client][:each]]
+    chosen = {}
+    for seed in range(1500):
+        program = generate(language, seed)
+        has_kill = any(fault["act"] == "kill" for fault in program.faults)
+        if program.client in clients and len(program.features) <= 1 and program.faults and is_quick(program) and not has_kill:
+            chosen.setdefault((program.client, *program.features), program)
+    return list(chosen.values())
 
 
 def killed(language, client):
     programs = (generate(language, seed) for seed in range(10_000))
-    return next(it for it in programs if it.client == client and it.is_plain and [fault["act"] for fault in it.faults] == ["kill"])
+    quick = (program for program in programs if program.client == client and program.is_plain and is_quick(program))
+    return next(program for program in quick if [fault["act"] for fault in program.faults] == ["kill"])
 
 
-PROGRAMS = [*drawn("node", 6), killed("node", "pg"), *drawn("python", 6), killed("python", "psycopg2")]
+def judged(messages, faults, histories):
+    """The verdict on messages that each store one row alone."""
+    program = replace(PROGRAMS[0], is_bulk=False, messages=messages, faults=faults)
+    return judge(program, [["row"]] * len(messages), histories)
+
+
+PROGRAMS = [*drawn("node"), killed("node", "pg"), *drawn("python"), killed("python", "psycopg2")]
+REFUSAL = "BoundaryViolation: a cause: its fix"
 
 
 class Services(unittest.TestCase):
@@ -39,6 +56,8 @@ class Services(unittest.TestCase):
             for language in CLIENTS:
                 met = {act for it in verdicts if it.program.language == language for act in it.faults}
                 self.assertEqual(met, {"throw", "cut", "kill"})
+                used = {feature for program in PROGRAMS if program.language == language for feature in program.features}
+                self.assertEqual(used, set(FEATURES))
 
     def test_without_join_programs_are_wrong_but_only_after_a_fault(self):
         verdicts = play_all((it for it in PROGRAMS if it.client in ("pg", "psycopg2")), "unjoined")
@@ -47,15 +66,24 @@ class Services(unittest.TestCase):
         self.assertEqual({it.name for it in verdicts if not it.faults}, {"right"})
 
     def test_the_judge_excuses_only_a_named_refusal_that_stores_nothing(self):
-        refusal = "BoundaryViolation: a cause: its fix"
-        for is_plain, failure, rows, expected in [
-            (True, None, ["row"], "right"),
-            (True, None, [], "wrong"),
-            (True, None, ["row", "row"], "wrong"),
-            (True, refusal, [], "wrong"),
-            (False, refusal, [], "refused"),
-            (False, refusal, ["row"], "wrong"),
-            (False, "TypeError", [], "wrong"),
+        for is_plain, must_fail, failure, rows, expected in [
+            (True, False, None, ["row"], "right"),
+            (True, False, None, [], "wrong"),
+            (True, False, None, ["row", "row"], "wrong"),
+            (True, False, REFUSAL, [], "wrong"),
+            (False, False, REFUSAL, [], "refused"),
+            (False, False, REFUSAL, ["row"], "wrong"),
+            (False, False, "TypeError", [], "wrong"),
+            (False, True, REFUSAL, [], "refused"),
+            (False, True, None, ["row"], "wrong"),
         ]:
-            verdict = judge(replace(PROGRAMS[0], is_plain=is_plain), [["row"]], [[Delivery(None, failure, rows)]])
+            verdict = judged([Message([], range(1, 2), is_plain, must_fail)], [], [[Delivery(None, failure, rows)]])
             self.assertEqual(verdict.name, expected, str(verdict))
+
+    def test_the_judge_does_not_let_a_message_fail_because_of_its_neighbour(self):
+        messages = [Message([], range(1, 2), True, False), Message([], range(2, 3), True, False)]
+        fault = {"act": "throw", "after": 1}
+        retried = [Delivery(fault, "Error", []), Delivery(None, None, ["row"])]
+        acknowledged = [Delivery(fault, None, ["row"])]
+        self.assertEqual(judged(messages, [fault], [retried, acknowledged]).name, "right")
+        self.assertEqual(judged(messages, [fault], [retried, retried]).name, "wrong")

@@ -131,13 +131,12 @@ const clients = {
   prisma(url) {
     const { PrismaClient } = require('@prisma/client');
     const { PrismaPg } = require('@prisma/adapter-pg');
-    const pool = poolOf(url);
+    const adapter = new PrismaPg(poolOf(url));
     // On a busy machine, its own timeouts would roll back a transaction that commits in the other run.
-    const db = new PrismaClient({ adapter: new PrismaPg(pool), transactionOptions: { maxWait: 60_000, timeout: 60_000 } });
+    const db = new PrismaClient({ adapter, transactionOptions: { maxWait: 60_000, timeout: 60_000 } });
     const sql = (on, text) => on.$queryRawUnsafe(text);
     return {
       db,
-      pool,
       sql,
       transaction: (on, work) => on.$transaction(work),
       batch: (writes) => db.$transaction(writes),

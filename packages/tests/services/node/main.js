@@ -3,14 +3,21 @@
 // Runs programs with one client, alone or in an inbox. Each line of standard input is a request. See process.py.
 
 const { createInterface } = require('node:readline');
+const { caches, events, settled } = require('./background');
 const { clients } = require('./clients');
-const { Service, settled } = require('./service');
+const { Service } = require('./service');
 
 const { mode } = JSON.parse(process.argv[3]);
 const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const read = () => lines.next().then(({ done, value }) => (done ? process.exit() : JSON.parse(value)));
 const tell = (answer) => console.log(`answer ${JSON.stringify(answer)}`);
 let fault;
+
+// A service only logs the error of a listener. Alone, that error is a mistake of the generator.
+events.on('error', (error) => {
+  console.error(error);
+  if (mode === 'alone') process.exit(1);
+});
 
 /** Returns whether the program must throw. */
 async function after(step) {
@@ -44,7 +51,7 @@ function inInbox(db, serve) {
 async function main() {
   const client = await clients[process.argv[2]](process.env.DATABASE_URL);
   const serve = async (bodies) => {
-    for (const { owner, steps } of bodies) await new Service({ client, owner, after, isAlone: mode === 'alone' }).run(steps);
+    for (const { owner, cache, steps } of bodies) await new Service({ client, owner, cache, after, mode }).run(steps);
   };
   const answerTo = mode === 'alone' ? ({ bodies }) => serve(bodies) : inInbox(client.pool ?? client.db, serve);
   for (;;) {
@@ -52,6 +59,8 @@ async function main() {
     fault = request.fault;
     const answer = await answerTo(request);
     await settled();
+    // A cut connection would also fail the load of a cache without join.
+    if (request.fault?.act === 'cut') caches.clear();
     tell(answer ?? {});
   }
 }

@@ -6,6 +6,7 @@ import sys
 import time
 from types import SimpleNamespace
 
+from background import caches, settle
 from service import PlannedFault, Service
 
 name, mode, url = sys.argv[1], json.loads(sys.argv[2])["mode"], os.environ["DATABASE_URL"]
@@ -32,8 +33,7 @@ def tell(answer):
 
 
 def after(step):
-    if (fault := request.get("fault")) and fault["after"] == step["number"]:
-        del request["fault"]
+    if (fault := request.get("fault")) and fault["after"] == step["number"] and request.pop("fault", None):
         tell("at the fault")
         sys.stdin.readline()
         if fault["act"] == "throw":
@@ -43,7 +43,7 @@ def after(step):
 def serve(bodies, connection=None):
     for body in bodies:
         with client.serving(connection):
-            Service(client, body["owner"], after, mode == "alone").run(body["steps"], {})
+            Service(client, body, after, mode).run(body["steps"], {})
 
 
 def in_inbox():
@@ -75,4 +75,13 @@ client = open_client()
 answer_to = (lambda request: serve(request["bodies"])) if mode == "alone" else in_inbox()
 for line in sys.stdin:
     request = json.loads(line)
-    tell(answer_to(request) or {})
+    has_cut = (request.get("fault") or {}).get("act") == "cut"
+    answer = answer_to(request)
+    errors = settle()
+    if errors and mode == "alone":
+        # It is a mistake of the generator.
+        raise errors[0]
+    if has_cut:
+        # A cut connection would also fail the load of a cache without join.
+        caches.clear()
+    tell(answer or {})

@@ -1,10 +1,19 @@
 """Carries out the steps of one message. It knows nothing of the inbox."""
 
+import re
+import time
+from concurrent.futures import as_completed
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from types import SimpleNamespace
 
+from background import caches, start_thread, submit
+
 TABLES = ("stock", "wallet", "ledger")
+PLANNED = "planned error|(unique|foreign key) constraint|is aborted"
+
+# The owners whose message has met an error that happens only once.
+has_met_error = set()
 
 
 class PlannedFault(Exception):
@@ -38,14 +47,18 @@ class BySql:
 
 
 class Service:
-    def __init__(self, client, owner, after, is_alone):
-        self.client, self.owner, self.after, self.is_alone = client, owner, after, is_alone
+    def __init__(self, client, body, after, mode):
+        self.client = client
+        self.body = body
+        self.owner = body["owner"]
+        self.after = after
+        self.mode = mode
         # A hash of all that it has read and caught.
         self.seen = 0
 
     def run(self, steps, handles):
         for step in steps:
-            with self._catching() if step["do"] in ("transaction", "duplicate") else nullcontext():
+            with self._catching() if step["do"] in ("transaction", "duplicate", "catch", "try_commit") else nullcontext():
                 self._perform(step, handles)
             self.after(step)
 
@@ -58,10 +71,37 @@ class Service:
         try:
             yield
         except Exception as error:
-            is_planned = isinstance(error, PlannedRollback) or "unique constraint" in str(error) or "is aborted" in str(error)
-            if isinstance(error, PlannedFault) or (self.is_alone and not is_planned):
+            is_planned = isinstance(error, PlannedRollback) or re.search(PLANNED, str(error))
+            if isinstance(error, PlannedFault) or (self.mode == "alone" and not is_planned):
                 raise
             self._see(1)
+
+    def _raises(self, step):
+        """Whether the server must raise the step's error now."""
+        if step["when"] == "always":
+            return True
+        if self.mode != "joined" or (step["when"] == "once if joined" and self.owner in has_met_error):
+            return False
+        if step["when"] == "once if joined":
+            has_met_error.add(self.owner)
+        return True
+
+    def _run_job(self, job):
+        """Runs in another thread. The job has its own hash, because the order in which jobs end varies."""
+        time.sleep(job["sleeps_ms"] / 1000)
+        Service(self.client, self.body, self.after, self.mode).run(job["steps"], {})
+        if job["do"] == "branch":
+            self.after(job)
+
+    def _cached(self, step):
+        if self.body["cache"] not in caches:
+            caches[self.body["cache"]] = submit(2, self._load_rate, step)
+        return caches[self.body["cache"]]
+
+    def _load_rate(self, step):
+        time.sleep(step.get("sleeps_ms", 0) / 1000)
+        with (self.client.transaction if step.get("in_transaction") else self.client.lone)(step["number"]) as on:
+            return self.client.sql(on, "SELECT amount FROM rate")
 
     def _perform(self, step, handles):
         client, name, do = self.client, step["on"], step["do"]
@@ -75,8 +115,21 @@ class Service:
             client.close(name)
         elif do in ("commit", "rollback"):
             getattr(on, do)()
+        elif do == "try_commit":
+            on.commit()
         elif do == "flush":
             client.flush(on)
+        elif do == "limited":
+            for future in as_completed([submit(step["concurrency"], self._run_job, job) for job in step["steps"]]):
+                future.result()
+        elif do == "emit":
+            (start_thread if step["runs_in"] == "thread" else partial(submit, 2))(self._run_job, step)
+        elif do == "sleep":
+            time.sleep(step["sleeps_ms"] / 1000)
+        elif do == "prefetch":
+            self._cached(step)
+        elif do == "cached":
+            self._see(self._cached(step).result())
         else:
             with client.lone(step["number"]) if name == "db" else nullcontext(on) as on:
                 self._statement(step, on)
@@ -100,6 +153,11 @@ class Service:
             case "violate" | "duplicate":
                 table.insert(id=id, owner=self.owner, amount=number)
                 self.client.flush(on)
+            case "raise" | "catch":
+                sqlstate = step["sqlstate"] if self._raises(step) else ""
+                sql(f"UPDATE {step['table']} SET amount = amount + {number} + fail_with('{sqlstate}') WHERE id = {id}")
+            case "sql":
+                sql(step["text"].replace("$owner", str(self.owner)))
             case "set_local":
                 sql(f"SET LOCAL app.tenant = '{number}'")
             case "set_config":

@@ -67,15 +67,19 @@ class Psycopg2(Driver):
     module = psycopg2
 
     def pool(self, url):
-        return psycopg2.pool.ThreadedConnectionPool(3, 8, url)
+        return psycopg2.pool.ThreadedConnectionPool(3, 20, url)
 
     @contextmanager
     def transaction(self, number):
+        connection = self.db.getconn() if self.has_pool else self.given
         try:
-            with self.session(number) as connection:
+            with connection:
                 yield connection
         finally:
-            self.close(number)
+            if self.has_pool:
+                self.db.putconn(connection)
+            else:
+                connection.rollback()
 
     @contextmanager
     def nested(self, on, number):
