@@ -11,6 +11,9 @@ from services.judge import Delivery, judge
 from services.play import play_all
 from services.program import CLIENTS, FEATURES, Message
 
+# The faults of the program that is drawn for each feature. None is a kill, because an ORM takes long to start again.
+FAULTS = {(): [], **{(feature,): ["throw"] for feature in FEATURES}, ("deferred",): ["cut"]}
+
 
 def is_quick(program):
     """Node's refusals of overlapping connections are slow. So is a second database for a client, which needs its own processes."""
@@ -19,14 +22,14 @@ def is_quick(program):
 
 
 def drawn(language):
-    """For each client, one program for each feature and one without any. They have no kills, because an ORM takes long to start."""
+    """For each client, one program for each feature, and one without any."""
     # The test without join needs psycopg2.
     clients = [client for client in CLIENTS[language] if included(language, [client]) or client == "psycopg2"]
     chosen = {}
-    for seed in range(1500):
+    for seed in range(2000):
         program = generate(language, seed)
-        has_kill = any(fault["act"] == "kill" for fault in program.faults)
-        if program.client in clients and len(program.features) <= 1 and program.faults and is_quick(program) and not has_kill:
+        acts = [fault["act"] for fault in program.faults]
+        if program.client in clients and FAULTS.get(tuple(program.features)) == acts and is_quick(program):
             chosen.setdefault((program.client, *program.features), program)
     return list(chosen.values())
 
