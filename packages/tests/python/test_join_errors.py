@@ -131,13 +131,13 @@ class Errors(Existing):
         from django.db.transaction import atomic, on_commit
 
         def handler(message):
+            write(shelf("b"))
             for id in "abc":
                 with suppress(IntegrityError), atomic():
                     write(box(id))
                     on_commit(partial(write, put(id)))
 
         self.addCleanup(connection.close)
-        self.database.connection.execute(shelf("b"))
         self.assert_stored(self.handle(connection, handler, join=True), "b")
 
     def test_the_rows_of_tx_may_be_incomplete_until_the_handler_returns(self):
@@ -160,6 +160,11 @@ class Errors(Existing):
                 connection.execute(text(box("x")))
             with suppress(*VIOLATIONS):
                 save(engine, "a")
-            transaction(engine, shelf("x"))
+            transaction(engine, shelf(id))
 
-        self.assert_failed(self.handle(engine := self.engine(), handler, join=True), "ForeignKeyViolation")
+        for engine in self.engines():
+            id = "y"
+            self.assert_failed(self.handle(engine, handler, join=True), "ForeignKeyViolation")
+            id = "x"
+            self.assert_stored(self.handle(engine, handler, join=True), "a")
+            self.tearDown()

@@ -1,5 +1,6 @@
 """With `join`, a setting lasts as long as it would without `join`, and reaches the same connections."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 
@@ -107,6 +108,46 @@ class Settings(Existing):
                     self.assertEqual((seen.outcomes, seen.rows), (["failed", "processed"], [f"a{tenant}"]))
             self.doCleanups()
 
+    def test_a_setting_is_not_repeated_if_the_failure_has_kept_the_code_from_resetting_it(self):
+        def handler(message):
+            if message.body:
+                return transaction(db, note("a"))
+            with taken(db) as connection:
+                for sql in "SET shop.tenant = x", *statements:
+                    with suppress(Exception):
+                        run(connection, sql)
+                        if sql.endswith("= x"):
+                            connection.commit()
+            raise ValueError
+
+        for db in self.single_connections():
+            for statements in (
+                ["DO $$ BEGIN RAISE SQLSTATE '25001'; END $$", "RESET shop.tenant"],
+                ["SELECT pg_advisory_lock(1)", "SELECT 'a statement before the RESET'"],
+                ["SELECT 1 / 0", "SET shop.tenant = nobody"],
+                ["RESET ALL"],
+                ["SELECT set_config('shop.tenant', '', false)"],
+            ):
+                with self.subTest(statements, db=db):
+                    self.assertEqual(self.handle(db, handler, record("0"), record("1"), join=True).rows, ["a"])
+
+    def test_neither_a_role_nor_the_setting_of_another_thread_is_repeated(self):
+        def handler(message):
+            if message.body:
+                return transaction(engine, note("a"))
+            change()
+            raise ValueError
+
+        engine = next(self.engines(pool_size=1, max_overflow=0))
+        with ThreadPoolExecutor(1) as executor:
+            for change in (
+                lambda: transaction(engine, "SET ROLE pg_monitor"),
+                lambda: executor.submit(transaction, engine, "SET shop.tenant = x").result(),
+            ):
+                with self.subTest():
+                    self.assertEqual(self.handle(engine, handler, record("0"), record("1"), join=True).rows, ["a"])
+                engine.dispose()
+
     def test_the_connection_is_replaced_if_its_setting_cannot_be_repeated(self):
         def handler(message):
             transaction(db, note("a") if message.body else f"{note('b')} RETURNING set_config('shop.tenant', 'x', false)")
@@ -160,6 +201,24 @@ class Settings(Existing):
             with self.subTest(db=db):
                 self.assert_stored(self.handle(db, handler, record("1"), record("2"), join=True), ["1a", "1b", "1cx", "2a", "2b", "2cx"])
 
+    def test_a_new_connection_has_the_setting_of_its_connect_listener(self):
+        def handler(message):
+            transaction(engine, "SET shop.tenant = x", note("a"))
+            transaction(engine, note("b"))
+
+        for engine in self.engines(poolclass=NullPool):
+            event.listen(engine, "connect", lambda connection, _: (run(connection, "SET shop.tenant = y"), connection.commit()))
+            self.assert_stored(self.handle(engine, handler, join=True, strict=True), ["ax", "by"])
+
+    def test_a_reset_listener_of_sqlalchemy_may_keep_the_setting_so_the_inbox_only_warns(self):
+        def handler(message):
+            transaction(engine, "SET shop.tenant = x")
+            transaction(engine, note("a"))
+
+        event.listen(engine := self.engine(), "reset", lambda *_: None)
+        seen = self.handle(engine, handler, join=True)
+        self.assertEqual((seen.rows, len(seen.warnings)), (["ax"], 1))
+
     def test_if_a_callback_resets_connections_a_plain_set_must_not_reach_the_next(self):
         def handler(message):
             transaction(db, "SET shop.tenant = x", note("a"), ends=ends)
@@ -175,5 +234,5 @@ class Settings(Existing):
         self.addCleanup(pool.close)
         for db in engine, pool:
             for ends, statements, rows in ("commit", ["SET shop.tenant = y"], ["ax", "by"]), ("rollback", [], "b"), ("commit", [], None):
-                seen = self.handle(db, handler, join=True)
+                seen = self.handle(db, handler, join=True, strict=db is engine)
                 self.assert_stored(seen, rows) if rows else self.assert_failed(seen, "plain SET")

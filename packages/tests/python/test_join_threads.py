@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import cache
 from unittest import mock
 
+import psycopg2.pool
 import psycopg_pool
 from python import still_clock
 from python.existing import Existing, create_inbox, put, run, save, taken
@@ -100,16 +101,48 @@ class Threads(Existing):
             self.assertEqual([job.exception() for job in jobs], [None, None])
 
     @still_clock.standing_still()
-    def test_the_commit_waits_for_jobs_that_keep_using_the_database_and_for_the_jobs_that_they_start(self):
+    def test_the_commit_waits_for_the_jobs_that_a_job_starts(self):
         def job(letters):
             save(engine, letters[0])
-            still_clock.advance(0.3)
             if letters[1:]:
                 executor.submit(job, letters[1:])
 
         executor = self.executor()
         engine = self.engine()
         self.assert_stored(self.handle(engine, lambda _: executor.submit(job, "abcdef") and None, seconds=60, join=True), "abcdef")
+
+    def test_a_job_that_keeps_reading_does_not_hold_back_the_commit(self):
+        def wait_for_the_commit():
+            while not self.database.one("SELECT count(*) FROM effect") and not has_answered.wait(0.02):
+                with suppress(Exception):
+                    read(engine)
+
+        def handler(message):
+            save(engine, "a")
+            executor.submit(wait_for_the_commit)
+
+        executor = self.executor()
+        engine = self.engine()
+        has_answered = threading.Event()
+        self.addCleanup(has_answered.set)
+        self.assertEqual(self.handle(engine, handler, seconds=4, join=True).outcomes, ["processed"])
+
+    @still_clock.standing_still()
+    def test_the_waits_for_failed_messages_leave_time_for_the_others(self):
+        def handler(message):
+            if message.body < 8:
+                executor.submit(has_answered.wait)
+                raise Permanent("no currency")
+            still_clock.sleep(1)
+            save(engine, "a")
+
+        executor = self.executor()
+        engine = self.engine()
+        has_answered = threading.Event()
+        self.addCleanup(has_answered.set)
+        with mock.patch("lambda_inbox._core.ground.threads.time", sleep=lambda _: still_clock.advance(0.05)):
+            seen = self.handle(engine, handler, *map(record, "012345678"), seconds=3, join=True)
+        self.assertEqual(seen.outcomes, ["poison"] * 8 + ["processed"])
 
     def test_the_wait_is_bounded_and_a_late_job_can_still_fill_a_cache(self):
         def load():
@@ -151,7 +184,7 @@ class Threads(Existing):
             self.assertEqual(jobs[2].result(), 0)
 
     def test_a_failed_message_may_read_but_not_write(self):
-        autocommit = psycopg_pool.ConnectionPool(self.database.url, min_size=1, kwargs={"autocommit": True}, open=True)
+        autocommit = psycopg_pool.ConnectionPool(self.database.url, min_size=2, kwargs={"autocommit": True}, open=True)
         self.addCleanup(autocommit.close)
         for db in *self.clients(), autocommit:
             with self.subTest(db=db):
@@ -185,14 +218,33 @@ class Threads(Existing):
             worker = self.worker_of_a_failed_message(pool, lambda: run(kept(), "SET LOCAL shop.tenant = north"))
             self.assertRaisesRegex(Exception, "transaction has ended", worker.call, lambda: run(kept(), "SELECT 1"))
 
-    def test_a_message_fails_if_the_worker_of_a_failed_message_cannot_write_for_it(self):
+    def test_a_refused_write_of_a_failed_message_does_not_fail_the_running_one(self):
         def handler(message):
-            with suppress(Exception):
-                worker.call(lambda: save(engine, "a"))
+            self.assertRaisesRegex(Exception, "a write was refused", heartbeat.call, lambda: save(engine, "a"))
+            save(engine, "b")
 
         engine = self.engine()
-        worker = self.worker_of_a_failed_message(engine)
-        self.assert_failed(self.handle(engine, handler, join=True), "start a lasting thread in inbox.outside")
+        heartbeat = self.worker_of_a_failed_message(engine)
+        self.assert_stored(self.handle(engine, handler, join=True), "b")
+
+    def test_a_refused_write_returns_its_connection_to_the_pool(self):
+        for pool in self.pools():
+            heartbeat = self.worker_of_a_failed_message(pool)
+            self.assertRaisesRegex(Exception, "refused|has ended", heartbeat.call, lambda: run(pool.getconn(), put("a")))
+            self.assertEqual(self.database.one(OPEN_TRANSACTIONS), 0)
+
+    def test_a_failed_message_cannot_keep_the_only_connection(self):
+        new = psycopg_pool.ConnectionPool(self.database.url, min_size=1, max_size=1, open=True)
+        old = psycopg2.pool.ThreadedConnectionPool(1, 1, self.database.url)
+        self.addCleanup(new.close)
+        self.addCleanup(old.closeall)
+        for db in new, old, next(self.engines(pool_size=1, max_overflow=0)):
+            with self.subTest(db=db):
+                worker = self.worker_of_a_failed_message(db)
+                kept = []
+                with suppress(Exception):
+                    worker.call(lambda: kept.append(db.getconn() if hasattr(db, "getconn") else db.connect()))
+                self.assert_stored(self.handle(db, lambda _: save(db, "a"), seconds=4, join=True), "a")
 
     def test_a_late_write_of_a_committed_message_survives_the_failure_of_the_next(self):
         def handler(message):
@@ -254,3 +306,8 @@ class Threads(Existing):
             borrow = pool.getconn
             give_back = pool.putconn
             self.assert_failed(self.send(inbox.handler(handler)), "ValueError")
+
+    def test_a_mock_of_a_pool_keeps_its_methods(self):
+        pool = mock.Mock(spec_set=psycopg2.pool.SimpleConnectionPool)
+        create_inbox("payments", pool)
+        pool.getconn.assert_not_called()

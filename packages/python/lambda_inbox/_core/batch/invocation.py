@@ -97,6 +97,8 @@ class Invocation:
         # The response acknowledges those of them that are not open. Another source than SQS has them here only once none is open.
         self.answers_for: list[Message] = []
         self.has_counted_outage = False
+        # With `join`: how much longer we may wait for the threads of failed handlers, in seconds. The other messages need the rest.
+        self.wait_budget = self.left / 4
         # The helper for tests sets it.
         self.is_a_test = getattr(context, "is_a_test", False) is True
         self.fails_before_commit = getattr(context, "fails_before_commit", False) is True

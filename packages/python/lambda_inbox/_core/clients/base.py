@@ -233,6 +233,12 @@ def is_asynchronous(value: Any) -> bool:
     return inspect.isawaitable(value) or any(name.startswith("asyncpg.") or ".Async" in name for name in names)
 
 
+def has_one_connection(pool_or_engine: Any) -> bool:
+    if is_a(pool_or_engine, "sqlalchemy", "Engine"):
+        return getattr(pool_or_engine.pool, "_max_overflow", None) == 0 and bool(pool_or_engine.pool.size() == 1)
+    return any(getattr(pool_or_engine, name, None) == 1 for name in ("max_size", "maxconn"))
+
+
 async def query_by_cursor(connection: Any, sql: str) -> Any:
     with connection.cursor() as cursor:
         cursor.execute(sql)

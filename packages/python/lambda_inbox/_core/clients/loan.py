@@ -107,10 +107,6 @@ class Loan:
         """With `join`: whether the handler has committed a transaction of its own."""
         return False
 
-    def last_used(self) -> float:
-        """With `join`: when a statement last ran, by the package's clock."""
-        return 0
-
     def fail(self, violation: BoundaryViolation) -> NoReturn:
         """The message fails even if the handler catches the error."""
         self.violation = self.violation or violation

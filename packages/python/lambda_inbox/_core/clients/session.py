@@ -13,7 +13,7 @@ from ..ground.driver import _finish, _value
 from ..ground.errors import BoundaryViolation
 from ..ground.place import place_of_caller
 from ..ground.sql import ISOLATION_LEVELS, level_of
-from .base import PlainLink, enter, leave, replaced
+from .base import PlainLink, enter, has_one_connection, leave, replaced
 from .lent import Lent
 from .loan import Commit, Loan
 
@@ -133,7 +133,7 @@ class HeldSessionLoan(SessionLoan):
         has_hooks = _has_hooks(self._session)
         self._wait(send(has_hooks))
         # A hook may open a session of its own on this one's bind. We still hold the only connection of a pool of one.
-        if has_hooks and not _has_one_connection(self._connection.engine.pool):
+        if has_hooks and not has_one_connection(self._connection.engine):
             self._session.bind = self._connection.engine
 
     def _roll_back(self) -> None:
@@ -168,7 +168,3 @@ class _AfterRealCommit:
 
 def _has_hooks(session: Any) -> bool:
     return any(getattr(session.dispatch, name) for name in HOOKS)
-
-
-def _has_one_connection(pool: Any) -> bool:
-    return getattr(pool, "_max_overflow", None) == 0 and bool(pool.size() == 1)

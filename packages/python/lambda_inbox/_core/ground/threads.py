@@ -6,7 +6,7 @@ from __future__ import annotations
 import threading
 import time
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -20,8 +20,6 @@ from .references import reaches
 
 # How long we wait for the threads and tasks of a handler that has returned, in seconds. A library's background task costs this once.
 WAIT = 0.5
-# With `join`, the wait continues for at most this long while they keep using the database.
-WAIT_MAX = 5.0
 
 _current: ContextVar[Scope | None] = ContextVar("scope")
 
@@ -67,15 +65,15 @@ class Scope:
         """The threads and futures that still run, and were given one of these objects."""
         return [work for work, given in self._running() if reaches(given, handles)]
 
-    def wait_for_threads(self, handles: list[Any] | None, last_used: Callable[[], float], until: float = float("inf")) -> bool:
+    def wait_for_threads(self, handles: list[Any] | None, seconds: float = WAIT) -> bool:
         """Waits a moment for the threads and jobs that have one of these objects, or with None for all, including those that they start.
-        Returns whether they have ended without an error. `last_used` returns when the database was last used."""
-        began = clock.now()
+        Returns whether they have ended without an error."""
+        until = clock.now() + seconds
         awaited = []
         while running := [work for work, _ in self._running()] if handles is None else self.threads_with(handles):
             awaited += running
             while any(map(_runs, running)):
-                if clock.now() >= min(max(began, last_used()) + WAIT, began + WAIT_MAX, until):
+                if clock.now() >= until:
                     return False
                 time.sleep(0.002)
             if handles is not None:

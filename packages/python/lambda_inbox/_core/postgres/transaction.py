@@ -20,6 +20,7 @@ from ..ground import clock
 from ..ground.deadline import GRACE, Deadline
 from ..ground.driver import _value, unwrapped
 from ..ground.errors import BoundaryViolation, Unusable, first_line, follows_from, is_disconnect, name_the_fix, real_error, sqlstate
+from ..ground.threads import WAIT
 from ..key.key import is_plain
 from ..outcome.actions import Action, action_of
 from ..record.messages import Message
@@ -204,10 +205,12 @@ class Transaction:
         except Exception:
             # The wait must end before the time limit, because a stop would replace the handler's error.
             if run.joins:
-                run.wait_for_threads(None, loan.last_used, deadline.until - GRACE)
+                began = clock.now()
+                run.wait_for_threads(None, min(WAIT, self._invocation.wait_budget, deadline.until - GRACE - began))
+                self._invocation.wait_budget -= clock.now() - began
             raise
         tell = run.object_to if run.threads_with(loan.handles()) else run.warn
-        if not run.wait_for_threads(None if run.joins else loan.handles(), loan.last_used):
+        if not run.wait_for_threads(None if run.joins else loan.handles()):
             tell(THREAD_LEFT, self._handling.place)
 
     async def _run_async(self, link: Link, loan: Loan, deadline: Deadline) -> None:

@@ -7,7 +7,8 @@ CONFLICTS = ("40001", "40P01")
 REFUSALS = {
     "25001": "a statement that needs a transaction of its own, or none, cannot join the message's transaction: remove it, or put it into "
     "inbox.outside",
-    "2D000": "a procedure or DO block that commits cannot join the message's transaction: remove its COMMIT, or put it into inbox.outside",
+    "2D000": "a procedure or DO block that commits cannot join the message's transaction, nor can SET CONSTRAINTS ALL IMMEDIATE: remove "
+    "the COMMIT, name the constraints, or put it into inbox.outside",
     "55006": "a statement such as TRUNCATE or ALTER TABLE has found its table in use (55006), because with join, cursors and deferred "
     "checks can last until the message ends: close the cursors first, or use DELETE",
     "55P04": "a new enum value cannot be used before the message has committed (55P04): add it in a migration, or in inbox.outside",

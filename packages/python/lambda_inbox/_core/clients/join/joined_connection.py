@@ -176,6 +176,9 @@ class JoinedConnection:
         changes = setting_changes(sql)
         plain_sets = [change for change in changes if not change.is_local]
         self._has_changed_settings |= bool(changes)
+        # Our ROLLBACK may come before another thread's RESET, and an aborted transaction refuses one.
+        if plain_sets and (threading.get_ident() != outer.handler_thread or self.status == IN_ERROR):
+            outer.settings.must_restore = False
         if not all(change.name for change in changes):
             outer.loan.warn(UNREADABLE_SETTING, place_of_caller())
         with outer.lock:
@@ -189,7 +192,9 @@ class JoinedConnection:
                 return
             with outer.busy():
                 with outer.step():
-                    outer.settings.before_query(self, bool(plain_sets), outer.open, outer.loan.shared)
+                    outer.settings.before_query(self, plain_sets, outer.open, outer.loan.shared)
+                    if not is_in_autocommit and not any(other.has_written for other in outer.open.values()):
+                        outer.check_earlier_writes()
                     segment = outer.stack.enter(transaction)
                     outer.settings.note(self, plain_sets)
                     for statement in statements_of(sql):
@@ -200,8 +205,9 @@ class JoinedConnection:
                         yield
                     transaction.plain_sets += plain_sets
                 finally:
-                    if is_in_autocommit and not outer.loan.violation:
-                        outer.has_autocommit_on_tx |= self.is_tx and transaction.has_written
+                    if is_in_autocommit and not outer.loan.violation and not outer.loan.is_over:
+                        outer.has_unchecked_writes |= transaction.has_written
+                        outer.has_incomplete_rows |= self.is_tx and transaction.has_written
                         had_missed_commit = self._has_missed_commit
                         self.end(commits=True)
                         self._has_missed_commit = had_missed_commit
@@ -231,7 +237,7 @@ class JoinedConnection:
             with outer.step():
                 outer.stack.enter(transaction)
             # The check covers all pending rows, and those of `tx` or of another open transaction may still be incomplete.
-            if not outer.has_autocommit_on_tx and not any(other.has_written for other in outer.open.values() if other is not transaction):
+            if not outer.has_incomplete_rows and not any(other.has_written for other in outer.open.values() if other is not transaction):
                 with self._recovering(transaction):
                     outer.stack.send(CHECK_CONSTRAINTS)
 

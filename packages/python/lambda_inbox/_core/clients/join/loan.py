@@ -38,9 +38,6 @@ class JoinedLoan(Loan):
     def has_commits(self) -> bool:
         return self.outer.has_commits
 
-    def last_used(self) -> float:
-        return self.outer.last_used()
-
     async def commit(self, send: Commit, has_hooks: bool = False) -> None:
         outer = self.outer
         with outer.lock:

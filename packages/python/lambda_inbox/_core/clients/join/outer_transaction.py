@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, NoReturn
 
-from ...ground import clock
 from ...ground.driver import IN_ERROR, _finish, is_a
 from ...ground.errors import BoundaryViolation, sqlstate
 from ..base import PlainLink
+from ..deferrable import CHECK_CONSTRAINTS, has_deferrable
 from ..loan import Loan
 from .savepoint_stack import InnerTransaction, SavepointStack
 from .session_settings import SessionSettings
@@ -19,11 +19,12 @@ from .session_settings import SessionSettings
 
 class OuterTransaction:
     has_commits = False
-    # Whether the handler has written on a `tx` that is in autocommit mode.
-    has_autocommit_on_tx = False
+    # Whether statements in autocommit mode have written since the last check of the deferred constraints.
+    has_unchecked_writes = False
+    # Whether the rows of such statements may be incomplete. Then only the message's COMMIT checks the constraints.
+    has_incomplete_rows = False
     _is_busy = False
     _has_rolled_back = False
-    _last_used = 0.0
 
     def __init__(self, link: PlainLink, loan: Loan):
         self.link = link
@@ -39,14 +40,13 @@ class OuterTransaction:
         self.open: dict[Any, InnerTransaction] = {}
         self._waiting_for_rollback: list[Any] = []
 
-    def last_used(self) -> float:
-        return clock.now() if self._is_busy else self._last_used
-
     @contextmanager
     def step(self) -> Iterator[None]:
         """Surrounds our own bookkeeping. If that fails, we no longer know what a rollback would undo, so the message fails."""
         with self.lock:
             if self.loan.violation:
+                # This may be the cleanup that would have reset a setting.
+                self.settings.must_restore = False
                 raise self.loan.violation
             try:
                 self.loan.check()
@@ -56,13 +56,23 @@ class OuterTransaction:
                 self.loan.violation = self.loan.violation or error
                 raise
 
+    def check_earlier_writes(self) -> None:
+        """Runs before an explicit transaction writes, so that its commit is not blamed for the statements before it."""
+        if self.has_unchecked_writes and not self.has_incomplete_rows and has_deferrable.get(self.driver):
+            self.has_unchecked_writes = False
+            self.stack.leave()
+            try:
+                self.stack.send("SAVEPOINT inbox_check", CHECK_CONSTRAINTS, "RELEASE inbox_check")
+            except self.errors.DatabaseError:
+                self.stack.send("ROLLBACK TO inbox_check", "RELEASE inbox_check")
+                self.has_incomplete_rows = True
+
     @contextmanager
     def busy(self) -> Iterator[None]:
         was_busy, self._is_busy = self._is_busy, True
         try:
             yield
         finally:
-            self._last_used = clock.now()
             self._is_busy = was_busy
             while self._waiting_for_rollback and not was_busy:
                 self.roll_back(self._waiting_for_rollback.pop())

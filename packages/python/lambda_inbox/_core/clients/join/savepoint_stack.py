@@ -97,7 +97,7 @@ class SavepointStack:
         if segment.savepoint != self._link.first_savepoint:
             self.send_later(f"SAVEPOINT {segment.savepoint}")
         self.hide(segment, list(transaction.local_settings))
-        self._set_local(transaction.local_settings)
+        self.set_later(transaction.local_settings)
         if transaction.is_read_only:
             self.send_later("SET TRANSACTION READ ONLY")
         if self._unsent and self._link.driver() not in has_deferrable:
@@ -107,7 +107,7 @@ class SavepointStack:
 
     def hide(self, segment: Segment, names: list[str]) -> None:
         """Saves the current values of these settings. Call it before a SET LOCAL."""
-        segment.hidden.update(self._values([name for name in dict.fromkeys(names) if name not in segment.hidden]))
+        segment.hidden.update(self.values([name for name in dict.fromkeys(names) if name not in segment.hidden]))
 
     def leave(self, is_final: bool = False) -> None:
         """Ends the current segment. It is final if no rollback can undo it any more."""
@@ -116,8 +116,8 @@ class SavepointStack:
             return
         if segment.hidden:
             if not is_final:
-                segment.transaction.local_settings = self._values(list(segment.hidden))
-            self._set_local(segment.hidden)
+                segment.transaction.local_settings = self.values(list(segment.hidden))
+            self.set_later(segment.hidden)
             self.send()
         if is_final or segment.written:
             return
@@ -170,6 +170,13 @@ class SavepointStack:
     def ask(self, query: str) -> Any:
         return _finish(self._link.run(self._after_unsent(query)))
 
+    def values(self, names: list[str]) -> dict[str, str | None]:
+        return {name: self.ask(f"SELECT current_setting({_literal(name)}, true)") for name in names}
+
+    def set_later(self, settings: dict[str, str | None], is_local: bool = True) -> None:
+        for name, value in settings.items():
+            self.send_later(f"SELECT set_config({_literal(name)}, {'NULL' if value is None else _literal(value)}, {is_local})")
+
     def _after_unsent(self, *statements: str) -> str:
         unsent, self._unsent = self._unsent, []
         return "; ".join([*unsent, *statements])
@@ -177,10 +184,3 @@ class SavepointStack:
     def _release(self, position: int) -> None:
         self.send_later(f"RELEASE {self._segments[position].savepoint}")
         del self._segments[position:]
-
-    def _values(self, names: list[str]) -> dict[str, str | None]:
-        return {name: self.ask(f"SELECT current_setting({_literal(name)}, true)") for name in names}
-
-    def _set_local(self, settings: dict[str, str | None]) -> None:
-        for name, value in settings.items():
-            self.send_later(f"SELECT set_config({_literal(name)}, {'NULL' if value is None else _literal(value)}, true)")

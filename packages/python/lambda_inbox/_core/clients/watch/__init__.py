@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from inspect import ismethod
 from typing import Any
 
 from ...ground.driver import is_a
@@ -11,7 +12,8 @@ from .run import Run
 
 def watch_from_the_start(shared: Any) -> None:
     """Patches a pool in create_inbox, because the application may store one of its methods, as in `borrow = pool.getconn`."""
-    if hasattr(shared, "getconn"):
+    # A test's mock has no real method, and must keep its own.
+    if ismethod(getattr(shared, "getconn", None)):
         watch_pool(shared)
 
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any, NoReturn
-from weakref import WeakKeyDictionary, WeakValueDictionary
+from weakref import WeakKeyDictionary
 
 from ...ground.driver import is_a
 from ...ground.errors import BoundaryViolation
@@ -24,9 +23,6 @@ OUTSIDE = (
 NOT_JOINED = "the handler writes outside of tx ({}), on a connection that was taken before it began and cannot join: take it in the handler"
 FAILED = "a write was refused, because the handler that started its thread or job has failed: start a lasting thread in inbox.outside"
 
-# The latest run with `join` for each client, by the client's id().
-_joined_runs: WeakValueDictionary[int, Run] = WeakValueDictionary()
-
 
 class Run(Scope):
     # From its COMMIT on, hooks and background work may write.
@@ -41,8 +37,6 @@ class Run(Scope):
         super().__init__()
         self.shared, self.driver, self.loan, self.warn, self.is_strict = shared, driver, loan, warn, is_strict
         self._joining_process = os.getpid() if joins else None
-        if joins:
-            _joined_runs[id(shared)] = self
         loan.driver = driver
         loan.shared = shared
         loan.warn = warn
@@ -65,9 +59,6 @@ class Run(Scope):
 
     def refuse_late_write(self) -> NoReturn:
         self.warn(FAILED, place_of_caller())
-        # A daemon thread may be the worker of a queue, and the write may belong to the message that is running now.
-        if threading.current_thread().daemon and (latest := _joined_runs.get(id(self.shared))) and not latest.is_over:
-            latest.loan.violation = latest.loan.violation or BoundaryViolation(FAILED)
         raise BoundaryViolation(FAILED)
 
     def before_outside(self) -> None:
