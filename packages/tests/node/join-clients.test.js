@@ -96,6 +96,19 @@ test('Sequelize with CLS can catch an error, and its own transactions still coll
   assert.deepEqual(await shop.booked(), ['caught', 'own']);
 });
 
+test("with CLS, a model's hook still finds the message's transaction", async (t) => {
+  const db = await sequelizeWithCls(t);
+  const Booking = db.define('booking', { id: { type: db.Sequelize.TEXT, primaryKey: true } }, { tableName: 'booking', timestamps: false });
+  let mails = 0;
+  Booking.afterCreate((_, { transaction }) => void transaction.afterCommit(() => (mails += 1)));
+  const handler = joined(db).handler(async () => {
+    await Booking.create({ id: 'created' });
+    await Booking.findOrCreate({ where: { id: 'found' }, hooks: false });
+  });
+  assert.deepEqual(outcomes(await deliverWithFailure(handler, orders('a'))), ['failed, retried', 'processed']);
+  assert.deepEqual([mails, await shop.booked()], [1, ['created', 'found']]);
+});
+
 for (const join of [true, false]) {
   test(`with CLS and join ${join}, a write in inbox.outside survives the rollback`, async (t) => {
     const db = await sequelizeWithCls(t);

@@ -46,16 +46,15 @@ for (const name of JOINING) {
     assert.deepEqual(await shop.booked(), ['b 1', 'b 2', 'b 3']);
   });
 
-  test(`${name}: a listener's write commits once, with its message`, async (t) => {
+  test(`${name}: a listener's write is stored once, before the response`, async (t) => {
     const { joinable, run } = await service(t, name, 1);
     const events = new EventEmitter().on('placed', (id) => sleep(10).then(() => run(insert(`receipt ${id}`))));
     const handler = joined(joinable).handler(({ body }) => void events.emit('placed', body.id));
     assert.deepEqual(outcomes(await deliverWithFailure(handler, orders('a'))), [FAILED, 'processed']);
     assert.deepEqual(await shop.booked(), ['receipt a']);
-    assert.doesNotMatch(shop.logged, /after its end/);
   });
 
-  test(`${name}: a listener's transaction that cannot join runs between two messages`, async (t) => {
+  test(`${name}: a listener that breaks a rule of join runs between two messages`, async (t) => {
     const { joinable, run, transaction } = await service(t, name, 1);
     const listener = async (id) => {
       await sleep(10);
@@ -77,54 +76,25 @@ for (const name of JOINING) {
   });
 }
 
-const CANNOT_JOIN = {
-  'a statement that no transaction allows': ({ run }) => run('VACUUM booking'),
-  'a stronger isolation level': ({ run }) => run('BEGIN ISOLATION LEVEL SERIALIZABLE; COMMIT'),
-  'an error that it catches': ({ run }) => assert.rejects(run('SELECT 1 / 0'), { code: '22012' }),
-  'a connection from before the handler': ({ early }) => early.query('SELECT 1'),
-  'a second connection inside of its transaction': ({ run, transaction }) =>
-    transaction(() => run("UPDATE booking SET id = id WHERE id = ''")),
-  'a notification that it listens for': async ({ db }) => {
-    const client = await db.connect();
-    await Promise.all([new Promise((resolve) => client.once('notification', resolve)), client.query('LISTEN done; NOTIFY done')]);
-    client.release(true);
-  },
-};
-
-for (const [what, work] of Object.entries(CANNOT_JOIN)) {
-  test(`a listener does not fail its message with ${what}`, async (t) => {
-    const client = await service(t, 'pg', 4);
-    client.early = await client.db.connect();
-    let listening;
-    const handler = joined(client.db).handler(() => {
-      listening = sleep(10).then(async () => [await work(client), await client.run(insert('listener'))]);
-    });
-    const results = await deliver(handler, orders('a'));
-    await listening.finally(client.early.release);
-    assert.deepEqual([outcomes(results), await shop.booked()], [['processed'], ['listener']]);
-  });
-}
-
-test("a listener's statement that waits for a lock does not hold up its message", async (t) => {
+test("a listener's timer finds its message committed", async (t) => {
   const { db, run } = await service(t, 'pg');
-  const other = await shop.pool.connect();
-  await other.query('BEGIN; LOCK booking');
-  let listening;
-  const handler = joined(db).handler(() => void (listening = sleep(10).then(() => run(insert('listener')))));
-  const response = await handler(orders('a'), lambdaContext({ timeoutMs: 2500 }));
-  await other.query('COMMIT').finally(other.release);
-  await listening;
-  assert.deepEqual([response.batchItemFailures, await shop.booked()], [[], ['listener']]);
+  let seen;
+  const handler = joined(db).handler(async () => {
+    await run(insert('a'));
+    // The pool has a connection ready, so that the read would come before a COMMIT that waits for the timer.
+    await shop.booked();
+    seen = sleep(300).then(shop.booked);
+  });
+  await deliver(handler, orders('a'));
+  assert.deepEqual(await seen, ['a']);
 });
 
-test('a message waits for a transaction that is open when its handler returns, and for a late query of tx', async (t) => {
+test('a message waits for a transaction that is open when its handler returns', async (t) => {
   const { db, run, transaction } = await service(t, 'pg');
-  const handler = joined(db).handler(({ body }, tx) => {
-    if (body.id === 'a') transaction((own) => sleep(10).then(() => run(insert('own'), own)));
-    else sleep(10).then(() => tx.query(insert('tx')));
-  });
-  assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['processed', 'processed']);
-  assert.deepEqual(await shop.booked(), ['own', 'tx']);
+  const handler = joined(db).handler(() => void transaction((own) => sleep(10).then(() => run(insert('own'), own))));
+  assert.deepEqual(outcomes(await deliverWithFailure(handler, orders('a'))), [FAILED, 'processed']);
+  assert.deepEqual(await shop.booked(), ['own']);
+  assert.doesNotMatch(shop.logged, /after its end/);
 });
 
 test("a message commits before its listeners' requests are answered, and the next message waits for them", async (t) => {
@@ -196,15 +166,16 @@ const FAILURES = {
   throws: refuse,
   'aborts the transaction': ({ tx }) => tx.query('SELECT 1 / 0'),
   'breaks a rule of join': ({ run }) => run('VACUUM'),
+  'catches such an error, and waits for the cache': ({ run, transaction }) => transaction((own) => run('VACUUM', own)).catch(ignore),
 };
 
 for (const [what, fail] of Object.entries(FAILURES)) {
   test(`a cache is loaded although the message that began to load it ${what}`, async (t) => {
-    const { db, run } = await service(t, 'pg', 1);
+    const { db, run, transaction } = await service(t, 'pg', 1);
     let cache;
     const handler = joined(db).handler(async ({ body }, tx) => {
       cache ??= sleep(50).then(() => db.query("SELECT 'rate' AS value"));
-      if (body.id === 'bad') await fail({ run, tx });
+      if (body.id === 'bad') await fail({ run, transaction, tx });
       await run(insert((await cache).rows[0].value));
     });
     assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, 'processed']);

@@ -106,6 +106,7 @@ class Lanes {
       const [own, limit] = [lane, this.#limitOf(message)];
       if (!limit) return invocation.log('warn', 'starts no more messages, and they come back, because too little of its time is left');
       own.shift();
+      invocation.progress.unstarted = this.waiting + own.length;
       if (canRun(message)) await this.#attempt(worker, message, limit, peek);
       await this.#conclude(message);
       await watch?.end(message);

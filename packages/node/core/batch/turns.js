@@ -21,6 +21,7 @@ const OVERDUE_PER_WORKER = 10;
  * What an invocation has seen so far. Times are in milliseconds.
  * @typedef {object} Progress
  * @property {number} [longestSuccess]
+ * @property {number} [unstarted] How many messages follow the one that has started last.
  * @property {boolean} [hasAnyStarted]
  * @property {boolean} [wasAnyStopped]
  */

@@ -26,11 +26,8 @@ const { hasCodeBelow } = require('./wrap');
 /** @type {WeakMap<object, Holder>} */
 const holders = new WeakMap();
 
-/**
- * The connection behind each proxy that a joined handler has got.
- * @type {WeakMap<object, { release(closes: boolean, giveBack: (client: unknown) => unknown): unknown }>}
- */
-const proxies = new WeakMap();
+/** What joined handlers have got in place of connections. */
+const proxies = new WeakSet();
 
 const LOCKING_READ = /\bfor\s+(no\s+key\s+|key\s+)?(update|share)\b|advisory_xact_lock/i;
 
@@ -90,8 +87,7 @@ function onTake(checkout, call, args) {
 
 /** @type {(closes: boolean, call: (...args: any[]) => any, args: any[]) => unknown} */
 function onGiveBack(closes, call, [client, ...rest]) {
-  const connection = proxies.get(client);
-  if (connection) return connection.release(closes, (real) => onGiveBack(closes, call, [real, ...rest]));
+  if (proxies.has(client)) return client.release(closes);
   holders.delete(client);
   return call(client, ...rest);
 }
@@ -123,18 +119,14 @@ const byCallback = (connect) => new Promise((resolve, reject) => connect((error,
 /** @type {(checkout: Checkout, take: () => Promise<any>) => Promise<any>} */
 async function checkOut({ owner, announce }, take) {
   const run = runOn(owner);
+  const proxy = run?.joined?.lend();
+  if (proxy) {
+    proxies.add(proxy);
+    announce?.(proxy);
+    return proxy;
+  }
   /** @type {Holder} */
   const holder = { context: context.getStore(), origin: run && here(), openRun: openJoinedRun() };
-  const takeFromPool = () => takeAndWatch(owner, run, holder, take);
-  const lent = run?.joined?.lend(takeFromPool);
-  if (!lent) return takeFromPool();
-  proxies.set(lent.proxy, lent.connection);
-  announce?.(lent.proxy);
-  return lent.proxy;
-}
-
-/** @type {(owner: unknown, run: HandlerRun | undefined, holder: Holder, take: () => Promise<any>) => Promise<any>} */
-async function takeAndWatch(owner, run, holder, take) {
   const joined = run?.joined;
   if (run && joined && !(await joined.endTransaction()))
     holder.sendReadOnly = require('./join/read-only').readOnlySender(run, holder.origin);
@@ -162,7 +154,7 @@ function watchQuery(owner, client, send, args) {
   }
   const { joined } = run;
   if (joined && !run.hasEnded) {
-    if (!joined.isLate) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
+    if (!joined.hasFailed) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
     return withCallback(args, client, (rest) => joined.pendingWork.track(joined.endTransaction().then(() => client.query(...rest))));
   }
   // A transaction from before the open message cannot be that message's work, and it may hold a lock that the message needs.

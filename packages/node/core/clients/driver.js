@@ -19,7 +19,8 @@
  * @typedef {object} Watchable
  * @property {string} [name] The name of this version or setup of the client in errors and warnings, if it lacks `checkouts`.
  * @property {WatchNested} [watchNested]
- * @property {<T>(work: () => T) => T} [withoutImplicitTx] Runs `work` where the ORM does not add the message's transaction to queries.
+ * @property {() => boolean} [hasImplicitTx] Whether the ORM adds the caller's transaction to each query, as Sequelize does with CLS.
+ * @property {<T>(work: () => T) => T} [withoutImplicitTx] Runs `work` outside of that transaction.
  * @property {() => Checkout[]} [checkouts] Where it takes connections of node-postgres. Only such a client can join.
  * @property {() => unknown[]} [watch] For other clients: starts to check the queries outside of `tx`, and returns `Rules.watched`.
  */

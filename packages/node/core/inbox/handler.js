@@ -55,9 +55,8 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
         if (queries.doubt) run.objectTo(queries.doubt);
       };
       try {
-        if (rules.joins)
-          await require('../clients/join/index').runJoined(run, fence, invocation, () => client.withoutImplicitTx?.(work) ?? work());
-        else await context.run(run, work);
+        const options = { invocation, hasImplicitTx: Boolean(client.hasImplicitTx?.()) };
+        await (rules.joins ? require('../clients/join/index').runJoined(run, fence, options, work) : context.run(run, work));
       } catch (error) {
         throw run.failure ?? error;
       } finally {

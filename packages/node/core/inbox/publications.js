@@ -68,8 +68,7 @@ class Publications {
     const stored = new Watched((resolve) => resolve(store()));
     // If nobody awaits it, its error fails the message and must not end the process.
     Promise.prototype.then.call(stored, undefined, () => {
-      const isLate = own.run.hasEnded || own.run.joined?.isLate;
-      if (isLate && !stored.isAwaited) own.run.rules.log('error', PUBLISHED_LATE, { message_id: own.run.messageId });
+      if (own.run.hasEnded && !stored.isAwaited) own.run.rules.log('error', PUBLISHED_LATE, { message_id: own.run.messageId });
     });
     own.published.push(stored);
     return stored;

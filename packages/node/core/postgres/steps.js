@@ -44,6 +44,7 @@ class Steps {
   /** @type {InstanceType<typeof Run> | undefined} */
   #run;
   #isRetry = false;
+  #began = clock.now();
   #ends;
 
   /**
@@ -56,7 +57,7 @@ class Steps {
     this.invocation = invocation;
     this.handler = handler;
     this.message = message;
-    this.#ends = clock.now() + limit;
+    this.#ends = this.#began + limit;
   }
 
   /** @type {(message: Message, limit: number, waitMs?: number) => string} */
@@ -132,9 +133,12 @@ class Steps {
     return Boolean(this.#run?.joined?.pendingWork.continuesAfterTransaction);
   }
 
-  /** Call it after the COMMIT or ROLLBACK. It waits for that work, but at most for half of the function's remaining time. */
+  /** Call it after the COMMIT or ROLLBACK. It waits for that work, but at most for half of the time that later messages can spare. */
   async finish() {
-    await this.#run?.joined?.finish((this.invocation.ends - RESERVE_MS - clock.now()) / 2);
+    const { ends, progress } = this.invocation;
+    const now = clock.now();
+    const neededMs = (progress.unstarted ?? 0) * (now - this.#began);
+    await this.#run?.joined?.finish((ends - RESERVE_MS - now - neededMs) / 2);
   }
 
   /** @param {unknown} error */

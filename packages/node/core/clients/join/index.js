@@ -2,15 +2,13 @@
 
 // The option `join`: all that a handler does through its client runs on the message's connection.
 
-const { clock } = require('../../ground/clock');
 const { inOrder } = require('../../ground/in-order');
 const { caller, here } = require('../../ground/place');
 const { RESERVE_MS } = require('../../record/messages');
 const { withCallback } = require('../fence');
 const { context, unwatched } = require('../run');
 const { JoinedConnection } = require('./joined-connection');
-const { LateConnection, tryToJoin } = require('./late-connection');
-const { PendingWork, WAIT_MS } = require('./pending-work');
+const { PendingWork } = require('./pending-work');
 const { withCopiedValues } = require('./query-values');
 const { SavepointStack } = require('./savepoint-stack');
 
@@ -40,53 +38,52 @@ function budgetOf(invocation) {
   return budget;
 }
 
+/**
+ * @typedef {object} JoinOptions
+ * @property {Invocation} invocation
+ * @property {boolean} hasImplicitTx Whether the ORM adds `tx` to the queries that the code sends without a transaction.
+ */
+
 /** One run of a handler with `join`, including the work that it leaves running. */
 class JoinedHandler {
-  /** @type {'running' | 'succeeded' | 'failed'} */
-  #stage = 'running';
-  /** After a success, the time until which late statements may join. */
-  #joinsUntil = 0;
-  #failsInTest;
+  hasFailed = false;
+  #options;
   #stack;
-  #latePhase;
 
   /**
    * @param {InstanceType<typeof Run>} run
    * @param {InstanceType<typeof Fence>} fence
-   * @param {Invocation} invocation
+   * @param {JoinOptions} options
    */
-  constructor(run, fence, invocation) {
+  constructor(run, fence, options) {
     this.run = run;
     this.fence = fence;
-    this.#failsInTest = Boolean(invocation.context?.lambdaInbox?.failsBeforeCommit);
-    this.pendingWork = new PendingWork(run, budgetOf(invocation));
+    this.pendingWork = new PendingWork(run, budgetOf(options.invocation));
+    this.#options = options;
     this.#stack = new SavepointStack(run, fence);
-    const leftMs = () => (this.pendingWork.continuesAfterTransaction ? 0 : this.#joinsUntil - clock.now());
-    this.#latePhase = { stack: this.#stack, pendingWork: this.pendingWork, leftMs };
   }
 
-  /** Whether the handler has returned or thrown, so that all further queries are its leftover work. */
-  get isLate() {
-    return this.#stage !== 'running';
-  }
-
-  /** Runs the handler, and then waits for its leftover work. @param {() => Promise<void>} handle */
+  /** Runs the handler, and waits for the leftover work that belongs in the transaction. @param {() => Promise<void>} handle */
   async handle(handle) {
     const { run, fence, pendingWork } = this;
-    const tx = new JoinedConnection(this.#stack, { isTx: true });
-    fence.route = (args) => (this.#stage === 'succeeded' ? this.#lateQueryOnTx(args) : tx.query(withCopiedValues(args)));
+    const { invocation, hasImplicitTx } = this.#options;
+    const tx = new JoinedConnection(this.#stack, { isTx: true, hasImplicitTx });
+    fence.route = (args) => tx.query(withCopiedValues(args));
     fence.afterRollback = (send) => this.#stack.sessionSettings.sendAgain(send, { isInUse: Boolean(this.#stack.holder) });
     run.committed.then((hasCommitted) => hasCommitted && (fence.afterRollback = undefined));
     pendingWork.start();
-    pendingWork.add('query', () => this.#stage !== 'succeeded' && !fence.queries.isIdle);
+    pendingWork.add('query', () => !run.hasEnded && !fence.queries.isIdle);
     try {
       await context.run(run, handle);
       await this.#waitForConnections();
-      await (this.#failsInTest ? this.#waitAfterFailure() : this.#waitAfterSuccess());
+      if (invocation.context?.lambdaInbox?.failsBeforeCommit) await this.#waitBeforeRollback();
+      // A timer or a request may tell another service to read what the handler has written, so the COMMIT must not wait for it.
+      else pendingWork.continuesAfterTransaction = pendingWork.isRunning('timer') || pendingWork.isRunning('request');
     } catch (error) {
-      await this.#waitAfterFailure();
+      await this.#waitBeforeRollback();
       throw error;
     } finally {
+      run.hasEnded = true;
       fence.route = undefined;
     }
   }
@@ -104,37 +101,17 @@ class JoinedHandler {
     if (run.failure) throw run.failure;
   }
 
-  async #waitAfterSuccess() {
-    this.#stage = 'succeeded';
-    const { pendingWork } = this;
-    const maxMs = Math.min(WAIT_MS, pendingWork.budget.leftMs, this.run.leftMs() / 2);
-    this.#joinsUntil = clock.now() + maxMs;
-    const isOver = () => {
-      // A request may tell another service to read what the handler has written.
-      pendingWork.continuesAfterTransaction ||= pendingWork.isRunning('request');
-      return this.#mustEndTransaction;
-    };
-    await pendingWork.wait({ isPatient: false, maxMs, isOver });
-    this.#joinsUntil = 0;
-    // A late statement may still be running.
-    await this.#stack.exclusively(async () => {});
-  }
-
-  async #waitAfterFailure() {
-    const { run } = this;
-    this.#stage = 'failed';
+  async #waitBeforeRollback() {
+    const { run, pendingWork } = this;
+    this.hasFailed = true;
     // From now on, the error of a query of `tx` that nobody awaits does not crash the process.
     this.fence.queries.finish().catch(() => {});
-    const maxMs = run.leftMs() - MARGIN_MS;
-    if (await this.pendingWork.wait({ isPatient: true, maxMs, isOver: () => this.#mustEndTransaction })) run.warn(STILL_RUNNING);
-    run.hasPendingPromises = this.pendingWork.promises.size > 0;
+    const isOver = () => run.hasEnded || pendingWork.continuesAfterTransaction;
+    if (await pendingWork.wait({ isPatient: true, maxMs: run.leftMs() - MARGIN_MS, isOver })) run.warn(STILL_RUNNING);
+    run.hasPendingPromises = pendingWork.promises.size > 0;
   }
 
-  get #mustEndTransaction() {
-    return this.run.hasEnded || this.pendingWork.continuesAfterTransaction;
-  }
-
-  /** Call it after the COMMIT or ROLLBACK, and before the next message. @param {number} maxMs */
+  /** Waits for the rest of the work. Call it after the COMMIT or ROLLBACK, and before the next message. @param {number} maxMs */
   async finish(maxMs) {
     const { pendingWork, run } = this;
     if (pendingWork.continuesAfterTransaction && !run.wasStopped) {
@@ -151,51 +128,33 @@ class JoinedHandler {
     return this.pendingWork.track(this.run.committed);
   }
 
-  /**
-   * Returns what the handler gets in place of a connection of the pool, or undefined if it must take a real one.
-   * @param {() => Promise<any>} takeFromPool
-   */
-  lend(takeFromPool) {
+  /** Returns an object with the interface of a node-postgres client, or undefined if the caller must take a real connection. */
+  lend() {
     const stack = this.#stack;
     this.pendingWork.noteQuery();
-    if (this.run.hasEnded || (this.#stage === 'failed' && (stack.isOver || stack.isAborted))) return undefined;
-    if (this.#stage === 'succeeded') return this.#proxyFor(new LateConnection(this.#latePhase, takeFromPool));
+    if (this.run.hasEnded || (this.hasFailed && (stack.isOver || stack.isAborted))) return undefined;
     const connection = new JoinedConnection(stack, { isTx: false });
     stack.connections.set(connection, here());
-    return this.#proxyFor(connection);
-  }
-
-  /** An object with the interface of a node-postgres client. @param {InstanceType<typeof JoinedConnection | typeof LateConnection>} connection */
-  #proxyFor(connection) {
     const proxy = Object.create(this.fence.view);
-    for (const method of LISTENER_METHODS) {
-      // On the message's connection, the pool's listeners for errors would pile up.
-      proxy[method] = (/** @type {any[]} */ ...args) => {
-        if (connection instanceof LateConnection) connection.changeListeners(method, args);
-        return proxy;
-      };
-    }
-    Object.assign(proxy, {
+    // On the message's connection, the pool's listeners for errors would pile up.
+    for (const method of LISTENER_METHODS) proxy[method] = () => proxy;
+    return Object.assign(proxy, {
       query: (/** @type {any[]} */ ...args) => withCallback(args, proxy, (rest) => connection.query(withCopiedValues(rest))),
-      release: (/** @type {unknown} */ error) => void connection.release(Boolean(error), (client) => client.release(error)),
-      end: () => connection.release(true, (client) => client.end()),
+      release: (/** @type {unknown} */ error) => void connection.release(Boolean(error)),
+      end: () => connection.release(true),
     });
-    return { proxy, connection };
-  }
-
-  /** If the query cannot join, the fence refuses it after the COMMIT. @param {any[]} args */
-  async #lateQueryOnTx(args) {
-    const result = await tryToJoin(this.#latePhase, withCopiedValues(args));
-    if (result) return result;
-    await this.endTransaction();
-    return this.fence.send(args);
   }
 }
 
-/** @type {(run: InstanceType<typeof Run>, fence: InstanceType<typeof Fence> | undefined, invocation: Invocation, handle: () => Promise<void>) => Promise<void>} */
-async function runJoined(run, fence, invocation, handle) {
+/**
+ * @param {InstanceType<typeof Run>} run
+ * @param {InstanceType<typeof Fence> | undefined} fence
+ * @param {JoinOptions} options
+ * @param {() => Promise<void>} handle
+ */
+async function runJoined(run, fence, options, handle) {
   if (!fence) throw run.fail('this version or wrapper of the client cannot join: give createInbox its Pool');
-  const joined = new JoinedHandler(run, fence, invocation);
+  const joined = new JoinedHandler(run, fence, options);
   run.joined = joined;
   // Our own promises must not count as the handler's work.
   await unwatched(() => joined.handle(handle));

@@ -3,7 +3,8 @@
 // A connection that a joined handler has taken from its pool. It runs on the message's connection. Each of its transactions is a
 // savepoint, and so is each statement in autocommit, because code relies on such a statement failing without harm.
 
-const { hasState } = require('../../ground/errors');
+const { nextTurn } = require('../../ground/deadline');
+const { hasState, reason } = require('../../ground/errors');
 const { inOrder } = require('../../ground/in-order');
 const { caller } = require('../../ground/place');
 const { first } = require('../../ground/sql');
@@ -65,6 +66,12 @@ function noteSettingQueries({ settingQueries, savepoints }, statements, sent) {
   }
 }
 
+/** It first yields, or the code's own retry loop would keep the timer of its time limit from firing. @param {unknown} failure */
+async function refuseAfter(failure) {
+  await nextTurn();
+  throw new Error(`the message has failed: ${reason(failure, 0)}`);
+}
+
 class JoinedConnection {
   /** The open explicit transaction. @type {Transaction | undefined} */
   #transaction;
@@ -75,11 +82,13 @@ class JoinedConnection {
 
   /**
    * @param {InstanceType<typeof SavepointStack>} stack
-   * @param {{ isTx: boolean }} kind `tx` takes turns too, but its statements get no savepoints.
+   * @param {{ isTx: boolean, hasImplicitTx?: boolean }} kind `tx` takes turns too. Its statements get savepoints only if the ORM also
+   * sends those of autocommit on it.
    */
-  constructor(stack, { isTx }) {
+  constructor(stack, { isTx, hasImplicitTx = false }) {
     this.stack = stack;
     this.isTx = isTx;
+    this.hasImplicitTx = hasImplicitTx;
   }
 
   /** @param {any[]} args */
@@ -87,7 +96,7 @@ class JoinedConnection {
     return this.#inOrder(() => this.#inTurn(args));
   }
 
-  /** Closing a connection rolls its transaction back, and ends its settings. @type {(closes: boolean, giveBack?: unknown) => Promise<void>} */
+  /** Closing a connection rolls its transaction back, and ends its settings. @param {boolean} closes */
   release(closes) {
     const { stack } = this;
     const released = this.#inOrder(async () => {
@@ -117,6 +126,7 @@ class JoinedConnection {
     if (!this.isTx && /\bpg_(try_)?advisory_lock/i.test(words)) throw this.#fail(LOCK);
     // An ORM would otherwise log that it cannot roll back.
     if (stack.isOver && ROLLBACK.test(words)) {
+      if (this.#transaction) await stack.exclusively(() => stack.rollBack()).catch(() => {});
       this.#transaction = undefined;
       return resultOf('ROLLBACK');
     }
@@ -130,7 +140,11 @@ class JoinedConnection {
       this.#hasWaitedLong = Date.now() - began >= LONG_WAIT_MS;
     }
     try {
-      return await stack.exclusively(() => (statements.some(isControl) ? this.#sendOneByOne(statements) : this.#send(statements, args)));
+      return await stack.exclusively(async () => {
+        // A read still runs, because later messages may depend on it, as on a cache that it loads.
+        if (stack.run.failure && !READ.test(words)) await refuseAfter(stack.run.failure);
+        return statements.some(isControl) ? this.#sendOneByOne(statements) : this.#send(statements, args);
+      });
     } finally {
       stack.letsReadsPass = Boolean(this.#transaction) && !this.#hasSettings;
       if (!this.#transaction && !this.#hasSettings) stack.endTurn(this);
@@ -181,12 +195,7 @@ class JoinedConnection {
       return result;
     }
     await stack.sessionSettings.remember(settingQueries, (sql) => stack.begin(sql));
-    const result = await send().catch(async (error) => {
-      // If this fails, so does the message.
-      await stack.rollBack().catch(() => {});
-      throw error;
-    });
-    stack.releaseLater();
+    const result = await stack.endStatement(send());
     stack.sessionSettings.commit(settingQueries);
     if (localSettings.restoreSql) await stack.control(localSettings.restoreSql);
     return result;
@@ -196,6 +205,11 @@ class JoinedConnection {
   async #sendOnTx(statements, args) {
     const { stack } = this;
     stack.hasWritesOnTx ||= statements.some(mayWrite);
+    // The code's own savepoints would end with ours.
+    if (this.hasImplicitTx && !args[0].submit && !statements.some(({ words }) => SAVEPOINT.test(words.toLowerCase()))) {
+      await stack.begin();
+      return stack.endStatement(stack.send(args));
+    }
     try {
       stack.isAborted = false;
       return await stack.send(args);
@@ -241,7 +255,7 @@ class JoinedConnection {
     try {
       await stack.commit(localSettings.restoreSql);
     } catch (error) {
-      if (!stack.isOver) await stack.rollBack();
+      if (!stack.run.hasEnded) await stack.rollBack();
       // After an error, the server treats a COMMIT as a ROLLBACK.
       if (hasState(error, /^25P02$/)) return resultOf('ROLLBACK');
       throw error;

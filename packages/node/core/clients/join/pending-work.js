@@ -148,4 +148,4 @@ class PendingWork {
   }
 }
 
-module.exports = { PendingWork, WAIT_MS };
+module.exports = { PendingWork };

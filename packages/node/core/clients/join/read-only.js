@@ -19,6 +19,8 @@ const ENDS = /^(commit|end|abort|rollback(?!.*\bto\b))\b/is;
 
 /** The failed runs whose work has already failed a later message. */
 const blamed = new WeakSet();
+/** @type {string | undefined} */
+let lastFailedMessageId;
 
 /**
  * Returns the function that sends the connection's queries.
@@ -51,12 +53,13 @@ function readOnlySender(run, origin) {
 function refuse(run, origin) {
   run.warn(REFUSED, caller(origin));
   // A limiter may have started a job of the open message in this context, and that message must not commit without it. This happens
-  // only once, because a failed handler may also have started an interval that writes for the life of the process.
+  // only once for each of the two, because a failed handler may also have started an interval that writes for the life of the process.
   const open = openJoinedRun();
-  if (open && !blamed.has(run)) {
+  if (open && !blamed.has(run) && open.messageId !== lastFailedMessageId) {
     // As after a serialization failure, it runs again at once, and so uses up no receive.
     open.failure ??= Object.assign(new Error(REFUSED), { code: '40001' });
     blamed.add(run);
+    lastFailedMessageId = open.messageId;
   }
   return new Error(REFUSED);
 }

@@ -160,16 +160,22 @@ class SavepointStack {
   /** Checks the deferred constraints and releases the savepoint. If it throws, the savepoint is still there. @param {string} restoreSql */
   async commit(restoreSql) {
     const sql = `RELEASE inbox_joined; ${restoreSql}`;
-    await (this.checkDeferredSql ? this.send([`${this.checkDeferredSql} ${sql}`]) : this.control(sql));
+    const checks = this.#session.hasDeferrable && !this.hasWritesOnTx;
+    await (checks ? this.send([`${CHECK_DEFERRED_SQL} ${sql}`]) : this.control(sql));
   }
 
-  get checkDeferredSql() {
-    return this.#session.hasDeferrable === false || this.hasWritesOnTx ? '' : CHECK_DEFERRED_SQL;
-  }
-
-  /** The RELEASE goes with our next statement, which saves a round trip. The message's COMMIT needs none. */
-  releaseLater() {
-    this.#mustRelease = true;
+  /** Waits for a statement in autocommit, and ends its savepoint. @type {<T>(answer: Promise<T>) => Promise<T>} */
+  async endStatement(answer) {
+    try {
+      const result = await answer;
+      // The RELEASE goes with our next statement, which saves a round trip. The message's COMMIT needs none.
+      this.#mustRelease = true;
+      return result;
+    } catch (error) {
+      // If this fails, so does the message.
+      await this.rollBack().catch(() => {});
+      throw error;
+    }
   }
 
   rollBack() {
@@ -193,7 +199,6 @@ class SavepointStack {
 
   /** @param {any[]} args */
   async #send(args) {
-    if (this.run.failure) throw new Error(`the message has failed: ${reason(this.run.failure, 0)}`);
     if (this.run.hasEnded) throw hasEnded();
     return this.fence.send(args);
   }

@@ -66,6 +66,7 @@ function sequelize(db) {
     query: adapter.query,
     adapter,
     watchNested,
+    hasImplicitTx: () => Boolean(db.Sequelize._cls),
     withoutImplicitTx,
     level,
     checkouts,
