@@ -137,7 +137,8 @@ class Steps {
   async finish() {
     const { ends, progress } = this.invocation;
     const now = clock.now();
-    const neededMs = (progress.unstarted ?? 0) * (now - this.#began);
+    // Later messages may be somewhat slower than this one.
+    const neededMs = (progress.unstarted ?? 0) * (now - this.#began) * 1.25;
     await this.#run?.joined?.finish((ends - RESERVE_MS - now - neededMs) / 2);
   }
 
