@@ -56,6 +56,8 @@ impl Emulator {
             );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+        // The first request loads the service, which on a busy machine takes longer than a connector waits.
+        emulator.call("ListSecrets", &serde_json::json!({})).await;
         emulator
     }
 
