@@ -1,6 +1,7 @@
 'use strict';
 
-// Sees a handler take a node-postgres connection from its client's pool. We watch that connection, or with `join` lend it the message's.
+// Intercepts a handler's checkout of a node-postgres connection from its client's pool. Without `join`, we watch that connection for
+// writes. With `join`, the handler gets a proxy for the message's connection instead.
 
 const { AsyncResource } = require('../ground/builtin').asyncHooks;
 const { caller, here } = require('../ground/place');
@@ -26,7 +27,7 @@ const { hasCodeBelow } = require('./wrap');
 /** @type {WeakMap<object, Holder>} */
 const holders = new WeakMap();
 
-/** What joined handlers have got in place of connections. */
+/** The connection proxies that joined handlers have received. */
 const proxies = new WeakSet();
 
 const LOCKING_READ = /\bfor\s+(no\s+key\s+|key\s+)?(update|share)\b|advisory_xact_lock/i;
@@ -53,7 +54,7 @@ const ofPool = (pool) => ({
   },
 });
 
-/** Returns the owners. @type {(checkouts: Checkout[], joins: boolean) => unknown[]} */
+/** Patches each pool's checkout method, and returns the pools. @type {(checkouts: Checkout[], joins: boolean) => unknown[]} */
 function watchCheckouts(checkouts, joins) {
   const present = checkouts.filter(({ owner, take }) => typeof owner?.[take] === 'function');
   for (const checkout of present) {
@@ -103,7 +104,11 @@ const forgetHolder = (_, client) => void holders.delete(client);
 /** @type {(owner: unknown, client: unknown) => void} */
 const watchClient = (owner, client) => patchPgClient(client, (send, args) => watchQuery(owner, client, send, args));
 
-/** Here the stack still shows the caller, and a write need not wait for a connection to be refused. @type {import('./patches.js').Wrapper} */
+/**
+ * Checks `pool.query` before the checkout, because the stack trace still shows the caller here, and a write can be refused without
+ * waiting for a connection.
+ * @type {import('./patches.js').Wrapper}
+ */
 function watchPoolQuery(send, args, pool) {
   if (runOn(pool)?.joined || typeof args.at(-1) === 'function') return send(...args);
   return guarded(
@@ -132,7 +137,7 @@ async function checkOut({ owner, announce }, take) {
     holder.sendReadOnly = require('./join/read-only').readOnlySender(run, holder.origin);
   const wait = { cause: WAITS };
   run?.waits.add(wait);
-  // A new socket would keep the handler's context.
+  // Connect outside of the handler's context, because a new socket would keep that context.
   const taking = Promise.resolve(unwatched(take)).finally(() => run?.waits.delete(wait));
   const client = await (joined?.pendingWork.track(taking) ?? taking);
   holders.set(Object(client), holder);
@@ -157,11 +162,11 @@ function watchQuery(owner, client, send, args) {
     if (!joined.hasFailed) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
     return withCallback(args, client, (rest) => joined.pendingWork.track(joined.endTransaction().then(() => client.query(...rest))));
   }
-  // A transaction from before the open message cannot be that message's work, and it may hold a lock that the message needs.
+  // A transaction that began before the open message must not wait: it is not that message's work, and may hold a lock that it needs.
   const mayWait = !joined || !holder?.context || holder.openRun === openJoinedRun() || sessionOf(client).isIdle;
   const write = writeIn(sqlIn(args));
   if (write) return withCallback(args, client, (rest) => run.guard(write, () => send(...rest), { origin: holder?.origin, mayWait }));
-  // Its write will wait for the open message, and must not hold a lock meanwhile.
+  // Delay a locking read too. Otherwise its lock would be held while the write that follows waits for the open message.
   if (joined && mayWait && openJoinedRun() && LOCKING_READ.test(withoutQuotedText(sqlIn(args)))) {
     return withCallback(args, client, (rest) => run.outlastsOpenMessage(caller(holder?.origin)).then(() => send(...rest)));
   }

@@ -5,11 +5,11 @@
 
 const IS_USERS = "tgdeferrable AND proname NOT IN ('refuse_other_commits', 'flush_published', 'place_published', 'commit_in_two_phases')";
 
-/** Returns a row if the database has a deferrable constraint of the user's. */
+/** Returns a row if the database has a deferrable constraint other than the inbox's own. */
 const FIND_DEFERRABLE_SQL = `SELECT FROM pg_trigger JOIN pg_proc ON pg_proc.oid = tgfoid WHERE ${IS_USERS} LIMIT 1`;
 
 /**
- * It takes only the tables that the message has written, so it does not grow with the number of schemas. SET CONSTRAINTS affects all
+ * Checks only the tables that the message has written, so the cost does not grow with the number of schemas. SET CONSTRAINTS affects all
  * constraints of one name in a schema, so a name with two different modes is left to the message's COMMIT.
  */
 const CHECK_DEFERRED_SQL = `DO $inbox$ DECLARE checked text; deferred text; BEGIN

@@ -1,6 +1,6 @@
 'use strict';
 
-// The option `join`: all that a handler does through its client runs on the message's connection.
+// The option `join`: every query that a handler sends through its client runs on the message's connection.
 
 const { inOrder } = require('../../ground/in-order');
 const { caller, here } = require('../../ground/place');
@@ -23,7 +23,7 @@ const STILL_RUNNING =
   'work of a failed handler is still running after its message has ended. If it shares a limiter or queue with later messages, its ' +
   'writes can happen twice: wait for it with Promise.allSettled before you throw, or start it in inbox.outside()';
 
-/** Our wait ends this long before the message's time limit, so that the message keeps its own error. */
+/** Our wait ends this long before the message's time limit, so that a timeout does not hide the handler's own error. */
 const MARGIN_MS = 100;
 
 const LISTENER_METHODS = ['on', 'once', 'off', 'addListener', 'removeListener'];
@@ -88,7 +88,7 @@ class JoinedHandler {
     }
   }
 
-  /** Throws unless the handler's leftover work releases the connections that it has taken. */
+  /** Waits for the handler's leftover work to release its connections, and throws if it does not do so in time. */
   async #waitForConnections() {
     const { run } = this;
     const { connections } = this.#stack;
@@ -104,7 +104,7 @@ class JoinedHandler {
   async #waitBeforeRollback() {
     const { run, pendingWork } = this;
     this.hasFailed = true;
-    // From now on, the error of a query of `tx` that nobody awaits does not crash the process.
+    // From now on, the rejection of an unawaited query on `tx` does not crash the process.
     this.fence.queries.finish().catch(() => {});
     const isOver = () => run.hasEnded || pendingWork.continuesAfterTransaction;
     if (await pendingWork.wait({ isPatient: true, maxMs: run.leftMs() - MARGIN_MS, isOver })) run.warn(STILL_RUNNING);
@@ -122,7 +122,7 @@ class JoinedHandler {
     pendingWork.stop();
   }
 
-  /** For leftover work that cannot join. Lets the transaction end, and returns whether it has committed. */
+  /** Lets the message's transaction end without waiting for leftover work that cannot join. Resolves to whether it has committed. */
   endTransaction() {
     this.pendingWork.continuesAfterTransaction = true;
     return this.pendingWork.track(this.run.committed);
@@ -136,7 +136,7 @@ class JoinedHandler {
     const connection = new JoinedConnection(stack, { isTx: false });
     stack.connections.set(connection, here());
     const proxy = Object.create(this.fence.view);
-    // On the message's connection, the pool's listeners for errors would pile up.
+    // Ignore listeners, because the pool's error listeners would accumulate on the message's connection.
     for (const method of LISTENER_METHODS) proxy[method] = () => proxy;
     return Object.assign(proxy, {
       query: (/** @type {any[]} */ ...args) => withCallback(args, proxy, (rest) => connection.query(withCopiedValues(rest))),
@@ -161,8 +161,8 @@ async function runJoined(run, fence, options, handle) {
 }
 
 /**
- * Joined invocations wait for each other. Code that collects the queries of several callers, as Prisma does, would put one message's
- * writes into the transaction of another.
+ * Joined invocations run one at a time. Otherwise a client that batches the queries of several callers, as Prisma does, would put one
+ * message's writes into the transaction of another.
  */
 const oneAtATime = inOrder();
 

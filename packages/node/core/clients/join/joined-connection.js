@@ -1,7 +1,7 @@
 'use strict';
 
 // A connection that a joined handler has taken from its pool. It runs on the message's connection. Each of its transactions is a
-// savepoint, and so is each statement in autocommit, because code relies on such a statement failing without harm.
+// savepoint, and so is each statement in autocommit, because code may catch that statement's error and continue.
 
 const { nextTurn } = require('../../ground/deadline');
 const { hasState, reason } = require('../../ground/errors');
@@ -22,8 +22,8 @@ const { mayAffectRows, settingsChangedBy } = require('./setting-changes');
 /**
  * @typedef {object} Transaction
  * @property {InstanceType<typeof LocalSettings>} localSettings
- * @property {SettingQuery[]} settingQueries Its statements that have changed the session.
- * @property {Map<string, number>} savepoints For each savepoint of the code, how many of those statements came before it.
+ * @property {SettingQuery[]} settingQueries The transaction's statements that have changed session settings.
+ * @property {Map<string, number>} savepoints For each savepoint that the code has created, the length of `settingQueries` at that time.
  */
 
 const BEGIN = /^(begin|start\s+transaction)\b/i;
@@ -44,7 +44,7 @@ const STALE_ROWS =
 const UNREADABLE_NAME =
   'the name in a call of set_config cannot be read, so with join that local setting may last until the message ends: pass the name as a string or a parameter';
 
-/** If a transaction has waited so long, and then only rolls back, its client has timed out. Without `join` it would have run. */
+/** If a transaction waits this long for its turn and then only rolls back, we assume that its client has timed out because of `join`. */
 const LONG_WAIT_MS = 1000;
 
 /** @param {Statement} statement */
@@ -56,7 +56,10 @@ const newTransaction = () => ({ localSettings: new LocalSettings(), settingQueri
 /** @type {(args: any[]) => unknown[] | undefined} */
 const valuesIn = (args) => args[1] ?? args[0].values;
 
-/** Also forgets those that a ROLLBACK TO has undone. @type {(transaction: Transaction, statements: Statement[], sent: SettingQuery[]) => void} */
+/**
+ * Records the queries that have changed session settings, and forgets those that a ROLLBACK TO has undone.
+ * @type {(transaction: Transaction, statements: Statement[], sent: SettingQuery[]) => void}
+ */
 function noteSettingQueries({ settingQueries, savepoints }, statements, sent) {
   for (const statement of statements) {
     const [, verb, name] = SAVEPOINT.exec(statement.words.toLowerCase()) ?? [];
@@ -66,7 +69,7 @@ function noteSettingQueries({ settingQueries, savepoints }, statements, sent) {
   }
 }
 
-/** It first yields, or the code's own retry loop would keep the timer of its time limit from firing. @param {unknown} failure */
+/** Yields to the event loop first, so that a retry loop in the code cannot starve the deadline's timer. @param {unknown} failure */
 async function refuseAfter(failure) {
   await nextTurn();
   throw new Error(`the message has failed: ${reason(failure, 0)}`);
@@ -75,15 +78,15 @@ async function refuseAfter(failure) {
 class JoinedConnection {
   /** The open explicit transaction. @type {Transaction | undefined} */
   #transaction;
-  /** After a plain SET, this connection keeps its turn until its release, because the others would get the setting too. */
+  /** After a plain SET, this connection keeps its turn until its release, because the setting would affect the others. */
   #hasSettings = false;
   #hasWaitedLong = false;
   #queue = inOrder();
 
   /**
    * @param {InstanceType<typeof SavepointStack>} stack
-   * @param {{ isTx: boolean, hasImplicitTx?: boolean }} kind `tx` takes turns too. Its statements get savepoints only if the ORM also
-   * sends those of autocommit on it.
+   * @param {{ isTx: boolean, hasImplicitTx?: boolean }} kind The handler's `tx` is also a joined connection. Its statements get savepoints
+   * only with `hasImplicitTx`, which means that the ORM also sends the code's autocommit statements through `tx`.
    */
   constructor(stack, { isTx, hasImplicitTx = false }) {
     this.stack = stack;
@@ -141,7 +144,7 @@ class JoinedConnection {
     }
     try {
       return await stack.exclusively(async () => {
-        // A read still runs, because later messages may depend on it, as on a cache that it loads.
+        // A read still runs, because it may be filling a cache that later messages use.
         if (stack.run.failure && !READ.test(words)) await refuseAfter(stack.run.failure);
         return statements.some(isControl) ? this.#sendOneByOne(statements) : this.#send(statements, args);
       });
@@ -205,7 +208,7 @@ class JoinedConnection {
   async #sendOnTx(statements, args) {
     const { stack } = this;
     stack.hasWritesOnTx ||= statements.some(mayWrite);
-    // The code's own savepoints would end with ours.
+    // A savepoint command gets no savepoint of ours around it, because releasing ours would also release the code's.
     if (this.hasImplicitTx && !args[0].submit && !statements.some(({ words }) => SAVEPOINT.test(words.toLowerCase()))) {
       await stack.begin();
       return stack.endStatement(stack.send(args));
@@ -239,7 +242,7 @@ class JoinedConnection {
       this.#transaction ??= newTransaction();
       return this.#setModes(words).then(() => resultOf('BEGIN'));
     }
-    // The server ignores these outside of a transaction. On `tx`, it refuses them.
+    // Outside of a transaction, the server would ignore these statements. On `tx`, we send them, so that they are refused as usual.
     if (!transaction) return this.isTx ? stack.fence.send([sql]) : resultOf(words.split(/\s/)[0].toUpperCase());
     if (MODES.test(words)) return this.#setModes(words).then(() => resultOf('SET'));
     this.#transaction = undefined;

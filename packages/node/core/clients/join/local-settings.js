@@ -1,6 +1,6 @@
 'use strict';
 
-// SET LOCAL outlasts a savepoint, so we restore the earlier values when a joined transaction commits.
+// Releasing a savepoint does not undo SET LOCAL, so we restore the earlier values when a joined transaction commits.
 
 const { first, literal } = require('../../ground/sql');
 
@@ -9,7 +9,10 @@ class LocalSettings {
   /** The earlier values. Null stands for a custom setting that did not exist. @type {Map<string, string | null>} */
   #earlier = new Map();
 
-  /** Call it before the settings change. @type {(names: string[], run: (sql: string) => Promise<unknown>) => Promise<void>} */
+  /**
+   * Saves the current values. Call it before the settings change.
+   * @type {(names: string[], run: (sql: string) => Promise<unknown>) => Promise<void>}
+   */
   async remember(names, run) {
     const unknown = [...new Set(names)].filter((name) => !this.#earlier.has(name));
     if (!unknown.length) return;
@@ -17,8 +20,8 @@ class LocalSettings {
   }
 
   /**
-   * Runs a statement whose set_config gets its name from an expression. The possible names may be private values, so they are sent as a
-   * parameter, and we keep only those that are settings afterwards.
+   * Runs a statement whose set_config gets its name from an expression. The candidate names come from the query's values and may be
+   * sensitive, so they are sent as a parameter. We keep only those that exist as settings after the statement.
    * @type {<T>(names: string[], send: (args: any[]) => Promise<any>, statement: () => Promise<T>) => Promise<T>}
    */
   async rememberAround(names, send, statement) {
@@ -51,7 +54,10 @@ function settingsIn(result, names) {
   return names.map((name, index) => [name, values[index]]);
 }
 
-/** It does nothing if the setting still does not exist. @type {(name: string, value: string | null, scope: { isLocal: boolean }) => string} */
+/**
+ * The returned SQL does nothing if the setting does not exist.
+ * @type {(name: string, value: string | null, scope: { isLocal: boolean }) => string}
+ */
 function restoreSettingSql(name, value, { isLocal }) {
   const exists = `current_setting(${literal(name)}, true) IS NOT NULL`;
   return `SELECT set_config(${literal(name)}, ${literal(value ?? '')}, ${isLocal}) WHERE ${exists};`;

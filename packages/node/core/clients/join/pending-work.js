@@ -1,6 +1,6 @@
 'use strict';
 
-// The work that a joined handler has started and has not awaited. We wait for it, because the asynchronous context misleads when two
+// The work that a joined handler has started and has not awaited. We wait for it, because the asynchronous context is unreliable if two
 // messages overlap: a limiter such as p-limit 3 starts each job in the context of the job that has just ended.
 
 const { asyncHooks, builtin } = require('../../ground/builtin');
@@ -11,7 +11,10 @@ const { context } = require('../run');
 
 /** @typedef {'query' | 'request' | 'timer'} Kind */
 
-/** The short wait, and how long promises may make no progress. A timer that is as long as the wait counts as a timeout, which need not end. */
+/**
+ * The length of a normal wait, and how long a patient wait lasts for promises that make no progress. We do not wait for a timer whose
+ * delay is at least as long as the wait, because it is probably a timeout.
+ */
 const WAIT_MS = 1000;
 /** How long a patient wait lasts for one query, request or timer. */
 const ACTIVE_WAIT_MS = 5000;
@@ -19,7 +22,7 @@ const ACTIVE_WAIT_MS = 5000;
 const WAIT_MAX_MS = 30_000;
 const POLL_MS = 2;
 
-/** One joined handler runs at a time. @type {PendingWork | undefined} */
+/** The work of the running handler. Only one joined handler runs at a time. @type {PendingWork | undefined} */
 let current;
 
 const ofCaller = () => (current && context.getStore() === current.run ? current : undefined);
@@ -29,7 +32,7 @@ const hook = asyncHooks.createHook({
     const work = ofCaller();
     if (!work) return;
     work.started += 1;
-    // Only the promises of `await` and `then`, because V8 does not report the rejection of a promise without a listener.
+    // Track only the promises of `await` and `then`, because V8 does not report the rejection of a promise without a listener.
     if (type === 'PROMISE' && triggerId !== asyncHooks.executionAsyncId()) work.promises.add(id);
     if (type === 'Timeout') work.add('timer', (limitMs) => isRunningTimer(resource) && resource._idleTimeout < limitMs);
   },
@@ -73,7 +76,7 @@ class PendingWork {
     this.budget = budget;
   }
 
-  /** Starts to follow the work in the run's context. */
+  /** Starts tracking the work in the run's context. */
   start() {
     current?.stop();
     current = this;
@@ -102,7 +105,7 @@ class PendingWork {
     return query.finally(() => (isRunning = false));
   }
 
-  /** A query may begin and end between two polls. */
+  /** Records a query that the polling in `wait` could miss, because it may begin and end between two polls. */
   noteQuery() {
     this.#hasQueried = true;
   }
@@ -114,7 +117,7 @@ class PendingWork {
 
   /**
    * Waits until the work has ended, or until `isOver` returns true. Returns true if it has given up on a running query, request or timer.
-   * Call it outside of the run's context.
+   * A patient wait has longer limits and includes pending promises. Call it outside of the run's context.
    * @param {{ isPatient: boolean, maxMs: number, isOver?: () => boolean }} options
    */
   async wait({ isPatient, maxMs, isOver }) {
@@ -133,7 +136,7 @@ class PendingWork {
       const now = nowMs();
       if (seen !== this.started) lastProgress = now;
       seen = this.started;
-      // The handler would also have needed the time for these queries if it had succeeded.
+      // Time spent on queries is not charged to the budget, because a successful handler would have needed it too.
       if (isPatient && (isQuerying || this.#hasQueried)) chargedSince = now;
       this.#hasQueried = false;
       const isOverBudget = now - chargedSince > Math.max(this.budget.leftMs, 0);

@@ -6,17 +6,17 @@
 /** @type {(value: unknown) => boolean} */
 const isPlainObject = (value) => Boolean(value) && [Object.prototype, null].includes(Object.getPrototypeOf(value));
 
-/** An instance of a class is not copied. @type {(value: any) => unknown} */
+/** Copies arrays, dates, buffers and plain objects. Instances of other classes are not copied. @type {(value: any) => unknown} */
 function copyOf(value) {
   if (Array.isArray(value)) return value.map(copyOf);
   if (value instanceof Date) return new Date(value);
   if (ArrayBuffer.isView(value)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
   if (!isPlainObject(value) || value.toPostgres) return value;
   try {
-    // The driver would do the same.
+    // The driver also serializes a plain object as JSON.
     return JSON.stringify(value);
   } catch {
-    // The driver reports this error for the query.
+    // The driver will get the same error, and report it as the query's.
     return value;
   }
 }

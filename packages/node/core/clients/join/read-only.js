@@ -1,7 +1,7 @@
 'use strict';
 
-// A real connection that the work of a failed message takes after its ROLLBACK. That work may read, because later messages may wait for
-// it, as for a cache that it loads. The server makes sure that it does not write.
+// Restricts a real connection that a failed message's leftover work takes after the ROLLBACK. That work may read, because it may be filling
+// a cache that later messages wait for. Its queries run in read-only transactions, so the server rejects any write.
 
 const { hasState } = require('../../ground/errors');
 const { inOrder } = require('../../ground/in-order');
@@ -52,11 +52,11 @@ function readOnlySender(run, origin) {
 /** @type {(run: InstanceType<typeof Run>, origin?: Error) => Error} */
 function refuse(run, origin) {
   run.warn(REFUSED, caller(origin));
-  // A limiter may have started a job of the open message in this context, and that message must not commit without it. This happens
-  // only once for each of the two, because a failed handler may also have started an interval that writes for the life of the process.
+  // A limiter may have started a job of the open message in this context, and that message must not commit without it. We do this only once
+  // per failed run and per open message, because a failed handler may have started an interval that writes for the life of the process.
   const open = openJoinedRun();
   if (open && !blamed.has(run) && open.messageId !== lastFailedMessageId) {
-    // As after a serialization failure, it runs again at once, and so uses up no receive.
+    // With the code of a serialization failure, the message is retried at once, so its SQS receive count does not increase.
     open.failure ??= Object.assign(new Error(REFUSED), { code: '40001' });
     blamed.add(run);
     lastFailedMessageId = open.messageId;

@@ -1,7 +1,7 @@
 'use strict';
 
-// The message's connection, which all joined connections of a handler share. Savepoints form a stack and share their locks, so a joined
-// connection with an open transaction keeps the turn, and the others wait.
+// The message's connection, which all joined connections of a handler share. Savepoints form a stack and share their locks, so the
+// joined connections take turns: the one with an open transaction (the holder) has the turn, and the others wait.
 
 const { hasState, reason } = require('../../ground/errors');
 const { inOrder } = require('../../ground/in-order');
@@ -16,7 +16,7 @@ const { TemporaryTables } = require('./temporary-tables');
 /** @import { Run } from '../run.js' */
 /** @import { Statement } from '../statement.js' */
 
-/** If the connection with the turn sends nothing for so long, we conclude that it waits for another one, which would never end. */
+/** If the holder sends nothing for this long, we assume a deadlock: its code is waiting for a connection that is waiting for the turn. */
 const STALL_MS = 3000;
 
 /**
@@ -50,7 +50,7 @@ class SavepointStack {
   restoreSql = '';
   /** The joined connections that are not released, with the place at which each was taken. @type {Map<unknown, Error>} */
   connections = new Map();
-  /** The rows of `tx` need not satisfy the deferred constraints before the message commits. */
+  /** Whether the handler has written directly on `tx`. Those rows need not satisfy the deferred constraints before the message commits. */
   hasWritesOnTx = false;
   /** Whether a query of `tx` has failed, after which the server refuses all others. */
   isAborted = false;
@@ -106,7 +106,7 @@ class SavepointStack {
     next?.wake();
   }
 
-  /** Nobody else sends anything while `work` runs. @type {<T>(work: () => Promise<T>) => Promise<T>} */
+  /** No other joined connection sends a query while `work` runs. @type {<T>(work: () => Promise<T>) => Promise<T>} */
   exclusively(work) {
     this.#busy += 1;
     clearTimeout(this.#timer);
@@ -172,7 +172,7 @@ class SavepointStack {
       this.#mustRelease = true;
       return result;
     } catch (error) {
-      // If this fails, so does the message.
+      // If the rollback fails, `control` has already failed the message.
       await this.rollBack().catch(() => {});
       throw error;
     }
@@ -183,8 +183,8 @@ class SavepointStack {
   }
 
   /**
-   * Runs another connection's read inside the open transaction, unless it uses a table that the transaction has written. The server
-   * makes sure that it only reads. Returns undefined if the read must wait for its turn.
+   * Runs another connection's read inside the open transaction, unless it uses a table that the transaction has written. It runs in
+   * read-only mode, so the server rejects any write. Returns undefined if the read must wait for its turn.
    * @type {(statement: Statement, args: any[]) => Promise<unknown>}
    */
   async letReadPass(statement, args) {
@@ -210,7 +210,7 @@ class SavepointStack {
 
   #wakeAll() {
     clearTimeout(this.#timer);
-    // The newest is most likely the one that the open transaction waits for.
+    // Wake the newest waiter first, because the open transaction is most likely waiting for that one.
     for (const { wake } of this.#waiting.splice(0).reverse()) wake();
   }
 }

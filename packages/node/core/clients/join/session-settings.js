@@ -13,13 +13,13 @@ class SessionSettings {
   #committed = new Map();
   #initial;
 
-  /** @param {Map<string, string | null>} initial The connection's values before any handler changed them. It outlasts the message. */
+  /** @param {Map<string, string | null>} initial The connection's values before any handler changed them, kept across messages. */
   constructor(initial) {
     this.#initial = initial;
   }
 
   /**
-   * Call it before the settings change. `run` gets an empty string if all initial values are known.
+   * Saves the initial values. Call it before the settings change. `run` gets an empty string if all initial values are known.
    * @type {(queries: SettingQuery[], run: (sql: string) => Promise<unknown>) => Promise<void>}
    */
   async remember(queries, run) {
@@ -28,7 +28,7 @@ class SessionSettings {
     if (names.length) for (const [name, value] of settingsIn(result, names)) this.#initial.set(name, value);
   }
 
-  /** Notes queries that the code believes to be committed. @param {SettingQuery[]} queries */
+  /** Records queries that the code has committed, although the message may still roll back. @param {SettingQuery[]} queries */
   commit(queries) {
     for (const { changes, args } of queries) {
       const key = changes.every(({ name }) => name) ? changes.map(({ name }) => name).join() : args;
@@ -37,7 +37,7 @@ class SessionSettings {
     }
   }
 
-  /** Notes that the code has closed its connection. Returns the SQL that restores the settings of a new one. */
+  /** Records that the code has closed its connection. Returns the SQL that restores the initial settings. */
   reset() {
     const statements = [...this.#initial].reverse().map(([name, value]) => restoreSettingSql(name, value, { isLocal: false }));
     const sql = statements.join(' ');
@@ -46,7 +46,8 @@ class SessionSettings {
   }
 
   /**
-   * Call it after the message's ROLLBACK. If it throws, as for a statement that also writes, the connection must be closed.
+   * Repeats the committed SETs after the message's ROLLBACK. If it throws, for example because a statement also writes, the caller must
+   * close the connection.
    * @type {(send: (...args: any[]) => Promise<unknown>, state: { isInUse: boolean }) => Promise<void>}
    */
   async sendAgain(send, { isInUse }) {

@@ -36,7 +36,7 @@ const CONSTANT = /^(?:cast\s*\(\s*)?(?:\$(\d+)|e?'([^']*)'|(true|false))\s*(?:::
 const CANDIDATES_MAX = 200;
 
 /**
- * `unreadable` is set if the name of a local setting cannot be read, and has its possible names.
+ * If the name of a local setting cannot be read from the SQL, `unreadable` lists the names that it might have.
  * @type {(statements: Statement[], values?: unknown[]) => { localNames: string[], unreadable?: string[], settingQueries: SettingQuery[] }}
  */
 function settingsChangedBy(statements, values) {

@@ -14,7 +14,7 @@ class TemporaryTables {
   #lastUser = new Map();
   #identifiers;
 
-  /** @param {Map<string, string>} identifiers The connection's tables of this kind, by their names in lower case. It outlasts the message. */
+  /** @param {Map<string, string>} identifiers The connection's tables of this kind, by lower-case name, kept across messages. */
   constructor(identifiers) {
     this.#identifiers = identifiers;
   }

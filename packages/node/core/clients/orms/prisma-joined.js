@@ -18,7 +18,7 @@ const OTHER_ADAPTER =
   'join needs node-postgres: create the PrismaClient with the adapter PrismaPg of @prisma/adapter-pg, or remove join, and write through ' +
   'tx with the option strict';
 
-/** Prisma's adapter shows its pool when it gets this query, which is never sent. */
+/** We intercept this query in Prisma's adapter to find the adapter's pool. It never reaches the server. */
 const PROBE = "SELECT 'lambda-inbox looks for the pool'";
 
 /** Receives the pool of the adapter that gets the probe. @type {import('node:async_hooks').AsyncLocalStorage<{ pool?: unknown }>} */
@@ -51,7 +51,7 @@ function joinedPrisma(db) {
   };
 }
 
-/** Prisma keeps a pool that it has created in private fields. @type {(db: any, factory: any) => Promise<unknown>} */
+/** Finds a pool that Prisma has created and keeps in private fields. @type {(db: any, factory: any) => Promise<unknown>} */
 async function findPool(db, factory) {
   const sample = await factory.connect();
   patchPrismaAdapters(sample, (send, args, adapter) => {
@@ -63,7 +63,7 @@ async function findPool(db, factory) {
   await sample.dispose();
   /** @type {{ pool?: unknown }} */
   const probe = {};
-  // The original client has no extensions, which might begin a transaction.
+  // Use the client without its extensions, because an extension might begin a transaction.
   await probes.run(probe, async () => await db._originalClient.$queryRawUnsafe(PROBE));
   if (!probe.pool)
     throw new TypeError('join cannot find the pool of this version of Prisma: create a Pool, and pass it to new PrismaPg(pool)');

@@ -38,5 +38,5 @@ def join(client: Client, link: Link, is_set: bool) -> None:
 
         link.orm = partial(JoinedSessionLoan, **link.orm.keywords)
     link.lends_before_claim = False
-    # Only its own result tells whether a set's claim has won each key, so nothing may follow it in its query.
+    # For a bulk handler's set of messages, the claim's result tells which keys it has won, so the claim must be last in its query.
     link.first_savepoint = "" if is_set else "inbox_1"

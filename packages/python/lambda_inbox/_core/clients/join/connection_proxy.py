@@ -157,7 +157,7 @@ class PsycopgProxy(ConnectionProxy):
     @property
     @contextmanager
     def lock(self) -> Iterator[None]:
-        """A cursor that was not created by `cursor()` acquires this lock for each query."""
+        """Joins the queries of a cursor that was not created by `cursor()`, because psycopg acquires this lock for each query."""
         with self._active().running(""), self._lent.lock:
             yield
 

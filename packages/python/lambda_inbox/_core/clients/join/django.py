@@ -39,7 +39,7 @@ class JoinedDjangoLoan(JoinedLoan):
         await super().end()
         self._check_block()
         if not self.is_committed:
-            # This tells a backend such as django-tenants that its SET may be undone. The link sends the actual ROLLBACK.
+            # Tell a backend such as django-tenants that its SET may have been undone. The link sends the actual ROLLBACK.
             with replaced(self.tx, _rollback=lambda: None):
                 self.tx.rollback()
 

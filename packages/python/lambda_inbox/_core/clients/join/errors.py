@@ -1,5 +1,5 @@
-"""The errors that joining may have caused. They fail the message even if the application catches them, because it would otherwise
-store only a part of what it stores without `join`. tests/conformance/handlers/joined_errors.json has the cases."""
+"""The errors that joining may have caused. They fail the message even if the application catches them, because the message would
+otherwise commit only part of its writes. tests/conformance/handlers/joined_errors.json has the cases."""
 
 # The message runs again after these. The application's own retry would have the same snapshot and hold the same locks.
 CONFLICTS = ("40001", "40P01")

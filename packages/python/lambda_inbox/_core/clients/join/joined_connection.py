@@ -1,4 +1,4 @@
-"""One connection as the application sees it with `join`. It does what the server would do with that connection's statements."""
+"""One connection as the application sees it with `join`. It emulates that connection's transactions with savepoints."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ class JoinedConnection:
         return bool(commands) and all(map(savepoint_in, commands)) and not self._is_in_autocommit()
 
     def run_if_control(self, statements: list[str]) -> bool:
-        """Carries out a transaction control statement, such as COMMIT, and returns whether the query was one."""
+        """If the query is a transaction control statement, such as COMMIT, emulates it and returns True."""
         for statement in statements:
             if found := re.search(UNSUPPORTED, statement):
                 self.outer.refuse(found[0].upper())
@@ -171,12 +171,12 @@ class JoinedConnection:
 
     @contextmanager
     def running(self, sql: str) -> Iterator[None]:
-        """Surrounds each query other than a transaction control statement."""
+        """Wraps each query other than a transaction control statement."""
         outer = self.outer
         changes = setting_changes(sql)
         plain_sets = [change for change in changes if not change.is_local]
         self._has_changed_settings |= bool(changes)
-        # Our ROLLBACK may come before another thread's RESET, and an aborted transaction refuses one.
+        # The matching RESET may never run: our ROLLBACK can come before another thread sends it, and an aborted transaction rejects it.
         if plain_sets and (threading.get_ident() != outer.handler_thread or self.status == IN_ERROR):
             outer.settings.must_restore = False
         if not all(change.name for change in changes):
@@ -213,7 +213,7 @@ class JoinedConnection:
                         self._has_missed_commit = had_missed_commit
 
     def _can_only_read(self) -> bool:
-        """After a violation, each statement of the handler raises it again. Other threads may still read, because they may be filling
+        """After a violation, each statement of the handler's thread raises it. Other threads may still read, because they may be filling
         a cache that later messages use."""
         is_other_thread = threading.get_ident() != self.outer.handler_thread
         return isinstance(self.outer.loan.violation, Exception) and is_other_thread and not self.depends_on_settings
@@ -294,7 +294,7 @@ class JoinedConnection:
                 raise BoundaryViolation(STRONGER_LEVEL.format(wanted, level))
 
     def _wait_for_threads(self) -> None:
-        """The transactions of different threads take turns. No thread waits for the handler's own, which usually waits for the others."""
+        """Waits for other threads' transactions, except that of the handler's thread, which is usually waiting for the others."""
         outer = self.outer
         self._thread = threading.get_ident()
         while ahead := [other for other in outer.open if other._thread not in (None, self._thread, outer.handler_thread)]:

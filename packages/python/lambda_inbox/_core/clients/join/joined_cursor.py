@@ -61,7 +61,7 @@ def _cursor_class(kind: Any) -> Any:
 
 
 def _prepare(cursor: Any, method: str, arguments: Any, options: Any) -> tuple[JoinedConnection, str]:
-    """The cursor's connection, and the SQL of the call. If a setting's name or value may be a parameter, the SQL includes them."""
+    """The cursor's connection, and the SQL of the call. If the call may change a setting, its parameters are inlined as literals."""
     joined = _proxies[cursor]._active()
     # psycopg2 cannot quote composed SQL with `cursor.connection`, which is the proxy.
     sql = sql_of_call(joined.outer.driver if joined.outer.is_psycopg2 else cursor, method, arguments, options)

@@ -52,7 +52,7 @@ class JoinedLoan(Loan):
             self.is_committed = True
 
     async def end(self) -> None:
-        """Another thread may be about to send SQL that must not reach the next message. If we raise, the connection is discarded."""
+        """Waits for another thread's running query, which must not reach the next message. If we raise, the connection is discarded."""
         self.revoke()
         if not self.outer.lock.acquire(timeout=CLOSE):
             raise BoundaryViolation.late()

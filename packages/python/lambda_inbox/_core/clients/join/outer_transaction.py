@@ -42,10 +42,10 @@ class OuterTransaction:
 
     @contextmanager
     def step(self) -> Iterator[None]:
-        """Surrounds our own bookkeeping. If that fails, we no longer know what a rollback would undo, so the message fails."""
+        """Wraps our own bookkeeping. If that fails, we no longer know what a rollback would undo, so the message fails."""
         with self.lock:
             if self.loan.violation:
-                # This may be the cleanup that would have reset a setting.
+                # The statement that we refuse here may be the cleanup that would have reset a setting.
                 self.settings.must_restore = False
                 raise self.loan.violation
             try:
@@ -57,7 +57,7 @@ class OuterTransaction:
                 raise
 
     def check_earlier_writes(self) -> None:
-        """Runs before an explicit transaction writes, so that its commit is not blamed for the statements before it."""
+        """Checks deferred constraints before an explicit transaction writes, so that earlier violations do not fail its commit."""
         if self.has_unchecked_writes and not self.has_incomplete_rows and has_deferrable.get(self.driver):
             self.has_unchecked_writes = False
             self.stack.leave()

@@ -23,7 +23,8 @@ OVERLAP = (
     "the second writes, or put the second into inbox.outside"
 )
 
-# The transaction and each open savepoint lock their ids from their first write on. The result is NULL if the last has not written.
+# Returns the written tables, or NULL if the innermost savepoint has not written. The transaction and each open savepoint lock their
+# transaction ids at their first write, so the number of those locks tells whether it has.
 WRITTEN = """SELECT CASE WHEN count(*) FILTER (WHERE locktype = 'transactionid') > {}
     THEN CAST(json_agg(lower(relname)) FILTER (WHERE mode = 'RowExclusiveLock') AS text) END
     FROM pg_locks LEFT JOIN pg_class ON pg_class.oid = relation WHERE pid = pg_backend_pid()"""
@@ -110,7 +111,7 @@ class SavepointStack:
         segment.hidden.update(self.values([name for name in dict.fromkeys(names) if name not in segment.hidden]))
 
     def leave(self, is_final: bool = False) -> None:
-        """Ends the current segment. It is final if no rollback can undo it any more."""
+        """Ends the current segment. `is_final` means that no rollback of the application can undo it any more."""
         segment, self._current = self._current, None
         if not segment:
             return
@@ -125,7 +126,7 @@ class SavepointStack:
             segment.transaction.segments.pop()
             self._release(len(self._segments) - 1)
         elif not segment.locked:
-            # A function has written to some of these tables.
+            # The SQL showed no write, so an SQL function has written to some of these tables.
             segment.written.update(json.loads(tables))
 
     def commit(self, transaction: InnerTransaction) -> None:

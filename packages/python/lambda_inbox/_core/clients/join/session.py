@@ -20,7 +20,7 @@ class JoinedSessionLoan(JoinedLoan):
         super().__init__(link)
         self._engine, self._new_session = held.engine, new_session
         self._pool = NullPool(self.new_proxy, dialect=held.dialect)
-        # The listeners for `connect` have run on the real connection. The others may set what each use needs, such as a tenant.
+        # The `connect` listeners have already run on the real connection. Copy `checkout` and `checkin` listeners, which may set a tenant.
         event.listen(self._pool, "connect", lambda _, record: record.info.update(held.info))
         for name in "checkout", "checkin":
             for listener in getattr(getattr(held.engine.pool.dispatch, name), "listeners", ()):
@@ -39,7 +39,7 @@ class JoinedSessionLoan(JoinedLoan):
         self.tx.flush()
 
     async def commit(self, send: Commit, has_hooks: bool = False) -> None:
-        """The last commit of `tx` sends ours, so that its hooks run after the real one."""
+        """Sends the message's COMMIT from within the last commit of `tx`, so that the session's hooks run after the real COMMIT."""
         commit = super().commit
         if not self.tx.in_transaction():
             await commit(send)

@@ -20,7 +20,7 @@ from .setting_changes import SettingChange
 # These settings change no row, so they may reach other connections.
 HARMLESS = r"\w+_timeout|application_name"
 
-# The next claim could not run with these, so they end with a failed message.
+# These settings are not restored after a failed message, because they could keep the next claim from running.
 ROLES = ("role", "session_authorization")
 
 # The values with which code clears a setting instead of using RESET.
@@ -39,7 +39,7 @@ class SessionSettings:
         # For each joined connection, the plain SETs that would be in effect on it without `join`.
         self._expected: WeakKeyDictionary[object, dict[str, SettingChange]] = WeakKeyDictionary()
         self._committed: dict[str, SettingChange] = {}
-        # The values of a new connection, if the pool keeps none. A callback of the application may have set them.
+        # The initial values, if the pool opens a new connection for each checkout. A callback of the application may have set them.
         self._initial: dict[str, str | None] = {}
 
     def before_query(self, connection: object, changes: list[SettingChange], open: Collection[object], client: Any) -> None:

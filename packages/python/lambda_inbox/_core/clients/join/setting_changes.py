@@ -22,7 +22,7 @@ class SettingChange(NamedTuple):
     name: str
     is_local: bool
     is_reset: bool = False
-    # A statement that makes only this change. It also stands for the setting's value.
+    # A statement that makes only this change. We compare it in place of the setting's value.
     sql: str = ""
     # False if the value or the call itself depends on the rest of its statement.
     can_repeat: bool = True
