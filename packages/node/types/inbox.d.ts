@@ -55,7 +55,7 @@ export interface InboxOptions<Body = unknown> extends Options {
   join?: boolean;
   /**
    * These fail the message, and otherwise get only a warning: a write through `db` outside of `tx`, a returned `statusCode` of 500 or
-   * more, and a returned list of `Promise.allSettled` with a rejection.
+   * more, and a returned list of `Promise.allSettled` with a rejection. With `join`, the last two always fail it.
    */
   strict?: boolean;
 }

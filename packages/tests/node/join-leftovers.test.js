@@ -173,10 +173,12 @@ for (const [what, fail] of Object.entries(FAILURES)) {
   test(`a cache is loaded although the message that began to load it ${what}`, async (t) => {
     const { db, run, transaction } = await service(t, 'pg', 1);
     let cache;
+    let rates;
     const handler = joined(db).handler(async ({ body }, tx) => {
-      cache ??= sleep(50).then(() => db.query("SELECT 'rate' AS value"));
+      cache ??= sleep(50).then(() => transaction(async (own) => (rates = await own.query("SELECT 'rate' AS value"))));
       if (body.id === 'bad') await fail({ run, transaction, tx });
-      await run(insert((await cache).rows[0].value));
+      await cache;
+      await run(insert(rates.rows[0].value));
     });
     assert.deepEqual(outcomes(await deliver(handler, orders('bad', 'b'))), [FAILED, 'processed']);
     assert.deepEqual(await shop.booked(), ['rate']);

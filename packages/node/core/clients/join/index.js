@@ -94,7 +94,7 @@ class JoinedHandler {
     const { connections } = this.#stack;
     if (connections.size) {
       const isOver = () => this.#stack.isOver || !connections.size;
-      await this.pendingWork.wait({ isPatient: true, maxMs: run.leftMs() - MARGIN_MS, isOver });
+      await this.pendingWork.wait({ isLong: true, maxMs: run.leftMs() - MARGIN_MS, isOver });
       if (!connections.size) await this.fence.queries.finish();
     }
     if (this.#stack.holder || connections.size) run.fail(UNFINISHED, caller([...connections.values()][0]));
@@ -107,7 +107,7 @@ class JoinedHandler {
     // From now on, the rejection of an unawaited query on `tx` does not crash the process.
     this.fence.queries.finish().catch(() => {});
     const isOver = () => run.hasEnded || pendingWork.continuesAfterTransaction;
-    if (await pendingWork.wait({ isPatient: true, maxMs: run.leftMs() - MARGIN_MS, isOver })) run.warn(STILL_RUNNING);
+    if (await pendingWork.wait({ isLong: true, maxMs: run.leftMs() - MARGIN_MS, isOver })) run.warn(STILL_RUNNING);
     run.hasPendingPromises = pendingWork.promises.size > 0;
   }
 
@@ -116,7 +116,7 @@ class JoinedHandler {
     const { pendingWork, run } = this;
     if (pendingWork.continuesAfterTransaction && !run.wasStopped) {
       const hasFailed = !(await run.committed);
-      const isStillRunning = await pendingWork.wait({ isPatient: hasFailed, maxMs });
+      const isStillRunning = await pendingWork.wait({ isLong: hasFailed, maxMs });
       if (hasFailed && isStillRunning) run.warn(STILL_RUNNING);
     }
     pendingWork.stop();

@@ -128,11 +128,8 @@ class JoinedConnection {
     const words = statements.map((statement) => statement.words).join('; ');
     if (!this.isTx && /\bpg_(try_)?advisory_lock/i.test(words)) throw this.#fail(LOCK);
     // An ORM would otherwise log that it cannot roll back.
-    if (stack.isOver && ROLLBACK.test(words)) {
-      if (this.#transaction) await stack.exclusively(() => stack.rollBack()).catch(() => {});
-      this.#transaction = undefined;
-      return resultOf('ROLLBACK');
-    }
+    if (ROLLBACK.test(words) && (stack.run.hasEnded || (stack.isOver && !this.#transaction))) return resultOf('ROLLBACK');
+    if (stack.run.failure && this.#storesRows(statements)) await refuseAfter(stack.run.failure);
     if ((stack.isOver || stack.isAborted) && this.#postponeSettings(statements, args)) return resultOf('SET');
     if (stack.holder !== this) {
       const mayPass = stack.letsReadsPass && READ.test(words) && !args[0].submit;
@@ -143,15 +140,17 @@ class JoinedConnection {
       this.#hasWaitedLong = Date.now() - began >= LONG_WAIT_MS;
     }
     try {
-      return await stack.exclusively(async () => {
-        // A read still runs, because it may be filling a cache that later messages use.
-        if (stack.run.failure && !READ.test(words)) await refuseAfter(stack.run.failure);
-        return statements.some(isControl) ? this.#sendOneByOne(statements) : this.#send(statements, args);
-      });
+      return await stack.exclusively(() => (statements.some(isControl) ? this.#sendOneByOne(statements) : this.#send(statements, args)));
     } finally {
       stack.letsReadsPass = Boolean(this.#transaction) && !this.#hasSettings;
       if (!this.#transaction && !this.#hasSettings) stack.endTurn(this);
     }
+  }
+
+  /** Only these are refused once the message has failed. A read may be filling a cache that later messages use. @param {Statement[]} statements */
+  #storesRows(statements) {
+    const hasWritten = Boolean(this.#transaction) && this.stack.written.size > 0;
+    return statements.some((statement) => writesOf(statement).length > 0 || (hasWritten && COMMIT.test(statement.words)));
   }
 
   /**
@@ -248,7 +247,7 @@ class JoinedConnection {
     this.#transaction = undefined;
     if (COMMIT.test(words)) return this.#commit(transaction);
     if (this.#hasWaitedLong) this.#fail(GAVE_UP);
-    else await stack.rollBack();
+    await stack.rollBack();
     return resultOf('ROLLBACK');
   }
 

@@ -12,24 +12,24 @@ const { context } = require('../run');
 /** @typedef {'query' | 'request' | 'timer'} Kind */
 
 /**
- * The length of a normal wait, and how long a patient wait lasts for promises that make no progress. We do not wait for a timer whose
+ * The length of a normal wait, and how long a long wait lasts for promises that make no progress. We do not wait for a timer whose
  * delay is at least as long as the wait, because it is probably a timeout.
  */
 const WAIT_MS = 1000;
-/** How long a patient wait lasts for one query, request or timer. */
+/** How long a long wait lasts for one query, request or timer. */
 const ACTIVE_WAIT_MS = 5000;
-/** How long a patient wait lasts for work that keeps making progress. */
+/** How long a long wait lasts for work that keeps making progress. */
 const WAIT_MAX_MS = 30_000;
 const POLL_MS = 2;
 
 /** The work of the running handler. Only one joined handler runs at a time. @type {PendingWork | undefined} */
 let current;
 
-const ofCaller = () => (current && context.getStore() === current.run ? current : undefined);
+const pendingWorkOfCaller = () => (current && context.getStore() === current.run ? current : undefined);
 
 const hook = asyncHooks.createHook({
   init(id, type, triggerId, /** @type {any} */ resource) {
-    const work = ofCaller();
+    const work = pendingWorkOfCaller();
     if (!work) return;
     work.started += 1;
     // Track only the promises of `await` and `then`, because V8 does not report the rejection of a promise without a listener.
@@ -48,9 +48,9 @@ const answered = new WeakSet();
 
 /** A request counts until its response begins, because healthy code may never read the body. @type {Record<string, (event: any) => unknown>} */
 const CHANNELS = {
-  'undici:request:create': ({ request }) => ofCaller()?.add('request', () => !answered.has(request) && !request.aborted),
+  'undici:request:create': ({ request }) => pendingWorkOfCaller()?.add('request', () => !answered.has(request) && !request.aborted),
   'undici:request:headers': ({ request }) => answered.add(request),
-  'http.client.request.start': ({ request }) => ofCaller()?.add('request', () => !request.res && !request.destroyed),
+  'http.client.request.start': ({ request }) => pendingWorkOfCaller()?.add('request', () => !request.res && !request.destroyed),
 };
 
 /** A test's fake timers replace Date.now and performance.now, but not this clock. */
@@ -117,12 +117,12 @@ class PendingWork {
 
   /**
    * Waits until the work has ended, or until `isOver` returns true. Returns true if it has given up on a running query, request or timer.
-   * A patient wait has longer limits and includes pending promises. Call it outside of the run's context.
-   * @param {{ isPatient: boolean, maxMs: number, isOver?: () => boolean }} options
+   * A long wait has longer limits and includes pending promises. Call it outside of the run's context.
+   * @param {{ isLong: boolean, maxMs: number, isOver?: () => boolean }} options
    */
-  async wait({ isPatient, maxMs, isOver }) {
-    const limitMs = isPatient ? ACTIVE_WAIT_MS : WAIT_MS;
-    const ends = nowMs() + Math.min(maxMs, isPatient ? WAIT_MAX_MS : WAIT_MS);
+  async wait({ isLong, maxMs, isOver }) {
+    const limitMs = isLong ? ACTIVE_WAIT_MS : WAIT_MS;
+    const ends = nowMs() + Math.min(maxMs, isLong ? WAIT_MAX_MS : WAIT_MS);
     let seen = this.started;
     let lastProgress = nowMs();
     let chargedSince = nowMs();
@@ -131,13 +131,13 @@ class PendingWork {
     while (current === this && !isOver?.()) {
       const isQuerying = this.isRunning('query');
       const isActive = isQuerying || this.isRunning('request') || this.isRunning('timer', limitMs);
-      // Healthy code leaves promises that never settle, such as the loser of a Promise.race, so only a patient wait includes them.
-      if (!isActive && !(isPatient && this.promises.size)) break;
+      // Healthy code leaves promises that never settle, such as the loser of a Promise.race, so only a long wait includes them.
+      if (!isActive && !(isLong && this.promises.size)) break;
       const now = nowMs();
       if (seen !== this.started) lastProgress = now;
       seen = this.started;
       // Time spent on queries is not charged to the budget, because a successful handler would have needed it too.
-      if (isPatient && (isQuerying || this.#hasQueried)) chargedSince = now;
+      if (isLong && (isQuerying || this.#hasQueried)) chargedSince = now;
       this.#hasQueried = false;
       const isOverBudget = now - chargedSince > Math.max(this.budget.leftMs, 0);
       if (isOverBudget || now >= Math.min(ends, lastProgress + (isActive ? limitMs : WAIT_MS))) {

@@ -18,9 +18,9 @@ const BEGINS = /^(begin|start)\b/i;
 const ENDS = /^(commit|end|abort|rollback(?!.*\bto\b))\b/is;
 
 /** The failed runs whose work has already failed a later message. */
-const blamed = new WeakSet();
+const runsThatCausedRetry = new WeakSet();
 /** @type {string | undefined} */
-let lastFailedMessageId;
+let lastRetriedMessageId;
 
 /**
  * Returns the function that sends the connection's queries.
@@ -55,11 +55,11 @@ function refuse(run, origin) {
   // A limiter may have started a job of the open message in this context, and that message must not commit without it. We do this only once
   // per failed run and per open message, because a failed handler may have started an interval that writes for the life of the process.
   const open = openJoinedRun();
-  if (open && !blamed.has(run) && open.messageId !== lastFailedMessageId) {
+  if (open && !runsThatCausedRetry.has(run) && open.messageId !== lastRetriedMessageId) {
     // With the code of a serialization failure, the message is retried at once, so its SQS receive count does not increase.
     open.failure ??= Object.assign(new Error(REFUSED), { code: '40001' });
-    blamed.add(run);
-    lastFailedMessageId = open.messageId;
+    runsThatCausedRetry.add(run);
+    lastRetriedMessageId = open.messageId;
   }
   return new Error(REFUSED);
 }

@@ -27,7 +27,7 @@ const CONFLICTS = /^(40001|40P01)$/;
 const CAUSED_BY_JOINING = /^(25001|2D000|55006|55P04|42P03|53200)$/;
 
 const STALLED =
-  'waits for a transaction that the handler has open, or for a connection with a plain SET, and with join they share one connection. If it runs inside of that transaction, pass the transaction to it';
+  'waits for a transaction that the handler has open: pass that transaction to the query. With join, all queries share one connection, which an open transaction or a plain SET keeps to itself';
 
 const CANCELLED =
   'a query was cancelled or has timed out. With join that fails the message, because a cancel may be meant for another query';
@@ -85,14 +85,14 @@ class SavepointStack {
   /** @type {(connection: unknown, what: string) => Promise<void>} */
   async takeTurn(connection, what) {
     this.holder ??= connection;
-    if (this.holder === connection || this.isOver) return;
+    if (this.holder === connection || this.run.hasEnded) return;
     const wait = { cause: `${what} ${STALLED}` };
     this.run.waits.add(wait);
     await new Promise((resolve) => {
       if (this.#waiting.push({ connection, wake: () => resolve(undefined) }) === 1) this.#restartTimer();
     });
     this.run.waits.delete(wait);
-    if (this.holder !== connection && !this.isOver) throw this.run.fail(wait.cause, caller(this.connections.get(connection)));
+    if (this.holder !== connection && !this.run.hasEnded) throw this.run.fail(wait.cause, caller(this.connections.get(connection)));
   }
 
   /** @param {unknown} connection */
