@@ -78,6 +78,17 @@ test("the rows of tx may be incomplete at the code's COMMIT", async (t) => {
   await assertProcessed(db, handle, ['own']);
 });
 
+test("the incomplete row of a statement in autocommit does not fail another transaction's COMMIT", async (t) => {
+  await createFamily(t);
+  const { db, run, transaction } = await service(t, 'pg');
+  const handle = async () => {
+    await run(child(1));
+    await transaction((own) => run(insert('own'), own)).catch(ignore);
+    await run(parent(1));
+  };
+  await assertProcessed(db, handle, ['own']);
+});
+
 test('without deferred constraints, a transaction and a plain SET take no more round trips than their savepoints', async (t) => {
   const { db, run, transaction } = await service(t, 'pg');
   const { mock } = t.mock.method(Client.prototype, 'query');

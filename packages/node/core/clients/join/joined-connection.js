@@ -198,6 +198,7 @@ class JoinedConnection {
     }
     await stack.sessionSettings.remember(settingQueries, (sql) => stack.begin(sql));
     const result = await stack.endStatement(send());
+    stack.hasUncheckedWrites ||= statements.some(mayWrite);
     stack.sessionSettings.commit(settingQueries);
     if (localSettings.restoreSql) await stack.control(localSettings.restoreSql);
     return result;
@@ -206,7 +207,7 @@ class JoinedConnection {
   /** @type {(statements: Statement[], args: any[]) => Promise<unknown>} */
   async #sendOnTx(statements, args) {
     const { stack } = this;
-    stack.hasWritesOnTx ||= statements.some(mayWrite);
+    stack.mayHaveIncompleteRows ||= statements.some(mayWrite);
     // A savepoint command gets no savepoint of ours around it, because releasing ours would also release the code's.
     if (this.hasImplicitTx && !args[0].submit && !statements.some(({ words }) => SAVEPOINT.test(words.toLowerCase()))) {
       await stack.begin();

@@ -50,8 +50,10 @@ class SavepointStack {
   restoreSql = '';
   /** The joined connections that are not released, with the place at which each was taken. @type {Map<unknown, Error>} */
   connections = new Map();
-  /** Whether the handler has written directly on `tx`. Those rows need not satisfy the deferred constraints before the message commits. */
-  hasWritesOnTx = false;
+  /** Whether some rows need not satisfy the deferred constraints before the message commits, as those of `tx`. We then skip our check. */
+  mayHaveIncompleteRows = false;
+  /** Whether a statement in autocommit has written since the last check. */
+  hasUncheckedWrites = false;
   /** Whether a query of `tx` has failed, after which the server refuses all others. */
   isAborted = false;
   /** @type {{ connection: unknown, wake: () => void }[]} */
@@ -155,13 +157,23 @@ class SavepointStack {
     const isKnown = this.#session.hasDeferrable !== undefined;
     const result = await this.begin(isKnown ? '' : FIND_DEFERRABLE_SQL);
     if (!isKnown) this.#session.hasDeferrable = result.rowCount > 0;
+    if (!this.#checksConstraints || !this.hasUncheckedWrites) return;
+    this.hasUncheckedWrites = false;
+    // An earlier statement's violation must not be raised by this transaction's COMMIT, where the code may catch it.
+    await this.send([CHECK_DEFERRED_SQL]).catch(() => {
+      this.mayHaveIncompleteRows = true;
+      return this.control('ROLLBACK TO inbox_joined');
+    });
+  }
+
+  get #checksConstraints() {
+    return this.#session.hasDeferrable && !this.mayHaveIncompleteRows;
   }
 
   /** Checks the deferred constraints and releases the savepoint. If it throws, the savepoint is still there. @param {string} restoreSql */
   async commit(restoreSql) {
     const sql = `RELEASE inbox_joined; ${restoreSql}`;
-    const checks = this.#session.hasDeferrable && !this.hasWritesOnTx;
-    await (checks ? this.send([`${CHECK_DEFERRED_SQL} ${sql}`]) : this.control(sql));
+    await (this.#checksConstraints ? this.send([`${CHECK_DEFERRED_SQL} ${sql}`]) : this.control(sql));
   }
 
   /** Waits for a statement in autocommit, and ends its savepoint. @type {<T>(answer: Promise<T>) => Promise<T>} */
