@@ -1,4 +1,6 @@
-"""SQS and SNS on 127.0.0.1. The tests of a run share one MiniStack, which starts at its first use."""
+"""SQS and SNS on 127.0.0.1. A run of all files shares the MiniStack of tests/dynamodb/serve.py.
+
+Otherwise each file has its own, which starts at its first use."""
 
 import atexit
 import functools
@@ -20,7 +22,8 @@ REGION = "eu-central-1"
 # This socket reserves the emulator's port, and refuses connections until the emulator starts.
 _reservation = reserve_port()
 atexit.register(_reservation.close)
-PORT = _reservation.getsockname()[1]
+_shared_port = os.environ.get("SHARED_MINISTACK_PORT")
+PORT = int(_shared_port or _reservation.getsockname()[1])
 URL = f"http://127.0.0.1:{PORT}"
 # Threads may share the emulator and a client of boto3, but only one may create them.
 _creation = threading.RLock()
@@ -28,8 +31,9 @@ _creation = threading.RLock()
 
 def endpoint():
     """Starts the emulator if it is not running yet, and returns its URL."""
-    with _creation:
-        _start()
+    if not _shared_port:
+        with _creation:
+            _start()
     return URL
 
 
