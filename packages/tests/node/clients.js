@@ -63,8 +63,7 @@ module.exports = {
   },
 
   prisma(url) {
-    const { PrismaClient } = require('@prisma/client');
-    const { PrismaPg } = require('@prisma/adapter-pg');
+    const { PrismaClient, PrismaPg } = require('./prisma');
     const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
     return {
       query: (sql) => prisma.$queryRawUnsafe(sql),

@@ -5,11 +5,10 @@
 const assert = require('node:assert/strict');
 const { AsyncLocalStorage, AsyncResource } = require('node:async_hooks');
 const { test } = require('node:test');
-const { PrismaPg } = require('@prisma/adapter-pg');
-const { PrismaClient } = require('@prisma/client');
 const { deliver, deliverWithFailure } = require('lambda-inbox/testing');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders } = require('./opened');
+const { PrismaClient, PrismaPg } = require('./prisma');
 const { ignore, refuse, service } = require('./services');
 
 const QUEUE = 'https://sqs.eu-west-1.amazonaws.com/123456789012/next';

@@ -31,7 +31,7 @@ const TRANSACTIONS = {
 };
 
 const ON_A_POOL = {
-  prisma: (pool) => new (require('@prisma/client').PrismaClient)({ adapter: new (require('@prisma/adapter-pg').PrismaPg)(pool) }),
+  prisma: (pool) => new (require('./prisma').PrismaClient)({ adapter: new (require('@prisma/adapter-pg').PrismaPg)(pool) }),
   async kysely(pool) {
     const { Kysely, PostgresDialect } = await import(require.resolve('kysely'));
     return new Kysely({ dialect: new PostgresDialect({ pool }) });

@@ -48,8 +48,7 @@ module.exports = {
   'drizzle on postgres': (url, max) => drizzle(require('drizzle-orm/postgres-js').drizzle(postgres(url, max))),
 
   prisma(url, max) {
-    const { PrismaClient } = require('@prisma/client');
-    const { PrismaPg } = require('@prisma/adapter-pg');
+    const { PrismaClient, PrismaPg } = require('./prisma');
     const db = new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max }) });
     return withSavepoint({ db, run: (on, sql) => on.$executeRawUnsafe(sql) });
   },

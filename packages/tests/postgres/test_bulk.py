@@ -226,4 +226,4 @@ class Guide(unittest.TestCase):
         self.passes(TESTS / "guide/batches", 1, f"{MODULES}/.bin/vitest", "run", "--testTimeout=60000")
 
     def test_the_snippet_in_python(self):
-        self.passes(TESTS / "guide/batches", 1, sys.executable, "-m", "pytest")
+        self.passes(TESTS / "guide/batches", 1, sys.executable, "-m", "pytest", "--disable-plugin-autoload")

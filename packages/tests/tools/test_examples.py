@@ -34,7 +34,7 @@ class Examples(unittest.TestCase):
         self.passes("examples/orders-typescript", 4, f"{MODULES}/.bin/vitest", "run")
 
     def test_the_orders_in_python_with_pytest(self):
-        self.passes("examples/orders-python", 4, sys.executable, "-m", "pytest")
+        self.passes("examples/orders-python", 4, sys.executable, "-m", "pytest", "--disable-plugin-autoload")
 
     def redis(self):
         server = Server()
@@ -45,4 +45,4 @@ class Examples(unittest.TestCase):
         self.passes("packages/tests/guide", 13, f"{MODULES}/.bin/vitest", "run", "--testTimeout=60000", REDIS_URL=self.redis())
 
     def test_the_guides_snippets_in_python(self):
-        self.passes("packages/tests/guide", 17, sys.executable, "-m", "pytest", REDIS_URL=self.redis())
+        self.passes("packages/tests/guide", 17, sys.executable, "-m", "pytest", "--disable-plugin-autoload", REDIS_URL=self.redis())

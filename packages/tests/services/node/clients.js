@@ -129,8 +129,7 @@ const clients = {
   },
 
   prisma(url) {
-    const { PrismaClient } = require('@prisma/client');
-    const { PrismaPg } = require('@prisma/adapter-pg');
+    const { PrismaClient, PrismaPg } = require('../../node/prisma');
     const adapter = new PrismaPg(poolOf(url));
     // On a busy machine, its own timeouts would roll back a transaction that commits in the other run.
     const db = new PrismaClient({ adapter, transactionOptions: { maxWait: 60_000, timeout: 60_000 } });
