@@ -11,7 +11,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 
 from proxy import Proxy
@@ -45,6 +45,11 @@ def ministack() -> Iterator[int]:
                 process.kill()
 
 
+def shared_or_own_ministack() -> AbstractContextManager[int]:
+    shared_port = os.environ.get(SHARED_PORT)
+    return nullcontext(int(shared_port)) if shared_port else ministack()
+
+
 def free_port() -> int:
     """Leaves the port in the state TIME_WAIT, so that the system gives it to no other test while MiniStack starts."""
     with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
@@ -60,8 +65,7 @@ def listens(port: int) -> bool:
 def main() -> None:
     for stop in signal.SIGINT, signal.SIGTERM:
         signal.signal(stop, lambda *_: sys.exit())
-    shared_port = os.environ.get(SHARED_PORT)
-    with nullcontext(int(shared_port)) if shared_port else ministack() as port:
+    with shared_or_own_ministack() as port:
         if command := sys.argv[1:]:
             sys.exit(subprocess.run(command, env=os.environ | {SHARED_PORT: str(port)}, check=False).returncode)
         proxy = Proxy(port)

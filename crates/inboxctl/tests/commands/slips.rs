@@ -4,18 +4,19 @@ use crate::support::{Ended, World, with_aws, with_variables};
 use lambda_inbox_testkit::postgres::is_left_out;
 use lambda_inbox_testkit::redis::Redis;
 use serde_json::{Value, json};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::UNIX_EPOCH;
 use wiremock::matchers::any;
 use wiremock::{Mock, MockServer, ResponseTemplate};
 
-const ARN: &str = "arn:aws:sqs:us-east-1:000000000000";
+const ACCOUNT_MIN: u64 = 100_000_000_000;
 const UNKNOWN: &str = "7c1de2aa-40bf-4e6d-9a3c-5f0b8d2e71c4";
 
-/// Runs MiniStack until standard input closes.
+/// Provides a MiniStack until standard input closes.
 const SERVE: &str = "import serve, sys
-with serve.ministack() as port: print(f'http://127.0.0.1:{port}', flush=True); sys.stdin.read()";
+with serve.shared_or_own_ministack() as port: print(f'http://127.0.0.1:{port}', flush=True); sys.stdin.read()";
 
 /// Runs a command whose standard input is a terminal, into which the first argument is typed.
 const AT_A_TERMINAL: &str = "import os, subprocess, sys
@@ -27,6 +28,9 @@ subprocess.run(sys.argv[2:], stdin=terminal)";
 struct Shop {
     emulator: Child,
     url: String,
+    /// MiniStack takes an access key of twelve digits as the account, so tests that share it have their own queues.
+    account: String,
+    client: reqwest::Client,
     variables: Vec<(&'static str, String)>,
 }
 
@@ -51,6 +55,8 @@ impl Shop {
         let shop = Self {
             emulator,
             url: url.unwrap().unwrap(),
+            account: (ACCOUNT_MIN + RandomState::new().hash_one(()) % ACCOUNT_MIN).to_string(),
+            client: reqwest::Client::builder().no_proxy().build().unwrap(),
             variables: vec![(name, value)],
         };
         for name in ["dead", "shop"] {
@@ -67,14 +73,36 @@ impl Shop {
         )
     }
 
-    async fn sqs(&self, action: &str, input: Value) -> Value {
-        self.call(&format!("AmazonSQS.{action}"), input).await
+    fn arn(&self, queue: &str) -> String {
+        format!("arn:aws:sqs:us-east-1:{}:{queue}", self.account)
     }
 
-    async fn call(&self, target: &str, input: Value) -> Value {
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let request = client
+    fn dead_letter_url(&self) -> String {
+        format!("{}/{}/dead", self.url, self.account)
+    }
+
+    fn redrive_line(&self, flags: &str) -> String {
+        format!(
+            "redrive --from {} --to {} {flags}",
+            self.arn("dead"),
+            self.arn("shop")
+        )
+    }
+
+    async fn sqs(&self, action: &str, input: Value) -> Value {
+        self.call("sqs", &format!("AmazonSQS.{action}"), input)
+            .await
+    }
+
+    async fn call(&self, service: &str, target: &str, input: Value) -> Value {
+        let authorization = format!(
+            "AWS4-HMAC-SHA256 Credential={}/20260101/us-east-1/{service}/aws4_request, SignedHeaders=host, Signature=0",
+            self.account
+        );
+        let request = self
+            .client
             .post(self.url.as_str())
+            .header("Authorization", authorization)
             .header("X-Amz-Target", target)
             .header("Content-Type", "application/x-amz-json-1.0");
         let answer = request.json(&input).send().await.unwrap();
@@ -84,7 +112,7 @@ impl Shop {
     /// Makes a dead letter with one attribute, and returns its MessageId.
     async fn letter(&self, name: &str, value: &str) -> String {
         let letter = json!({
-            "QueueUrl": format!("{}/000000000000/dead", self.url.as_str()), "MessageBody": "tea",
+            "QueueUrl": self.dead_letter_url(), "MessageBody": "tea",
             "MessageAttributes": { name: { "DataType": "String", "StringValue": value } },
         });
         let sent = self.sqs("SendMessage", letter).await;
@@ -98,14 +126,13 @@ impl Shop {
     }
 
     fn redrive(&self, flags: &str) -> Ended {
-        let line =
-            format!("redrive --from {ARN}:dead --to {ARN}:shop --yes --json --consumer {flags}");
+        let line = self.redrive_line(&format!("--yes --json --consumer {flags}"));
         with_variables(&Vec::from_iter(line.split(' ')), &self.all_variables())
     }
 
     /// Types the answer into a terminal. Returns what the command wrote to standard error.
     fn redrive_at_a_terminal(&self, flags: &str, answer: &str) -> String {
-        let line = format!("redrive --from {ARN}:dead --to {ARN}:shop --consumer {flags}");
+        let line = self.redrive_line(&format!("--consumer {flags}"));
         let mut command = Command::new("python3");
         command.args(["-c", AT_A_TERMINAL, answer, env!("CARGO_BIN_EXE_inboxctl")]);
         let output = command
@@ -119,7 +146,7 @@ impl Shop {
         let mut variables = vec![
             ("AWS_ENDPOINT_URL", self.url.as_str()),
             ("AWS_REGION", "us-east-1"),
-            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_ACCESS_KEY_ID", self.account.as_str()),
             ("AWS_SECRET_ACCESS_KEY", "test"),
             ("AWS_EC2_METADATA_DISABLED", "true"),
         ];
@@ -152,7 +179,8 @@ async fn a_wrong_consumer_neither_deletes_a_letter_nor_sends_back_a_processed_on
 
     world
         .sql(&format!(
-            "SELECT lambda_inbox.note_reader('shop', 'f', '{ARN}:shop')"
+            "SELECT lambda_inbox.note_reader('shop', 'f', '{}')",
+            shop.arn("shop")
         ))
         .await;
     let processed = shop.letter("a", "b").await;
@@ -204,7 +232,7 @@ async fn a_skip_whose_message_is_gone_asks_a_person_and_only_warns_a_script() {
 async fn a_letter_to_skip_may_be_hidden_but_its_id_must_be_a_message_id() {
     let (shop, _world) = Shop::on_postgres().await;
     let hidden = shop.letter("a", "b").await;
-    let url = format!("{}/000000000000/dead", shop.url.as_str());
+    let url = shop.dead_letter_url();
     shop.sqs(
         "ReceiveMessage",
         json!({ "QueueUrl": url, "VisibilityTimeout": 600 }),
@@ -241,13 +269,15 @@ async fn a_letter_whose_key_is_in_dynamodb_does_not_go_back() {
         "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
         "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "S" }],
     });
-    shop.call("DynamoDB_20120810.CreateTable", table).await;
+    shop.call("dynamodb", "DynamoDB_20120810.CreateTable", table)
+        .await;
     shop.letter("a", "b").await;
     let id = shop.letter_of_age(1).await;
     let item =
         json!({ "id": { "S": format!("lambda-inbox|shop|sqs|{id}") }, "delivery": { "S": id } });
     let put = json!({ "TableName": "keys", "Item": item });
-    shop.call("DynamoDB_20120810.PutItem", put).await;
+    shop.call("dynamodb", "DynamoDB_20120810.PutItem", put)
+        .await;
     shop.assert_moves("shop", [1, 1, 0]);
 }
 
