@@ -3,7 +3,7 @@
 import json
 import unittest
 
-from support import ROOT, Consumer, Database, record
+from support import ALL_CASES, ROOT, Consumer, Database, record
 
 PACKAGES = [("node", "pg"), ("python", "psycopg")]
 FORMATS = ROOT / "crates/lambda-inbox/tests/formats"
@@ -21,11 +21,13 @@ class Formats(unittest.TestCase):
     def test_old_and_new_duplicates_are_done_and_have_no_effect(self) -> None:
         dumps = sorted(FORMATS.glob("*.sql"))
         self.assertTrue(dumps)
-        for dump in dumps:
+        attributes = [None, "payment-id"]
+        for number, dump in enumerate(dumps):
             database = Database(dump)
             self.addCleanup(database.drop)
-            for language, client in PACKAGES:
-                for attribute in None, "payment-id":
+            for position, (language, client) in enumerate(PACKAGES):
+                # In a reduced run, the languages take turns, so each dump still meets both languages and both keys.
+                for attribute in attributes if ALL_CASES else [attributes[(number + position) % 2]]:
                     with self.subTest(dump.name, language=language, attribute=attribute):
                         database.connection.execute("UPDATE account SET balance = 0")
                         consumer = Consumer(language, client, database.url, {"attribute": attribute})

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from support import MODULES, Database
-from support.commands import NODE_DRIVERS, PATHS, PYTHON_DRIVERS, command, program
+from support.commands import DRIVERS, NODE_DRIVERS, PATHS, PYTHON_DRIVERS, command, program
 from tools.test_migrate import SHAPE
 
 # The user's own migration, which follows ours. It fails, and its error has a hash of what ours has made.
@@ -104,7 +104,7 @@ def django(url, statement, mine):
     }
 
 
-TOOLS = {"Drizzle": drizzle, "Prisma": prisma, "Django": django} | {f"Alembic with {it}": alembic(it) for it in PYTHON_DRIVERS}
+TOOLS = {"Drizzle": drizzle, "Prisma": prisma, "Django": django} | {f"Alembic with {it}": alembic(it) for it in PYTHON_DRIVERS if it in DRIVERS}
 
 
 class MigrationTools(unittest.TestCase):

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::sale::{self, POISONS};
 use super::stock::{Function, TRIGGER, assert_booked_once};
+use super::workload;
 
 const SIZE: usize = 1_000;
 
@@ -22,18 +23,19 @@ pub(crate) fn good(sales: impl IntoIterator<Item = usize>) -> Value {
 
 #[tokio::test]
 async fn one_poison_row_never_takes_the_batch_with_it() {
+    let size = workload(SIZE, 100);
     for function in Function::BOTH {
         let mut world = function.world().await;
         let mut process = function.start(&world).await;
         let mut sent = 0;
         for (poison, body) in POISONS {
             let context = format!("{function:?}: {poison}");
-            let mut records: Vec<Record> = (sent..sent + SIZE).map(record).collect();
-            records[SIZE / 3] = Record::new(body(sent)).message_id("poison");
+            let mut records: Vec<Record> = (sent..sent + size).map(record).collect();
+            records[size / 3] = Record::new(body(sent)).message_id("poison");
             let response = process.invoke(&event(records)).await;
             assert_eq!(failures(&response), ["poison"], "{context}");
-            sent += SIZE;
-            let batches = (0..sent).filter(|n| n % SIZE != SIZE / 3);
+            sent += size;
+            let batches = (0..sent).filter(|n| n % size != size / 3);
             assert_booked_once(&mut world, batches, &context).await;
         }
     }

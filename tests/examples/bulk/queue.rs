@@ -7,11 +7,9 @@ use lambda_inbox_testkit::queue::{QueueConfig, Simulator};
 
 use super::sale::{POISONS, good};
 use super::stock::{Function, assert_booked_once};
+use super::workload;
 
 const SEED: u64 = 20;
-const SALES: usize = 3_000;
-/// Of each kind.
-const POISON: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Of batching: duplicates turn up one by one.
 const WINDOW: Duration = Duration::from_secs(20);
@@ -19,6 +17,8 @@ const INVOCATIONS_MAX: u64 = 100;
 
 #[tokio::test]
 async fn every_good_sale_is_counted_once_and_poison_ends_in_the_dead_letter_queue() {
+    let sales = workload(3_000, 1_300);
+    let poison_per_kind = workload(3, 1);
     for function in Function::BOTH {
         for batch_size in [1_000, 10_000] {
             let context = format!("{function:?}, batches of {batch_size}");
@@ -34,10 +34,12 @@ async fn every_good_sale_is_counted_once_and_poison_ends_in_the_dead_letter_queu
                 .build()
                 .unwrap();
             let mut queue = Simulator::new(config, SEED);
-            for n in 0..SALES {
+            for n in 0..sales {
                 queue.send(good(n)).unwrap();
             }
-            let poison = POISONS.iter().flat_map(|(_, body)| (0..POISON).map(body));
+            let poison = POISONS
+                .iter()
+                .flat_map(|(_, body)| (0..poison_per_kind).map(body));
             let poison: BTreeSet<String> = poison.collect();
             for body in &poison {
                 queue.send(body.as_str()).unwrap();
@@ -53,7 +55,7 @@ async fn every_good_sale_is_counted_once_and_poison_ends_in_the_dead_letter_queu
 
             let stats = queue.stats();
             assert!(stats.duplicates_injected > 100, "{context}: {stats:?}");
-            assert_booked_once(&mut world, 0..SALES, &context).await;
+            assert_booked_once(&mut world, 0..sales, &context).await;
             let dead = queue.dead_letters();
             assert_eq!(dead.len(), poison.len(), "{context}");
             let dead: BTreeSet<String> = dead.iter().map(|it| it.body().to_owned()).collect();

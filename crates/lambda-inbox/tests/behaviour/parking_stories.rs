@@ -1,7 +1,7 @@
 //! The stories of `tests/conformance/parking`, with each kind of handler.
 
 use crate::parking::{BOOKING, booked, items, sql, world};
-use crate::support::{MINUTE, World};
+use crate::support::{MINUTE, World, runs_all_cases};
 use lambda_inbox::sqlx;
 use lambda_inbox_testkit::source::{Item, Source};
 use serde_json::{Value, json};
@@ -12,6 +12,9 @@ const FAULTS: &str = "ALTER TABLE broken ADD code text; \
     CREATE OR REPLACE FUNCTION check_it() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
       IF NEW.name ~ (SELECT name FROM broken) THEN RAISE 'it is broken' USING ERRCODE = (SELECT code FROM broken); END IF; \
       RETURN NEW; END $$";
+
+const EMPTY: &str = "DELETE FROM booked; DELETE FROM broken; \
+    DELETE FROM lambda_inbox.inbox; DELETE FROM lambda_inbox.inbox_parked";
 
 /// The tables, in the form of `expected`.
 async fn found(world: &World, expected: &Value) -> Value {
@@ -113,12 +116,13 @@ async fn tell_all(kind: usize) {
     let stories: Vec<Value> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     let world = world().await;
     sql(&world, FAULTS).await;
-    for story in stories {
-        sql(
-            &world,
-            "TRUNCATE booked, broken, lambda_inbox.inbox, lambda_inbox.inbox_parked",
-        )
-        .await;
+    for (number, story) in stories.into_iter().enumerate() {
+        // In a reduced run, the plain handler follows each story, and the other kinds take turns.
+        let other_kind = 1 + number % (BOOKING.len() - 1);
+        if !runs_all_cases() && kind != 0 && kind != other_kind {
+            continue;
+        }
+        sql(&world, EMPTY).await;
         tell(&story, kind, &world).await;
     }
 }
