@@ -140,7 +140,7 @@ impl LocalRuntime {
         self.starts
     }
 
-    /// The current process's id; `None` if it was stopped or is known to have ended.
+    /// The current process's id; `None` if it was stopped or killed, or is known to have ended.
     pub fn pid(&self) -> Option<u32> {
         self.slot.pid()
     }

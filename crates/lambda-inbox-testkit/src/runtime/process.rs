@@ -10,12 +10,20 @@ use tokio::process::Child;
 /// A place for the current child, shared by the runtime and its killers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Slot {
-    child: Arc<Mutex<Option<Child>>>,
+    process: Arc<Mutex<Option<Process>>>,
+}
+
+#[derive(Debug)]
+struct Process {
+    child: Child,
+    /// SIGKILL takes effect a moment later, but the process must get no further event.
+    is_killed: bool,
 }
 
 impl Slot {
     pub(super) fn set(&self, child: Child) {
-        *self.lock() = Some(child);
+        let is_killed = false;
+        *self.lock() = Some(Process { child, is_killed });
     }
 
     /// Kills the child, if any; Tokio reaps it.
@@ -25,21 +33,27 @@ impl Slot {
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
-        self.lock().as_ref().and_then(Child::id)
+        match self.lock().as_ref() {
+            Some(process) if !process.is_killed => process.child.id(),
+            Some(_) | None => None,
+        }
     }
 
-    /// Whether a child is there and has not ended.
+    /// Whether a child is there, and has neither ended nor been killed.
     pub(super) fn is_running(&self) -> bool {
-        match self.lock().as_mut().map(Child::try_wait) {
-            Some(Ok(status)) => status.is_none(),
-            Some(Err(_)) | None => false,
+        match self.lock().as_mut() {
+            Some(process) if !process.is_killed => matches!(process.child.try_wait(), Ok(None)),
+            Some(_) | None => false,
         }
     }
 
     /// Sends SIGKILL, if there is a child that has not ended.
     pub(super) fn kill(&self) -> bool {
         match self.lock().as_mut() {
-            Some(child) => child.start_kill().is_ok(),
+            Some(process) => {
+                process.is_killed = true;
+                process.child.start_kill().is_ok()
+            }
             None => false,
         }
     }
@@ -50,14 +64,14 @@ impl Slot {
     /// nothing.
     pub(super) async fn ended(&self) -> Option<ExitStatus> {
         poll_fn(|cx| match self.lock().as_mut() {
-            Some(child) => pin!(child.wait()).poll(cx).map(Result::ok),
+            Some(process) => pin!(process.child.wait()).poll(cx).map(Result::ok),
             None => std::task::Poll::Ready(None),
         })
         .await
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Child>> {
-        self.child.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<Process>> {
+        self.process.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -120,6 +120,18 @@ async fn a_process_killed_between_two_invocations_is_replaced_unnoticed() {
 }
 
 #[tokio::test]
+async fn a_killed_process_has_no_id_and_gets_no_further_event() {
+    let mut function = started().await;
+    assert!(function.killer().kill());
+    assert_eq!(function.pid(), None);
+    assert_eq!(
+        answer_to(&mut function, &order("echo")).await,
+        order("echo")
+    );
+    assert_eq!(function.starts(), 2);
+}
+
+#[tokio::test]
 async fn the_killer_of_a_dropped_function_has_nothing_to_kill() {
     let function = started().await;
     let killer = function.killer();
