@@ -27,14 +27,14 @@ mod sql;
 mod tables;
 
 pub use claim::{
-    BoundaryViolation, CarriedOver, Claim, Claimed, Failure, FreshRow, Held, Hints, Limits, Next,
-    RowClaim, Settled, Statement, StatementError, nested, nested_noting_type_lookups,
+    BoundaryViolation, CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, FreshRow, Hints,
+    Limits, Next, RowClaim, Settled, Statement, StatementError, nested, nested_noting_type_lookups,
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};
 pub use inspect::by_id::booked;
 pub use key::{
-    Consumer, Entry, Fingerprint, FormerKey, Ignored, Key, KeyError, PART_BYTES_MAX, Status,
+    Consumer, Entry, Fingerprint, Ignored, Key, KeyError, LegacyKey, PART_BYTES_MAX, Status,
     StoredFingerprint, stored_id, without_bom,
 };
 pub use notes::failure_log::{FailedMessage, FailureLogError};

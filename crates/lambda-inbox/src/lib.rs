@@ -2,6 +2,8 @@
 
 #[doc(hidden)]
 pub mod address;
+#[cfg(feature = "sqs")]
+mod backoff;
 mod batch;
 mod deadline;
 #[cfg(feature = "dynamodb")]
@@ -22,8 +24,6 @@ pub mod key;
 pub mod metrics;
 pub mod outbox;
 mod outcome;
-#[cfg(feature = "sqs")]
-mod pause;
 mod postgres;
 mod process;
 mod record;

@@ -91,15 +91,15 @@ pub(crate) struct Verdict {
     pub(crate) reason: Option<Cow<'static, str>>,
     /// The server's code, if a statement failed.
     pub(crate) sqlstate: Option<String>,
-    pub(crate) mark: Mark,
+    pub(crate) detail: VerdictDetail,
     /// When SQS should deliver the message again, if the handler has said so.
     #[cfg_attr(not(feature = "sqs"), allow(dead_code))]
-    pub(crate) retry_pause: Option<Duration>,
+    pub(crate) retry_delay: Option<Duration>,
 }
 
 /// What a verdict means beyond its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mark {
+pub(crate) enum VerdictDetail {
     None,
     /// The database could not be used at all.
     Outage,
@@ -122,8 +122,8 @@ impl Verdict {
             outcome: Outcome::Processed,
             reason: None,
             sqlstate: None,
-            mark: Mark::None,
-            retry_pause: None,
+            detail: VerdictDetail::None,
+            retry_delay: None,
         }
     }
 
@@ -139,8 +139,8 @@ impl Verdict {
             outcome,
             reason: Some(reason.into()),
             sqlstate: None,
-            mark: Mark::None,
-            retry_pause: None,
+            detail: VerdictDetail::None,
+            retry_delay: None,
         }
     }
 
@@ -152,7 +152,7 @@ impl Verdict {
         Self::not_started("an earlier message of its group did not finish, and order is kept")
     }
 
-    pub(crate) fn held() -> Self {
+    pub(crate) fn deferred() -> Self {
         Self::not_started(
             "it is delivered again, so that finished messages of its batch are acknowledged first; an earlier invocation \
              has probably timed out or crashed",
@@ -166,7 +166,7 @@ impl Verdict {
     }
 
     pub(crate) fn outage(Outage(reason): Outage) -> Self {
-        Self::not_started(reason).marked(Mark::Outage)
+        Self::not_started(reason).with_detail(VerdictDetail::Outage)
     }
 
     pub(crate) fn failed(reason: impl Into<Cow<'static, str>>) -> Self {
@@ -177,8 +177,8 @@ impl Verdict {
         Self::new(Outcome::Poison, reason.to_string())
     }
 
-    pub(crate) fn marked(self, mark: Mark) -> Self {
-        Self { mark, ..self }
+    pub(crate) fn with_detail(self, detail: VerdictDetail) -> Self {
+        Self { detail, ..self }
     }
 
     pub(crate) fn with_sqlstate(self, sqlstate: Option<String>) -> Self {
@@ -186,11 +186,11 @@ impl Verdict {
     }
 
     pub(crate) fn is_outage(&self) -> bool {
-        self.mark == Mark::Outage
+        self.detail == VerdictDetail::Outage
     }
 
     /// Whether SQS must keep the message. On a FIFO queue, no later message of its group may run after it.
-    pub(crate) fn goes_back(&self) -> bool {
-        !self.outcome.is_committed() && self.mark != Mark::Skipped
+    pub(crate) fn needs_redelivery(&self) -> bool {
+        !self.outcome.is_committed() && self.detail != VerdictDetail::Skipped
     }
 }

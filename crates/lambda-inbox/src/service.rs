@@ -5,7 +5,7 @@ use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
 use crate::outbox::with_trace;
-use crate::record::{Delivery, Question, Record, find_keys, read};
+use crate::record::{Delivery, Question, Record, assign_keys, read};
 use crate::settings::Settings;
 use crate::source::event::InboxEvent;
 use crate::source::system::System;
@@ -61,7 +61,7 @@ impl InboxService {
         mut records: Vec<Record>,
         deadline: Deadline,
     ) -> Result<SqsBatchResponse, InboxError> {
-        find_keys(&mut records, &self.settings, &deadline).await;
+        assign_keys(&mut records, &self.settings, &deadline).await;
         let batch = self.run(records, &deadline).await;
         batch.check()?;
         Ok(response(&batch.records))
@@ -75,7 +75,7 @@ impl InboxService {
         deadline: Deadline,
     ) -> Result<SqsBatchResponse, InboxError> {
         let deadline = deadline.with_time_for_parking();
-        find_keys(&mut records, &self.settings, &deadline).await;
+        assign_keys(&mut records, &self.settings, &deadline).await;
         let are_due = self.engine.look_up(&mut records, &deadline).await;
         let are_due = are_due.map_err(|outage| self.outage(outage))?;
         let batch = self.run(records, &deadline).await;
@@ -139,7 +139,7 @@ impl InboxService {
         mut records: Vec<Record>,
         deadline: Deadline,
     ) -> Result<SqsBatchResponse, InboxError> {
-        find_keys(&mut records, &self.settings, &deadline).await;
+        assign_keys(&mut records, &self.settings, &deadline).await;
         let batch = match question {
             Question::Probe => self.run(records, &deadline).await,
             Question::LookUp => {
@@ -156,7 +156,7 @@ impl InboxService {
     async fn run_due(&self, source: Option<&str>, is_repeat: bool, deadline: &Deadline) {
         while deadline.may_start() {
             let mut due = self.engine.take_due(source, is_repeat, deadline).await;
-            find_keys(&mut due, &self.settings, deadline).await;
+            assign_keys(&mut due, &self.settings, deadline).await;
             if due.is_empty() {
                 return;
             }
@@ -165,7 +165,7 @@ impl InboxService {
             if batch
                 .records
                 .iter()
-                .all(|it| it.goes_back() || it.row.is_stored())
+                .all(|it| it.needs_redelivery() || it.row.is_stored())
             {
                 return;
             }
@@ -181,7 +181,7 @@ impl InboxService {
             batch.close(ran.err());
             let finish = self.engine.finish(&batch);
             #[cfg(feature = "sqs")]
-            let finish = futures_util::future::join(finish, crate::pause::postpone(&batch));
+            let finish = futures_util::future::join(finish, crate::backoff::postpone(&batch));
             finish.await;
         };
         run.instrument(batch.span.clone()).await;

@@ -92,7 +92,7 @@ fn assert_keyed_by(reading: &Reading, id: &str) {
     assert_quotes_nothing(reading);
     let Some(entry) = &reading.entry else { return };
     // A weak id gives way to the MessageId.
-    let found = entry.former.as_ref().map_or(&entry.key, |it| &it.key).id();
+    let found = entry.legacy.as_ref().map_or(&entry.key, |it| &it.key).id();
     let is_uuid = found.len() == 36 && found.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
     assert!(
         found == id || (is_uuid && found == id.trim().to_lowercase()),

@@ -212,8 +212,8 @@ impl Connection {
 mod tests {
     use super::*;
     use crate::{
-        CarriedOver, Consumer, Entry, ErrorKind, Fingerprint, Held, Hints, Key, Schema, Settled,
-        Status, Store,
+        CarriedOver, ClaimOrConnection, Consumer, Entry, ErrorKind, Fingerprint, Hints, Key,
+        Schema, Settled, Status, Store,
     };
     use lambda_inbox_testkit::postgres::TestDatabase;
     use lambda_inbox_testkit::proxy::Proxy;
@@ -238,7 +238,7 @@ mod tests {
             sent_at: None,
             status: Status::Processed,
             fingerprint: Fingerprint::of_body("x"),
-            former: None,
+            legacy: None,
             transport_message_id: id.into(),
         })
     }
@@ -248,7 +248,7 @@ mod tests {
             .claim(&[entry(id)], Hints::default(), &limits())
             .await
             .unwrap();
-        let Held::Claim(claim) = claimed.held else {
+        let ClaimOrConnection::Claim(claim) = claimed.held else {
             panic!("{claimed:?}");
         };
         let settled = claim.settle(Instant::now() + MINUTE, None).await;

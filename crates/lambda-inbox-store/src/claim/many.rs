@@ -3,7 +3,7 @@
 
 use super::begin::Limits;
 use super::rows::{Part, arguments, sorted};
-use super::{Claim, Claimed, Failure, Held, RowClaim};
+use super::{Claim, ClaimOrConnection, Claimed, Failure, RowClaim};
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
 use crate::key::Entry;
@@ -62,11 +62,13 @@ impl Connection {
             .caution
             .note(are_new, were_all_won);
         let held = match part.transaction_id {
-            Some(id) => Held::Claim(Claim::new(transaction.connection, id)),
+            Some(id) => ClaimOrConnection::Claim(Claim::new(transaction.connection, id)),
             None if rows.iter().any(RowClaim::needs_flush) => {
-                Held::Connection(Some(transaction.end("", &[], true, limits).await?.1))
+                ClaimOrConnection::Connection(Some(transaction.end("", &[], true, limits).await?.1))
             }
-            None => Held::Connection(transaction.connection.roll_back(limits.until).await),
+            None => {
+                ClaimOrConnection::Connection(transaction.connection.roll_back(limits.until).await)
+            }
         };
         Ok(Claimed { rows, held })
     }

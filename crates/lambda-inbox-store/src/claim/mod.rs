@@ -5,7 +5,7 @@
 mod begin;
 mod citus;
 mod failure;
-mod former;
+mod legacy;
 mod many;
 mod nested;
 mod roll_back;
@@ -71,12 +71,12 @@ pub struct Claimed {
     /// One result for each entry, in the same order; then one for each of [`Hints::upcoming`], if they were read.
     pub rows: Vec<RowClaim>,
     /// The claim, if a row was won.
-    pub held: Held,
+    pub held: ClaimOrConnection,
 }
 
 /// What we hold after a claim.
 #[derive(Debug)]
-pub enum Held {
+pub enum ClaimOrConnection {
     /// At least one row was won.
     Claim(Claim),
     /// No row was won. The transaction is over, and the rows that it found are on disk.
@@ -112,7 +112,7 @@ impl Connection {
         hints: Hints<'_>,
         limits: &Limits,
     ) -> Result<Claimed, Box<Failure>> {
-        if entries.iter().all(|entry| entry.former.is_none()) {
+        if entries.iter().all(|entry| entry.legacy.is_none()) {
             return self.claim_keys(entries, hints, limits).await;
         }
         let (connection, entries) = Box::pin(self.choose_keys(entries, limits)).await?;
@@ -154,13 +154,13 @@ impl Transaction {
         let Some(row) = rows.first() else {
             let entries = [std::slice::from_ref(entry), upcoming].concat();
             let (rows, connection) = self.read_and_end(&entries, limits).await?;
-            let held = Held::Connection(Some(connection));
+            let held = ClaimOrConnection::Connection(Some(connection));
             return Ok(Claimed { rows, held });
         };
         match transaction_id(row) {
             Ok(id) => Ok(Claimed {
                 rows: vec![RowClaim::Won],
-                held: Held::Claim(Claim::new(self.connection, id)),
+                held: ClaimOrConnection::Claim(Claim::new(self.connection, id)),
             }),
             Err(error) => {
                 let error = StoreError::new(Stage::Claim, error);

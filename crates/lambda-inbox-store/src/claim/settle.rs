@@ -7,7 +7,7 @@
 //! claims by itself.
 
 use super::begin::{Limits, Transaction, clean_up_and_begin};
-use super::{BoundaryViolation, Claim, Claimed, Failure, Held, arguments};
+use super::{BoundaryViolation, Claim, ClaimOrConnection, Claimed, Failure, arguments};
 use crate::connection::depth::Depth;
 use crate::connection::{Connection, Finished};
 use crate::error::{ErrorKind, Stage, StoreError};
@@ -180,7 +180,7 @@ impl Connection {
     fn behind_commit(&mut self, entry: &Entry, limits: &Limits) -> Option<String> {
         let claim = &self.session.statements.claim;
         let is_prepared = self.session.prepared.contains(&claim.name());
-        if self.table().profile == Profile::Pooled || !is_prepared || entry.former.is_some() {
+        if self.table().profile == Profile::Pooled || !is_prepared || entry.legacy.is_some() {
             return None;
         }
         let execute = claim.execute(&arguments(entry, limits));
@@ -221,9 +221,11 @@ async fn carry_over(
         .await
     {
         Ok(claimed) => match claimed.held {
-            Held::Claim(_) => settled(CarriedOver::Claimed(next.entry, claimed)),
+            ClaimOrConnection::Claim(_) => settled(CarriedOver::Claimed(next.entry, claimed)),
             // The next message is a duplicate. If it is marked for one flush, its transaction has ended with a flush.
-            Held::Connection(_) => Settled::Committed(CarriedOver::Claimed(next.entry, claimed)),
+            ClaimOrConnection::Connection(_) => {
+                Settled::Committed(CarriedOver::Claimed(next.entry, claimed))
+            }
         },
         Err(failure) => settled(CarriedOver::Connection(failure.connection)),
     }

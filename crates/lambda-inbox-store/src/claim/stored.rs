@@ -25,7 +25,7 @@ impl Connection {
         mut entries: Vec<Arc<Entry>>,
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Self), Box<Failure>> {
-        if entries.iter().any(|entry| entry.former.is_some()) {
+        if entries.iter().any(|entry| entry.legacy.is_some()) {
             (self, entries) = Box::pin(self.choose_keys(&entries, limits)).await?;
         }
         self.read_and_flush(&entries, limits).await

@@ -4,7 +4,7 @@
 use super::begin::{CLEAN_UP, Limits};
 use super::citus::HAS_CITUS;
 use super::rows::{Columns, Part, sorted};
-use super::{CarriedOver, Claim, Claimed, Failure, Held, Hints, RowClaim, Settled};
+use super::{CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, Hints, RowClaim, Settled};
 use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
 use crate::key::{Entry, Status, without_bom};
@@ -156,7 +156,7 @@ impl Connection {
             Profile::Direct => &statement.direct,
             Profile::Pooled => &statement.pooled,
         };
-        if rows.iter().all(|row| row.entry.former.is_none()) {
+        if rows.iter().all(|row| row.entry.legacy.is_none()) {
             return self.claim_and_run(statement, rows, limits).await;
         }
         let entries: Vec<_> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
@@ -234,13 +234,13 @@ impl Connection {
             *row == RowClaim::Won && entry.status == Status::Processed
         };
         match held {
-            Held::Connection(connection) => Ok((rows, connection)),
+            ClaimOrConnection::Connection(connection) => Ok((rows, connection)),
             // A row has disappeared meanwhile, or the user's statement itself failed with this SQLSTATE.
-            Held::Claim(claim) if entries.iter().zip(&rows).any(has_work) => {
+            ClaimOrConnection::Claim(claim) if entries.iter().zip(&rows).any(has_work) => {
                 let connection = claim.roll_back(limits.until).await;
                 Err(Box::new(Failure { error, connection }))
             }
-            Held::Claim(claim) => Ok((rows, commit(claim, limits.until).await?)),
+            ClaimOrConnection::Claim(claim) => Ok((rows, commit(claim, limits.until).await?)),
         }
     }
 

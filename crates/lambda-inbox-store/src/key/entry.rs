@@ -38,12 +38,12 @@ pub struct Entry {
     /// The SQS MessageId of this delivery.
     pub transport_message_id: Arc<str>,
     /// The key that an earlier release gave this message, if it is another one.
-    pub former: Option<Box<FormerKey>>,
+    pub legacy: Option<Box<LegacyKey>>,
 }
 
 /// The key under which an earlier release may have committed a message.
 #[derive(Clone, Debug)]
-pub struct FormerKey {
+pub struct LegacyKey {
     /// The key.
     pub key: Key,
     /// If different messages shared the key: the SQS MessageIds of this one. A row that another has written does not count.

@@ -6,7 +6,7 @@ mod fingerprint;
 mod path_list;
 
 pub use canonical_json::without_bom;
-pub use entry::{Entry, FormerKey, Status};
+pub use entry::{Entry, LegacyKey, Status};
 pub(crate) use entry::{TransactionId, epoch_milliseconds};
 pub use fingerprint::{Fingerprint, Ignored, StoredFingerprint};
 

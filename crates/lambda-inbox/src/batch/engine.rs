@@ -19,14 +19,14 @@ pub(crate) trait Engine: Send + Sync {
     /// Whether the work of a handler that is stopped is taken back.
     fn rolls_back(&self) -> bool;
 
-    /// Claims, runs and settles the records, and gives each its verdict with [`Batch::decide`]. A record without a
+    /// Claims, runs and settles the records, and gives each its verdict with [`Batch::set_verdict`]. A record without a
     /// verdict counts as not started. The engine must:
     ///
     /// - call a record committed only if that is proven;
     /// - run the records of a [lane](Batch::make_lanes) one after the other;
-    /// - give a record with a [refusal](Record::refusal) that verdict, and never run it;
-    /// - run no record behind one of its [group](Record::group) that [goes back](Record::goes_back);
-    /// - [acknowledge first](Batch::acknowledge_first) if the batch [may hold](Batch::may_hold) records;
+    /// - give a record with a [refusal](Record::rejection) that verdict, and never run it;
+    /// - run no record behind one of its [group](Record::group) that [goes back](Record::needs_redelivery);
+    /// - [acknowledge first](Batch::acknowledge_first) if the batch [may hold](Batch::needs_lookup_first) records;
     /// - start a record only if [`Batch::turns`] allows it;
     /// - run each handler under [`supervise`](super::supervise::supervise) until its turn ends, and that within
     ///   [`span::around`](super::span::around).

@@ -21,7 +21,7 @@ pub(crate) use self::response::response;
 
 use self::report::report;
 use self::timekeeper::Timekeeper;
-use self::turns::{Demand, Found, RANDOM_FROM, Seen};
+use self::turns::{Contention, KeyStatus, RANDOM_FROM, Seen};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
@@ -61,7 +61,7 @@ impl Batch {
         records: Vec<Record>,
         rolls_back: bool,
     ) -> Self {
-        let receives: Vec<_> = records.iter().map(|it| it.receives).collect();
+        let receives: Vec<_> = records.iter().map(|it| it.receive_count).collect();
         let is_sqs = records.iter().all(|it| it.raw.origin.is_none());
         let is_patient = turns::is_patient(rolls_back, is_sqs, &receives);
         Self {
@@ -116,26 +116,26 @@ impl Batch {
     }
 
     /// Whether the engine must look up all keys and call [`acknowledge_first`](Self::acknowledge_first).
-    pub(crate) fn may_hold(&self) -> bool {
+    pub(crate) fn needs_lookup_first(&self) -> bool {
         let of_sqs = self.records.iter().filter(|it| it.raw.origin.is_none());
-        turns::may_hold(of_sqs.map(|it| it.receives))
+        turns::needs_lookup_first(of_sqs.map(|it| it.receive_count))
     }
 
     /// Gives their verdicts to the finished records, and to those that are held for them. `found` has an item for each record.
     ///
     /// Only a response acknowledges. If one handler ends each invocation, finished records would follow it to the dead-letter queue.
-    pub(crate) fn acknowledge_first(&self, found: &[Found]) {
+    pub(crate) fn acknowledge_first(&self, found: &[KeyStatus]) {
         let seen = self.records.iter().zip(found).map(|(record, &found)| Seen {
-            receives: record.receives,
+            receives: record.receive_count,
             group: record.group.as_deref(),
             found,
         });
         let seen: Vec<_> = seen.collect();
         for position in turns::finished(&seen) {
-            self.decide(position, Verdict::duplicate());
+            self.set_verdict(position, Verdict::duplicate());
         }
         let mut held = turns::held(&seen);
-        held.retain(|&it| self.records[it].is_open());
+        held.retain(|&it| self.records[it].is_pending());
         if !held.is_empty() {
             tracing::warn!(
                 consumer = self.settings.consumer.as_str(),
@@ -145,7 +145,7 @@ impl Batch {
             );
         }
         for position in held {
-            self.decide(position, Verdict::held());
+            self.set_verdict(position, Verdict::deferred());
         }
     }
 
@@ -159,10 +159,10 @@ impl Batch {
         });
         let describe = |lane: &VecDeque<usize>| {
             let records = lane.iter().map(|&position| &self.records[position]);
-            let receives = records.filter(|it| it.refusal.is_none()).map(|it| {
+            let receives = records.filter(|it| it.rejection.is_none()).map(|it| {
                 match it.row.start.is_suspect() {
                     true => RANDOM_FROM,
-                    false => it.receives,
+                    false => it.receive_count,
                 }
             });
             let id = lane.back().and_then(|&last| self.records[last].id());
@@ -201,7 +201,7 @@ impl Batch {
 
     /// Those of these records that are open wait for a worker from now on.
     pub(crate) fn start_waiting(&self, positions: impl Iterator<Item = usize>) {
-        lock(&self.waiting).extend(positions.filter(|&it| self.records[it].is_open()));
+        lock(&self.waiting).extend(positions.filter(|&it| self.records[it].is_pending()));
     }
 
     /// No handler is stopped for this record from now on, for example because it is known to be a duplicate.
@@ -210,8 +210,8 @@ impl Batch {
     }
 
     /// Who wants to run now, as seen by a record whose lane a worker has taken.
-    pub(crate) fn demand(&self, receives: u32) -> Demand {
-        Demand {
+    pub(crate) fn demand(&self, receives: u32) -> Contention {
+        Contention {
             receives,
             waiting: lock(&self.waiting).len(),
             workers: self.workers,
@@ -219,7 +219,7 @@ impl Batch {
     }
 
     /// Gives a record its verdict, unless it has one. Logs it and calls the outcome hook.
-    pub(crate) fn decide(&self, position: usize, verdict: Verdict) {
+    pub(crate) fn set_verdict(&self, position: usize, verdict: Verdict) {
         let record = &self.records[position];
         self.stop_waiting(position);
         record.verdict.get_or_init(|| {
@@ -233,9 +233,9 @@ impl Batch {
         let untouched = outage.map_or_else(|| Verdict::too_late(self), Verdict::outage);
         let records = self.records.iter().enumerate();
         for (position, record) in records.filter(|(_, it)| it.verdict.get().is_none()) {
-            self.decide(
+            self.set_verdict(
                 position,
-                record.refusal.as_ref().unwrap_or(&untouched).clone(),
+                record.rejection.as_ref().unwrap_or(&untouched).clone(),
             );
         }
         metrics::count(
@@ -264,7 +264,7 @@ impl Batch {
 
     /// Like [`check`](Self::check), for a source that takes no single record back.
     pub(crate) fn check_whole(&self) -> Result<(), InboxError> {
-        let mut open = self.records.iter().filter(|it| it.goes_back());
+        let mut open = self.records.iter().filter(|it| it.needs_redelivery());
         let Some(first) = open.next() else {
             return Ok(());
         };

@@ -1,7 +1,7 @@
 //! Tells people about a verdict: the log, and the outcome hook.
 
 use crate::key::time_of_a_lasting_id;
-use crate::outcome::{Mark, Outcome, Report, Verdict};
+use crate::outcome::{Outcome, Report, Verdict, VerdictDetail};
 use crate::process;
 use crate::record::Record;
 use crate::settings::Settings;
@@ -45,9 +45,9 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
             tracing::$level!(consumer, message_id, key, outcome, reason, $text)
         };
     }
-    match (verdict.outcome, verdict.mark) {
-        (_, Mark::HandlerBug) => line!(error, "the handler has a bug"),
-        (_, Mark::Skipped) => line!(warn, "record skipped"),
+    match (verdict.outcome, verdict.detail) {
+        (_, VerdictDetail::HandlerBug) => line!(error, "the handler has a bug"),
+        (_, VerdictDetail::Skipped) => line!(warn, "record skipped"),
         (Outcome::Processed | Outcome::Ignored, _) => line!(debug, "record done"),
         // The sender cannot tell a new event from a second run if both have the same key and body.
         (Outcome::Duplicate, _) if has_a_lasting_id() => line!(

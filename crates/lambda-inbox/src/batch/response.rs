@@ -11,7 +11,7 @@ use std::collections::HashSet;
 /// finished message again.
 pub(crate) fn response(records: &[Record]) -> SqsBatchResponse {
     let mut response = SqsBatchResponse::default();
-    if !records.iter().any(Record::goes_back) {
+    if !records.iter().any(Record::needs_redelivery) {
         return response;
     }
     let committed = records.iter().filter(|record| record.is_committed());
@@ -19,7 +19,7 @@ pub(crate) fn response(records: &[Record]) -> SqsBatchResponse {
     let mut seen = HashSet::new();
     response.batch_item_failures = records
         .iter()
-        .filter(|record| record.goes_back())
+        .filter(|record| record.needs_redelivery())
         .filter(|record| copy_of(record).is_none_or(|it| !committed.contains(&it)))
         .filter_map(Record::id)
         .filter(|id| seen.insert(*id))
@@ -64,7 +64,7 @@ mod tests {
                 status: Status::Processed,
                 fingerprint: Fingerprint::of_body(body),
                 transport_message_id: id.into(),
-                former: None,
+                legacy: None,
             })),
             verdict: Verdict::new(outcome, "why").into(),
             ..record(id)

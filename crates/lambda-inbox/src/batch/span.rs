@@ -4,7 +4,7 @@
 use crate::metrics;
 use crate::record::Record;
 use crate::source::decode::queue_name;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_store::{Consumer, Key};
 use tokio::time::Instant;
 use tracing::field::Empty;
@@ -70,7 +70,7 @@ fn traceparent(record: &Record) -> Option<&str> {
     }
 }
 
-fn process(consumer: &Consumer, record: Option<&Raw>) -> Span {
+fn process(consumer: &Consumer, record: Option<&RawRecord>) -> Span {
     let (system, queue) = match record.and_then(|it| it.origin.as_ref()) {
         Some(origin) => (origin.item.system.name(), origin.item.queue.as_str()),
         None => (

@@ -1,6 +1,6 @@
 //! Applies [the rule for time](super::turns) to a running invocation: reads the clock, and notes how handlers end.
 
-use super::turns::{Budget, Demand, Moment, Shown};
+use super::turns::{Budget, Contention, HandlerStats, Moment};
 use crate::deadline::Deadline;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 pub(crate) struct Timekeeper {
     deadline: Deadline,
     is_patient: bool,
-    shown: Mutex<Shown>,
+    shown: Mutex<HandlerStats>,
 }
 
 /// A handler's turn.
@@ -46,7 +46,7 @@ impl Timekeeper {
     }
 
     /// When a turn ends. Without a deadline each handler has its own time limit.
-    pub(crate) fn stop_at(&self, turn: Turn, demand: Demand) -> Instant {
+    pub(crate) fn stop_at(&self, turn: Turn, demand: Contention) -> Instant {
         let Some(mut moment) = self.moment(turn.began) else {
             return turn.began + self.deadline.timing().limit;
         };
@@ -88,7 +88,7 @@ impl Timekeeper {
         })
     }
 
-    fn shown(&self) -> MutexGuard<'_, Shown> {
+    fn shown(&self) -> MutexGuard<'_, HandlerStats> {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct Budget {
 
 /// What the handlers of one invocation have shown so far.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Shown {
+pub(crate) struct HandlerStats {
     pub(crate) longest_success: Option<Duration>,
     pub(crate) has_any_started: bool,
     pub(crate) was_any_stopped: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Shown {
 
 /// Who wants to run: one message, and the open messages of other lanes that wait for a worker.
 #[derive(Clone, Copy)]
-pub(crate) struct Demand {
+pub(crate) struct Contention {
     pub(crate) receives: u32,
     pub(crate) waiting: usize,
     pub(crate) workers: usize,
@@ -63,7 +63,7 @@ pub(crate) struct Moment {
     pub(crate) budget: Budget,
     /// What is left of the handlers' time.
     pub(crate) left: Duration,
-    pub(crate) shown: Shown,
+    pub(crate) shown: HandlerStats,
     pub(crate) is_patient: bool,
 }
 
@@ -73,7 +73,7 @@ impl Moment {
     }
 
     /// How long a handler may run if it starts at this moment.
-    pub(crate) fn turn(&self, demand: Demand) -> Duration {
+    pub(crate) fn turn(&self, demand: Contention) -> Duration {
         if demand.waiting == 0 || self.is_patient && self.shown.longest_success.is_none() {
             return self.left;
         }
@@ -87,7 +87,7 @@ impl Moment {
     }
 
     /// What a handler gets if we keep time for those that wait.
-    fn share(&self, demand: Demand) -> Duration {
+    fn share(&self, demand: Contention) -> Duration {
         let Self { budget, left, .. } = *self;
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let ahead = count(demand.waiting.div_ceil(demand.workers));
@@ -179,9 +179,9 @@ enum Place<'a> {
 
 /// What the store says about a message's key.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum KeyStatus {
     /// The key is not known to be done.
-    Nothing,
+    Absent,
     /// The key is done, and on disk.
     Duplicate,
     /// The key is done for another body.
@@ -192,11 +192,11 @@ pub(crate) enum Found {
 pub(crate) struct Seen<'a> {
     pub(crate) receives: u32,
     pub(crate) group: Option<&'a str>,
-    pub(crate) found: Found,
+    pub(crate) found: KeyStatus,
 }
 
 /// Whether [`held`] can name a message, whatever a look-up finds.
-pub(crate) fn may_hold(receives: impl Iterator<Item = u32> + Clone) -> bool {
+pub(crate) fn needs_lookup_first(receives: impl Iterator<Item = u32> + Clone) -> bool {
     receives.clone().any(|it| it >= SUSPECT_FROM) && receives.filter(|it| *it > 1).count() > 1
 }
 
@@ -204,7 +204,7 @@ pub(crate) fn may_hold(receives: impl Iterator<Item = u32> + Clone) -> bool {
 pub(crate) fn finished(messages: &[Seen<'_>]) -> Vec<usize> {
     let (mut finished, mut open_groups) = (Vec::new(), HashSet::new());
     for (position, message) in messages.iter().enumerate() {
-        if message.found != Found::Duplicate {
+        if message.found != KeyStatus::Duplicate {
             open_groups.extend(message.group);
         } else if message.group.is_none_or(|it| !open_groups.contains(it)) {
             finished.push(position);
@@ -223,7 +223,7 @@ pub(crate) fn held(messages: &[Seen<'_>]) -> Vec<usize> {
     if highest < SUSPECT_FROM || highest.is_multiple_of(2) {
         return Vec::new();
     }
-    let is_held = |it: &Seen<'_>| it.found == Found::Nothing && it.receives > 1;
+    let is_held = |it: &Seen<'_>| it.found == KeyStatus::Absent && it.receives > 1;
     (0..messages.len())
         .filter(|&position| is_held(&messages[position]))
         .collect()

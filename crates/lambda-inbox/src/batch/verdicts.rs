@@ -3,7 +3,7 @@
 use super::Batch;
 use crate::handler::HandlerError;
 use crate::key::OUTBOX;
-use crate::outcome::{Mark, Outcome, Verdict};
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::settings::MismatchPolicy;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Entry, StoredFingerprint};
@@ -14,17 +14,17 @@ impl Verdict {
     /// The handler did not end in time.
     pub(crate) fn stopped(batch: &Batch, ran: Duration) -> Self {
         let deadline = &batch.deadline;
-        let mark = if batch.turns.excuses_stops() {
-            Mark::Shared
+        let detail = if batch.turns.excuses_stops() {
+            VerdictDetail::Shared
         } else if ran < deadline.fair_turn() {
-            Mark::Hurried
+            VerdictDetail::Hurried
         } else if ran < deadline.for_handlers() * 4 / 5 {
-            Mark::CutShort
+            VerdictDetail::CutShort
         } else {
-            Mark::None
+            VerdictDetail::None
         };
         let (ran, why) = (ran.as_secs_f64(), deadline.why_stopped());
-        Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).marked(mark)
+        Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).with_detail(detail)
     }
 
     /// The time was up before the record could start.
@@ -68,7 +68,7 @@ impl Verdict {
         let verdict = Self::new(Outcome::Mismatch, reason);
         match policy {
             MismatchPolicy::Report => verdict,
-            MismatchPolicy::Skip => verdict.marked(Mark::Skipped),
+            MismatchPolicy::Skip => verdict.with_detail(VerdictDetail::Skipped),
         }
     }
 
@@ -79,12 +79,12 @@ impl Verdict {
             false => Outcome::Failed,
         };
         Self {
-            retry_pause: error.retry_pause(),
+            retry_delay: error.retry_pause(),
             ..Self::new(outcome, chain(error.error()))
         }
     }
 
     pub(crate) fn panicked(text: &str) -> Self {
-        Self::failed(format!("the handler panicked: {text}")).marked(Mark::HandlerBug)
+        Self::failed(format!("the handler panicked: {text}")).with_detail(VerdictDetail::HandlerBug)
     }
 }

@@ -10,7 +10,7 @@ use crate::batch::Batch;
 use crate::batch::timekeeper::Turn;
 use crate::error::Outage;
 use crate::handler::HandlerError;
-use crate::outcome::{Mark, Outcome, Verdict};
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::record::Record;
 use aws_sdk_dynamodb::types::TransactWriteItem;
 use futures_util::future::BoxFuture;
@@ -85,7 +85,7 @@ impl<'a> Attempt<'a> {
                     "the handler has returned {} writes, but a transaction takes 99 beside the key; split the work into several messages",
                     writes.len()
                 );
-                return Err(Verdict::failed(reason).marked(Mark::HandlerBug));
+                return Err(Verdict::failed(reason).with_detail(VerdictDetail::HandlerBug));
             }
             match self.send(&writes).await {
                 Err(setback) if setback.kind == Kind::Stale && runs.again(self.ends()).await => {}
@@ -113,7 +113,7 @@ impl<'a> Attempt<'a> {
     }
 
     fn ends(&self) -> Instant {
-        let demand = self.batch.demand(self.record.receives);
+        let demand = self.batch.demand(self.record.receive_count);
         self.batch.turns.stop_at(self.turn, demand)
     }
 }

@@ -8,7 +8,7 @@ use super::handler::Handler;
 use super::item::{self, ID_BYTES_MAX, Item, RUN};
 use super::shared_name;
 use super::table::Table;
-use crate::batch::turns::Found;
+use crate::batch::turns::KeyStatus;
 use crate::batch::{Batch, Engine, span};
 use crate::error::{EventError, InboxError, Outage};
 use crate::handler::body::Decode;
@@ -67,11 +67,11 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
                 .await?;
             metrics::claim_duration(&batch.settings.consumer, began.elapsed());
             let found: Vec<_> = batch.records.iter().map(|it| find(it, &known)).collect();
-            if batch.may_hold() {
+            if batch.needs_lookup_first() {
                 batch.acknowledge_first(&found);
             }
             let workers = batch.make_lanes().min(batch.workers);
-            for position in (0..found.len()).filter(|&it| found[it] != Found::Nothing) {
+            for position in (0..found.len()).filter(|&it| found[it] != KeyStatus::Absent) {
                 batch.stop_waiting(position);
             }
             let learnt = join_all((0..workers).map(|_| self.run_worker(batch, &known))).await;
@@ -100,7 +100,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> DynamoDbEngine<T, H> {
             for position in lane {
                 let record = &batch.records[position];
                 let group = record.group.as_deref();
-                let decide = |verdict| batch.decide(position, verdict);
+                let decide = |verdict| batch.set_verdict(position, verdict);
                 match id_of(record) {
                     Err(verdict) => decide(verdict),
                     Ok(_) if group.is_some_and(|it| failed_groups.contains(it)) => {
@@ -115,7 +115,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> DynamoDbEngine<T, H> {
                         }
                     },
                 }
-                failed_groups.extend(group.filter(|_| record.goes_back()));
+                failed_groups.extend(group.filter(|_| record.needs_redelivery()));
             }
         }
         learnt
@@ -150,7 +150,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> DynamoDbEngine<T, H> {
 
 /// The id of a record's item, or why the record does not run.
 fn id_of(record: &Record) -> Result<String, Verdict> {
-    if let Some(verdict) = record.verdict.get().or(record.refusal.as_ref()) {
+    if let Some(verdict) = record.verdict.get().or(record.rejection.as_ref()) {
         return Err(verdict.clone());
     }
     let id = item::id(&record.entry().consumer, &record.entry().key);
@@ -177,11 +177,11 @@ fn check_name(batch: &Batch, known: &Known) {
     }
 }
 
-fn find(record: &Record, known: &Known) -> Found {
+fn find(record: &Record, known: &Known) -> KeyStatus {
     match id_of(record).ok().and_then(|id| known.get(&id)) {
-        None => Found::Nothing,
-        Some(item) if item::other_body(item, record.entry()).is_some() => Found::Mismatch,
-        Some(_) => Found::Duplicate,
+        None => KeyStatus::Absent,
+        Some(item) if item::other_body(item, record.entry()).is_some() => KeyStatus::Mismatch,
+        Some(_) => KeyStatus::Duplicate,
     }
 }
 

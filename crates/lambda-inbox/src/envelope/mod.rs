@@ -15,7 +15,7 @@ pub use sns::{SnsAttribute, SnsEnvelope};
 pub(crate) use offloaded::{ResolveError, Resolver};
 pub(crate) use s3_test_event::is_s3_test_event;
 
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 
 /// A service that wraps messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -86,14 +86,14 @@ pub(crate) struct Unwrapped {
 
 impl Unwrapped {
     /// The innermost body; `None` if the record has none.
-    pub(crate) fn body<'a>(&'a self, record: &'a Raw) -> Option<&'a str> {
+    pub(crate) fn body<'a>(&'a self, record: &'a RawRecord) -> Option<&'a str> {
         self.inner.as_deref().or(record.body.as_deref())
     }
 }
 
 /// Removes the declared envelopes, outermost first. If there is a resolver, also fetches bodies that are stored in S3.
 pub(crate) async fn unwrap(
-    record: &Raw,
+    record: &RawRecord,
     envelopes: &[Envelope],
     resolver: Option<&Resolver>,
 ) -> Result<Unwrapped, ContentError> {
@@ -130,7 +130,7 @@ pub(crate) async fn unwrap(
 
 async fn fetch(
     content: &mut Unwrapped,
-    record: &Raw,
+    record: &RawRecord,
     resolver: Option<&Resolver>,
 ) -> Result<(), ContentError> {
     let pointer = content

@@ -3,7 +3,7 @@
 //! Sources: the Amazon SQS Extended Client Libraries for Java (both generations) and Python, which write these
 //! pointers.
 
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use futures_util::FutureExt;
 use serde::Deserialize;
 use std::collections::HashSet;
@@ -35,7 +35,7 @@ pub struct S3Pointer {
 }
 
 /// The body as a pointer, if it is one in any of the three forms.
-pub(super) fn pointer(body: &str, record: &Raw) -> Option<S3Pointer> {
+pub(super) fn pointer(body: &str, record: &RawRecord) -> Option<S3Pointer> {
     if !body.contains("s3BucketName") {
         return None;
     }
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn a_pointer_is_told_by_its_tag_or_its_mark() {
         let object = r#"{"s3BucketName":"big","s3Key":"k"}"#;
-        let plain = Raw::from(SqsMessage::default());
+        let plain = RawRecord::from(SqsMessage::default());
         for tag in TAGS {
             assert!(
                 pointer(&format!("[\"{tag}\",{object}]"), &plain).is_some(),
@@ -141,7 +141,7 @@ mod tests {
         }
         assert_eq!(pointer(&format!("[\"other\",{object}]"), &plain), None);
         assert_eq!(pointer(object, &plain), None);
-        let mut marked = Raw::from(SqsMessage::default());
+        let mut marked = RawRecord::from(SqsMessage::default());
         let mark = SqsMessageAttribute::default();
         marked
             .message_attributes

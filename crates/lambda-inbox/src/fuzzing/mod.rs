@@ -5,7 +5,7 @@ use crate::deadline::Deadline;
 use crate::handler::body;
 use crate::outcome::Verdict;
 use crate::postgres::jsonb;
-use crate::record::{self, Record, find_keys};
+use crate::record::{self, Record, assign_keys};
 use crate::{BoxError, Inbox, InboxEvent};
 use lambda_inbox_store::Entry;
 use serde::de::DeserializeOwned;
@@ -35,13 +35,13 @@ pub async fn read<T: DeserializeOwned>(
     let settings = &inbox.settings;
     let deadline = Deadline::new(0, settings.timing.clone());
     let mut records = record::read(InboxEvent::from_json(event)?, true)?.into_records();
-    find_keys(&mut records, settings, &deadline).await;
+    assign_keys(&mut records, settings, &deadline).await;
     let reading = |record: &Record| {
-        let refusal = record.refusal.clone().or_else(|| {
+        let rejection = record.rejection.clone().or_else(|| {
             record.verdict.get_or_init(Verdict::processed);
             record.message(body::json::<T>, settings, &deadline).err()
         });
-        let of_handler = refusal.and_then(|it| it.reason).map(String::from);
+        let of_handler = rejection.and_then(|it| it.reason).map(String::from);
         let of_statement = jsonb::for_jsonb(&record.raw, &record.content).err();
         let of_statement = of_statement.map(|error| error.to_string());
         Reading {

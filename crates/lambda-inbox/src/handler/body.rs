@@ -2,15 +2,18 @@
 
 use crate::json::misfit::misfit;
 use crate::source::decode::DecodeError;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_store::without_bom;
 use serde::de::DeserializeOwned;
 
 /// Takes a record and its innermost body. A failure is permanent, because the same bytes fail again.
-pub(crate) type Decode<T> = fn(&Raw, Option<&str>) -> Result<T, DecodeError>;
+pub(crate) type Decode<T> = fn(&RawRecord, Option<&str>) -> Result<T, DecodeError>;
 
 /// A JSON body, as any type that serde can read.
-pub(crate) fn json<T: DeserializeOwned>(_: &Raw, body: Option<&str>) -> Result<T, DecodeError> {
+pub(crate) fn json<T: DeserializeOwned>(
+    _: &RawRecord,
+    body: Option<&str>,
+) -> Result<T, DecodeError> {
     let body = without_bom(body.ok_or(DecodeError::NoBody)?);
     serde_json::from_str(body).map_err(|error| DecodeError::Body {
         problem: misfit::<T>(body, &error),
@@ -20,16 +23,16 @@ pub(crate) fn json<T: DeserializeOwned>(_: &Raw, body: Option<&str>) -> Result<T
 }
 
 /// The innermost body, byte for byte.
-pub(crate) fn text(_: &Raw, body: Option<&str>) -> Result<String, DecodeError> {
+pub(crate) fn text(_: &RawRecord, body: Option<&str>) -> Result<String, DecodeError> {
     body.map(str::to_owned).ok_or(DecodeError::NoBody)
 }
 
 /// The innermost body, also if it is no text. A tombstone's is empty.
-pub(crate) fn bytes(record: &Raw, body: Option<&str>) -> Result<Vec<u8>, DecodeError> {
+pub(crate) fn bytes(record: &RawRecord, body: Option<&str>) -> Result<Vec<u8>, DecodeError> {
     Ok(innermost(record, body).unwrap_or_default().to_vec())
 }
 
-pub(crate) fn innermost<'a>(record: &'a Raw, body: Option<&'a str>) -> Option<&'a [u8]> {
+pub(crate) fn innermost<'a>(record: &'a RawRecord, body: Option<&'a str>) -> Option<&'a [u8]> {
     let text = body.filter(|_| !record.is_a_tombstone());
     record.binary().or(text.map(str::as_bytes))
 }

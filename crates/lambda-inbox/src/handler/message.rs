@@ -2,8 +2,8 @@
 
 use super::body;
 use crate::envelope::{EventBridgeEnvelope, SnsEnvelope, Unwrapped};
-use crate::source::item::{KAFKA_KEY, decode};
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
+use crate::source::stream_record::{KAFKA_KEY, decode};
 use aws_lambda_events::sqs::{SqsMessage, SqsMessageAttribute};
 use lambda_inbox_store::{Consumer, Entry, Fingerprint, Key, Status};
 use std::num::NonZeroU32;
@@ -22,7 +22,7 @@ pub struct Message<T> {
     /// The decoded body.
     pub body: T,
     entry: Arc<Entry>,
-    record: Arc<Raw>,
+    record: Arc<RawRecord>,
     content: Arc<Unwrapped>,
     receives: u32,
     handler_deadline: Option<Instant>,
@@ -32,7 +32,7 @@ impl<T> Message<T> {
     pub(crate) fn new(
         body: T,
         entry: Arc<Entry>,
-        record: Arc<Raw>,
+        record: Arc<RawRecord>,
         content: Arc<Unwrapped>,
         receives: u32,
         handler_deadline: Option<Instant>,
@@ -68,7 +68,7 @@ impl<T> Message<T> {
     /// Like [`Message::for_test`], with the MessageId, the attributes and the receive count of `record`.
     #[expect(clippy::expect_used, reason = "the names are constants")]
     pub fn for_test_with(record: SqsMessage, body: T) -> Self {
-        let record = Raw::from(record);
+        let record = RawRecord::from(record);
         let id = record.message_id.as_deref().unwrap_or_default();
         let key = Key::new("sqs", id).or_else(|_| Key::new("sqs", "test-message"));
         Self {
@@ -79,7 +79,7 @@ impl<T> Message<T> {
                 sent_at: record.sent_at,
                 status: Status::Processed,
                 fingerprint: Fingerprint::of_body(record.body.as_deref().unwrap_or_default()),
-                former: None,
+                legacy: None,
                 transport_message_id: id.into(),
             }),
             receives: record.receive_count.get(),
@@ -100,7 +100,7 @@ impl<T> Message<T> {
         &self.entry.key
     }
 
-    pub(crate) fn raw(&self) -> &Raw {
+    pub(crate) fn raw(&self) -> &RawRecord {
         &self.record
     }
 
@@ -218,7 +218,7 @@ mod tests {
             status: Status::Processed,
             fingerprint: Fingerprint::of_body(""),
             transport_message_id: id.into(),
-            former: None,
+            legacy: None,
         };
         Message::new(
             (),

@@ -8,7 +8,7 @@ pub use builder::{BuildError, InboxBuilder};
 pub use environment::EnvError;
 
 use crate::handler::{BulkHandler, Handler, body};
-use crate::postgres::{Attempt, Database, Postgres, RustHandler};
+use crate::postgres::{Database, HandlerKind, PostgresEngine, RustHandler};
 use crate::service::InboxService;
 use crate::settings::Settings;
 use aws_lambda_events::sqs::SqsMessage;
@@ -129,8 +129,8 @@ impl Inbox {
         Ok(self.serve(statement))
     }
 
-    fn serve(self, handler: impl Attempt + 'static) -> InboxService {
-        let engine = Postgres {
+    fn serve(self, handler: impl HandlerKind + 'static) -> InboxService {
+        let engine = PostgresEngine {
             database: self.database,
             handler: Box::new(handler),
         };

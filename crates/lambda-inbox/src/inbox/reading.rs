@@ -5,7 +5,7 @@ use crate::deadline::Deadline;
 use crate::error::EventError;
 use crate::handler::message::Message;
 use crate::postgres::row_id;
-use crate::record::{self, Record, find_keys};
+use crate::record::{self, Record, assign_keys};
 use crate::source::event::InboxEvent;
 use lambda_inbox_store::Entry;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Inbox {
         let settings = &self.settings;
         let deadline = Deadline::new(0, settings.timing.clone());
         let mut records = record::read(event, settings.partition_order)?.into_records();
-        find_keys(&mut records, settings, &deadline).await;
+        assign_keys(&mut records, settings, &deadline).await;
         let message = |record: &Record| {
             record.entry.as_ref()?;
             record.message(|_, _| Ok(()), settings, &deadline).ok()?
@@ -47,7 +47,7 @@ impl Inbox {
         let reading = |record: &Record| Reading {
             entry: record.entry.clone(),
             reason: record
-                .refusal
+                .rejection
                 .as_ref()
                 .and_then(|it| it.reason.as_deref())
                 .map(str::to_owned),

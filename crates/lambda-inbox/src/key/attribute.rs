@@ -1,6 +1,6 @@
 //! A key that the producer sets once and repeats when it sends the message again.
 
-use super::{Key, KeyProblem, Keyed, StrategyError, Subject, former_key};
+use super::{Key, KeyProblem, Keyed, StrategyError, Subject, legacy_key};
 use aws_lambda_events::sqs::SqsMessageAttribute;
 use uuid::Uuid;
 
@@ -62,7 +62,7 @@ impl Attribute {
         let origins = message.record.origin.iter();
         let mut respelled = origins.flat_map(|it| &it.item.former_headers);
         if let Some((_, spelling)) = respelled.find(|(name, _)| *name == self.name) {
-            keyed.former = former_key(&keyed.key, spelling);
+            keyed.legacy = legacy_key(&keyed.key, spelling);
         }
         Ok(keyed)
     }

@@ -3,7 +3,7 @@
 
 use super::Subject;
 use crate::envelope::sns_message;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use md5::Md5;
@@ -108,7 +108,7 @@ fn without_label(id: &str) -> &str {
 /// type, in this order. The stamps travel together in one attribute.
 ///
 /// Source: `Connection::send` of symfony/amazon-sqs-messenger, and `Serializer::encode` of symfony/messenger.
-fn symfony(body: &str, record: &Raw) -> String {
+fn symfony(body: &str, record: &RawRecord) -> String {
     let attribute = |name: &str| record.message_attributes.get(name)?.string_value.as_deref();
     let header = |name: &str| Some(format!("\"{name}\":{}", php_json(attribute(name)?)));
     let stamps = attribute("X-Symfony-Messenger")

@@ -1,7 +1,7 @@
 //! An id for records whose source may repeat an id, or give none.
 
-use crate::source::item::{EQUAL_PARTS, Item, KAFKA_KEY};
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
+use crate::source::stream_record::{EQUAL_PARTS, KAFKA_KEY, StreamRecord};
 use crate::source::system::System;
 use sha2::{Digest, Sha256};
 
@@ -16,7 +16,7 @@ const OF_THE_BROKER: [&str; 5] = [
 
 /// A hash of what is the same in each delivery. Databases hold it, and the packages make the same.
 #[cold]
-pub(super) fn id(record: &Raw, item: &Item) -> String {
+pub(super) fn id(record: &RawRecord, item: &StreamRecord) -> String {
     let id = item.id.as_deref().unwrap_or_default();
     let mut parts = vec![&*item.queue, item.data.as_deref().unwrap_or_default()];
     if item.system == System::Kinesis {

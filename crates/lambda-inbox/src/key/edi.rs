@@ -8,7 +8,7 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_edi::{
     Interchange, KeyOptions, identity, line_end_blind, padded_header, without_padding,
 };
-use lambda_inbox_store::{Fingerprint, FormerKey};
+use lambda_inbox_store::{Fingerprint, LegacyKey};
 use std::borrow::Cow;
 
 /// Keys by the header of an X12 or EDIFACT interchange: sender and receiver with their qualifiers, production or test,
@@ -79,9 +79,9 @@ impl Edi {
                 let latin1: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
                 fingerprint = fingerprint.or(&blind(latin1.as_ref().unwrap_or(&plain)));
             }
-            let former = self.padded_key(&bytes).filter(|key| *key != keyed.key);
-            keyed.former = former.map(|key| {
-                Box::new(FormerKey {
+            let legacy = self.padded_key(&bytes).filter(|key| *key != keyed.key);
+            keyed.legacy = legacy.map(|key| {
+                Box::new(LegacyKey {
                     key,
                     deliveries: None,
                 })

@@ -1,7 +1,7 @@
 //! The default key.
 
 use super::{KeyProblem, Keyed, Subject, content};
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_store::{Fingerprint, Key};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
@@ -80,7 +80,7 @@ impl MessageId {
 }
 
 /// The key by MessageId, without redrive stamps.
-pub(crate) fn by_message_id(record: &Raw) -> Result<Keyed, KeyProblem> {
+pub(crate) fn by_message_id(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     let field = || "messageId".to_owned();
     if let Some(origin) = &record.origin {
         let item = &origin.item;
@@ -140,7 +140,7 @@ fn time_in(id: &str) -> Option<Duration> {
     Some(Duration::new(seconds, nanoseconds))
 }
 
-pub(super) fn stamped(record: &Raw) -> Result<Keyed, KeyProblem> {
+pub(super) fn stamped(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     let field = || format!("message attribute {STAMP:?}");
     let malformed = || KeyProblem::NotAnIdentity {
         field: field(),

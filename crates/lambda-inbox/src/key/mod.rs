@@ -68,10 +68,10 @@ pub(crate) use weak::Weak;
 use crate::envelope::{Envelope, Unwrapped, unwrap};
 use crate::error::BoxError;
 use crate::source::is_nil;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use crate::source::system::System;
 use aws_lambda_events::sqs::SqsMessage;
-use lambda_inbox_store::{Fingerprint, FormerKey};
+use lambda_inbox_store::{Fingerprint, LegacyKey};
 use std::borrow::Cow;
 use std::time::SystemTime;
 
@@ -161,14 +161,18 @@ impl KeyStrategy {
         self.key_of_raw(&record.clone().into(), envelopes).await
     }
 
-    async fn key_of_raw(&self, record: &Raw, envelopes: &[Envelope]) -> Result<Key, BoxError> {
+    async fn key_of_raw(
+        &self,
+        record: &RawRecord,
+        envelopes: &[Envelope],
+    ) -> Result<Key, BoxError> {
         let own = self.envelope().filter(|own| !envelopes.contains(own));
         let envelopes: Vec<Envelope> = envelopes.iter().copied().chain(own).collect();
         let content = unwrap(record, &envelopes, None).await?;
         Ok(self.key(record, &content)?.key)
     }
 
-    pub(crate) fn key(&self, record: &Raw, content: &Unwrapped) -> Result<Keyed, KeyFailure> {
+    pub(crate) fn key(&self, record: &RawRecord, content: &Unwrapped) -> Result<Keyed, KeyFailure> {
         let subject = Subject { record, content };
         let is_a_tombstone = record.is_a_tombstone() && record.is_from(System::Kafka);
         self.find(&subject)
@@ -237,7 +241,7 @@ impl KeyStrategy {
 
 /// What a strategy reads.
 struct Subject<'a> {
-    record: &'a Raw,
+    record: &'a RawRecord,
     content: &'a Unwrapped,
 }
 
@@ -262,7 +266,7 @@ pub(crate) struct Keyed {
     /// The body's fingerprint, if the strategy knows which differences do not count.
     pub(crate) fingerprint: Option<Fingerprint>,
     /// The key that an earlier release gave the message, if it is another one.
-    pub(crate) former: Option<Box<FormerKey>>,
+    pub(crate) legacy: Option<Box<LegacyKey>>,
     /// Set if the id that the strategy found does not tell messages apart.
     pub(crate) weak: Option<Weak>,
 }
@@ -283,7 +287,7 @@ impl Keyed {
         // The packages have left it to Postgres to trim a UUID, and Postgres may know only the white space of ASCII.
         let is_padded = key.id() != value && !value.is_ascii();
         Ok(Self {
-            former: is_padded.then(|| former_key(&key, value)).flatten(),
+            legacy: is_padded.then(|| legacy_key(&key, value)).flatten(),
             key,
             sent_at: None,
             fingerprint: None,
@@ -293,8 +297,8 @@ impl Keyed {
 }
 
 /// The same key with its id in another spelling, under which an earlier release may have stored the message.
-fn former_key(key: &Key, id: &str) -> Option<Box<FormerKey>> {
-    Some(Box::new(FormerKey {
+fn legacy_key(key: &Key, id: &str) -> Option<Box<LegacyKey>> {
+    Some(Box::new(LegacyKey {
         key: Key::new(key.source().to_owned(), id).ok()?,
         deliveries: None,
     }))

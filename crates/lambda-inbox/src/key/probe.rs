@@ -1,14 +1,14 @@
 //! Recognises the test message of `inboxctl verify`. It commits a key, and no handler runs for it.
 
 use super::Keyed;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use std::time::{Duration, SystemTime};
 
 /// The attribute that repeats the probe's id, and the source of its key.
 const NAME: &str = "inbox-probe";
 
 /// A probe's key. Its whole body is fixed by its attribute, so a message with any content of its own is no probe.
-pub(crate) fn of_probe(record: &Raw) -> Option<Keyed> {
+pub(crate) fn of_probe(record: &RawRecord) -> Option<Keyed> {
     let id = record
         .body
         .as_deref()?

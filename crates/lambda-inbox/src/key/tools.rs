@@ -6,7 +6,7 @@ use crate::json::object::Object;
 use crate::key::{Key, KeyStrategy, by_message_id};
 use crate::source::decode::decode;
 use crate::source::items;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use serde_json::value::RawValue;
 
 impl KeyStrategy {
@@ -40,7 +40,7 @@ impl KeyStrategy {
         };
         let mut keys = Vec::new();
         for (position, item) in items.into_iter().enumerate() {
-            let record = Raw::of_item(item, position);
+            let record = RawRecord::from_stream(item, position);
             keys.push(match record.undecoded() {
                 Some(reason) => Err(reason.into()),
                 None => self.key_as_a_consumer(&record, envelopes).await,
@@ -51,7 +51,7 @@ impl KeyStrategy {
 
     async fn key_as_a_consumer(
         &self,
-        record: &Raw,
+        record: &RawRecord,
         envelopes: &[Envelope],
     ) -> Result<Key, BoxError> {
         if record.body.as_deref().is_some_and(is_s3_test_event) {

@@ -3,7 +3,7 @@
 
 use super::message_id::{by_message_id, by_outbox_id, outbox_id, stamped};
 use super::{EventBridge, KeyProblem, Keyed, Sns, Subject};
-use lambda_inbox_store::FormerKey;
+use lambda_inbox_store::LegacyKey;
 
 /// Why an id does not tell messages apart.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +52,7 @@ pub(super) fn replace(found: Keyed, message: &Subject<'_>) -> Result<Keyed, KeyP
         });
     };
     let first = stamped(record).ok().map(|first| first.key.id().to_owned());
-    let former = FormerKey {
+    let legacy = LegacyKey {
         key: found.key,
         deliveries: Some(
             record
@@ -65,7 +65,7 @@ pub(super) fn replace(found: Keyed, message: &Subject<'_>) -> Result<Keyed, KeyP
     };
     Ok(Keyed {
         // A hand-made event may have zeros as its MessageId, and then there is no other key.
-        former: (former.key != given.key).then(|| Box::new(former)),
+        legacy: (legacy.key != given.key).then(|| Box::new(legacy)),
         key: given.key,
         ..found
     })

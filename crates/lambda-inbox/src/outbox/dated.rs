@@ -6,7 +6,7 @@
 
 use crate::handler::message::idempotency_key;
 use crate::key::time_of_a_lasting_id;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_store::Entry;
 use std::time::SystemTime;
 use uuid::{Builder, Uuid};
@@ -28,7 +28,7 @@ pub(super) struct Cause {
 }
 
 impl Cause {
-    pub(super) fn new(entry: &Entry, record: &Raw) -> Self {
+    pub(super) fn new(entry: &Entry, record: &RawRecord) -> Self {
         let queue = record.event_source_arn.as_deref().unwrap_or_default();
         Self::at(milliseconds(SystemTime::now()), entry, queue)
     }
@@ -93,7 +93,7 @@ mod tests {
             sent_at: Some(SystemTime::UNIX_EPOCH + Duration::from_millis(first)),
             status: Status::Processed,
             fingerprint: Fingerprint::of_body(""),
-            former: None,
+            legacy: None,
             transport_message_id: id.into(),
         };
         Cause::at(last, &entry, queue)

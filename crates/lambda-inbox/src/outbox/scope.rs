@@ -2,7 +2,7 @@
 
 use super::dated::Cause;
 use crate::settings::OutboxIds;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_connect::Pooler;
 use lambda_inbox_connect::table::{SCHEMA, TRACE_ID};
 use lambda_inbox_store::{Claim, Entry, Key, Schema};
@@ -64,7 +64,7 @@ struct Run {
     /// Whether that connection has no pooler.
     is_direct: bool,
     /// What the handler works on, if it is a single message.
-    message: Option<(Arc<Entry>, Arc<Raw>)>,
+    message: Option<(Arc<Entry>, Arc<RawRecord>)>,
     rule: OutboxIds,
     takes_many: bool,
     counts: Mutex<HashMap<Series, u32>>,
@@ -88,7 +88,7 @@ pub(super) struct Origin {
 
 impl Origin {
     /// A message that the handler names.
-    pub(super) fn named(entry: &Arc<Entry>, record: &Raw) -> Self {
+    pub(super) fn named(entry: &Arc<Entry>, record: &RawRecord) -> Self {
         Self {
             entry: Arc::clone(entry),
             dated: Cause::new(entry, record).named(),
@@ -108,7 +108,7 @@ impl Scope {
     pub(crate) fn new(
         published: &Arc<Published>,
         claim: &mut Claim,
-        message: Option<(Arc<Entry>, Arc<Raw>)>,
+        message: Option<(Arc<Entry>, Arc<RawRecord>)>,
         rule: OutboxIds,
         takes_many: bool,
     ) -> Self {

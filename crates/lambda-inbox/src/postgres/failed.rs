@@ -1,7 +1,7 @@
 //! A handler has failed, panicked, run out of time or broken its transaction. We roll back, and say what may follow.
 
-use super::retry::Setback;
-use super::set::Set;
+use super::record_set::RecordSet;
+use super::retry::AttemptError;
 use super::verdicts;
 use super::worker::Worker;
 use crate::batch::Batch;
@@ -25,10 +25,10 @@ const LOST_STATEMENT: &str = "unnamed prepared statement does not exist";
 pub(super) async fn roll_back(
     worker: &mut Worker<'_>,
     claim: Claim,
-    set: &mut Set,
+    set: &mut RecordSet,
     fault: Fault,
     turn: Turn,
-) -> Setback {
+) -> AttemptError {
     let batch = worker.batch;
     let is_used = claim.has_a_used_session();
     let until = batch.deadline.settle_until();
@@ -37,7 +37,7 @@ pub(super) async fn roll_back(
     {
         // We keep the connection, because it knows the type now.
         worker.put_back(claim.roll_back(until).await);
-        return Setback::NewType(reason);
+        return AttemptError::NewType(reason);
     }
     let needs_new_session = |error: &HandlerError| {
         error.is_of_the_session() || is_used && error.may_come_from_a_replaced_type()
@@ -61,7 +61,7 @@ pub(super) async fn roll_back(
             // again. A panic has no SQLSTATE, so we match its text.
             let knows_new_type = claim.pooler() == Pooler::Plain && text.contains(LOST_STATEMENT);
             worker.put_back(claim.roll_back(until).await.filter(|_| knows_new_type));
-            Setback::Failed(Verdict::panicked(&text))
+            AttemptError::Failed(Verdict::panicked(&text))
         }
         Fault::Stopped => {
             let ran = turn.began.elapsed();
@@ -71,7 +71,7 @@ pub(super) async fn roll_back(
             // So we soon close the connection, and the server rolls back.
             let soon = Instant::now() + (ran / ROLL_BACK_PART).max(ROLL_BACK_MIN);
             worker.put_back(claim.roll_back(soon.min(until)).await);
-            Setback::Failed(verdict)
+            AttemptError::Failed(verdict)
         }
     }
 }
@@ -87,38 +87,42 @@ fn new_type(fault: &Fault) -> Option<String> {
 }
 
 /// The handler returned `Ok`, but the proof failed. `is_used` if another handler had the session before.
-pub(super) fn violated(batch: &Batch, violation: BoundaryViolation, is_used: bool) -> Setback {
+pub(super) fn violated(batch: &Batch, violation: BoundaryViolation, is_used: bool) -> AttemptError {
     let verdict = verdicts::violated(&violation.to_string(), &batch.settings.consumer);
     match is_used && violation == BoundaryViolation::SwallowedError {
-        true => Setback::Leftover(verdict),
-        false => Setback::Failed(verdict),
+        true => AttemptError::DirtySession(verdict),
+        false => AttemptError::Failed(verdict),
     }
 }
 
 /// The handler returned an error for the whole set.
-fn whole(batch: &Batch, error: &HandlerError, is_used: bool) -> Setback {
+fn whole(batch: &Batch, error: &HandlerError, is_used: bool) -> AttemptError {
     let verdict = verdicts::failed(error, &batch.settings.consumer);
     if error.is_permanent() {
-        Setback::Failed(verdict)
+        AttemptError::Failed(verdict)
     } else if error.is_worth_another_run() {
-        Setback::Conflict(chain(error.error()))
+        AttemptError::Conflict(chain(error.error()))
     } else if is_used && error.is_after_an_ignored_error() || error.is_replaced_type_in_nested() {
-        Setback::Leftover(verdict)
+        AttemptError::DirtySession(verdict)
     } else {
-        Setback::Failed(verdict)
+        AttemptError::Failed(verdict)
     }
 }
 
 /// The handler named the messages that failed, and the others run again.
-fn named(batch: &Batch, set: &mut Set, failed: &HashMap<String, HandlerError>) -> Setback {
+fn named(
+    batch: &Batch,
+    set: &mut RecordSet,
+    failed: &HashMap<String, HandlerError>,
+) -> AttemptError {
     let all = set.positions.len();
     set.decide(batch, |record| {
         let error = failed.get(record.id()?)?;
         Some(verdicts::failed(error, &batch.settings.consumer))
     });
     match set.positions.len() < all {
-        true => Setback::OthersFailed,
-        false => Setback::Failed(Verdict::failed(
+        true => AttemptError::RolledBackWithOthers,
+        false => AttemptError::Failed(Verdict::failed(
             "the handler named no message of the batch as failed",
         )),
     }

@@ -84,7 +84,7 @@ impl Worker<'_> {
     fn give(&mut self, it: Unflushed) {
         let record = &self.batch.records[it.position];
         it.span
-            .in_scope(|| self.batch.decide(it.position, it.verdict));
+            .in_scope(|| self.batch.set_verdict(it.position, it.verdict));
         span::note_outcome(&it.span, record);
         self.stop_group_if_failed(record);
     }

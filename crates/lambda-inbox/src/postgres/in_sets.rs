@@ -4,10 +4,10 @@
 //! apart from them, in sets that get four times smaller with each receive. A set that fails or takes too long is
 //! halved, down to single messages, which then get their verdict.
 
-use super::retry::{self, Attempt};
-use super::set::Set;
+use super::record_set::RecordSet;
+use super::retry::{self, HandlerKind};
 use super::worker::Worker;
-use super::{finished, parking};
+use super::{duplicates, parking};
 use crate::batch::Batch;
 use crate::batch::turns::{self, SUSPECT_FROM};
 use crate::error::Outage;
@@ -21,7 +21,11 @@ use tokio::time::Instant;
 const SMALLER: usize = 4;
 
 /// Runs a handler that takes all messages of a batch: a function, or one SQL statement.
-pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
+pub(crate) async fn run(
+    store: &Store,
+    handler: &dyn HandlerKind,
+    batch: &Batch,
+) -> Result<(), Outage> {
     let Some(mut worker) = Worker::up_to(batch.records.len().min(1), store, batch)
         .await
         .pop()
@@ -31,8 +35,8 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
     worker.connect(true).await?;
     let mut waves = waves(&batch.records);
     let is_whole = batch.records.iter().any(|it| it.raw.origin.is_some());
-    if is_whole && (waves.len() > 1 || batch.records.iter().any(|it| it.receives > 1)) {
-        finished::skip_duplicates(&mut worker).await;
+    if is_whole && (waves.len() > 1 || batch.records.iter().any(|it| it.receive_count > 1)) {
+        duplicates::skip_duplicates(&mut worker).await;
         waves = self::waves(&batch.records);
     }
     while let Some(wave) = waves.pop_front() {
@@ -68,13 +72,13 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
 /// small enough to commit before the time ends. After a hang, new parts come last.
 /// What remains of a set without its named messages is probably good, so it runs at once.
 struct Search {
-    siblings: VecDeque<Set>,
-    stack: VecDeque<Vec<Set>>,
+    siblings: VecDeque<RecordSet>,
+    stack: VecDeque<Vec<RecordSet>>,
     waiting: usize,
 }
 
 impl Search {
-    fn new(siblings: VecDeque<Set>) -> Self {
+    fn new(siblings: VecDeque<RecordSet>) -> Self {
         Self {
             waiting: siblings.len(),
             siblings,
@@ -82,7 +86,7 @@ impl Search {
         }
     }
 
-    fn take(&mut self) -> Option<Set> {
+    fn take(&mut self) -> Option<RecordSet> {
         while self.siblings.is_empty() {
             self.siblings = self.stack.pop_back()?.into();
         }
@@ -90,7 +94,7 @@ impl Search {
         self.siblings.pop_front()
     }
 
-    fn add(&mut self, mut parts: Vec<Set>, has_any_hung: bool) {
+    fn add(&mut self, mut parts: Vec<RecordSet>, has_any_hung: bool) {
         self.waiting += parts.len();
         match has_any_hung {
             true => self.stack.push_front(parts),
@@ -101,7 +105,7 @@ impl Search {
 }
 
 /// Whether a later wave wants a turn. A single message is not stopped for those that cannot run without it.
-fn is_waiting(next_wave: &[usize], batch: &Batch, set: &Set) -> bool {
+fn is_waiting(next_wave: &[usize], batch: &Batch, set: &RecordSet) -> bool {
     let [only] = set.positions[..] else {
         return true;
     };
@@ -110,12 +114,12 @@ fn is_waiting(next_wave: &[usize], batch: &Batch, set: &Set) -> bool {
         it.group.is_some() && it.group == only.group || it.entry().key == only.entry().key
     };
     let mut next = next_wave.iter().map(|&it| &batch.records[it]);
-    next.any(|it| it.is_open() && !is_behind_it(it))
+    next.any(|it| it.is_pending() && !is_behind_it(it))
 }
 
 /// A set gets at most half of the remaining time, so that its parts and other sets can still run. A new set or a single message
 /// gets all of it if nothing else waits. If there is a deadline, only the rule for time limits a single message.
-fn latest(batch: &Batch, set: &Set, waiting: usize) -> Instant {
+fn latest(batch: &Batch, set: &RecordSet, waiting: usize) -> Instant {
     let has_all = match set.positions.len() {
         1 => waiting == 0 || batch.deadline.total().is_some(),
         _ => waiting == 0 && set.is_new,
@@ -164,21 +168,21 @@ fn waves(records: &[Record]) -> VecDeque<Vec<usize>> {
 }
 
 /// Groups messages with different keys into their first sets, by receive count.
-fn sets(worker: &Worker<'_>, positions: &[usize]) -> VecDeque<Set> {
+fn sets(worker: &Worker<'_>, positions: &[usize]) -> VecDeque<RecordSet> {
     let (batch, all) = (worker.batch, positions.len());
     // Other sources than SQS count no receives, so the records of a wave share the highest count that we know.
     let records = positions.iter().map(|&it| &batch.records[it]);
-    let counted = records.filter(|it| it.raw.origin.is_some() && it.refusal.is_none());
-    let shared = counted.map(|it| it.receives).max();
+    let counted = records.filter(|it| it.raw.origin.is_some() && it.rejection.is_none());
+    let shared = counted.map(|it| it.receive_count).max();
     let mut open = Vec::with_capacity(all);
     for &position in positions {
         let record = &batch.records[position];
-        if let Some(refusal) = &record.refusal {
-            batch.decide(position, refusal.clone());
+        if let Some(rejection) = &record.rejection {
+            batch.set_verdict(position, rejection.clone());
         } else if worker.is_behind_a_failure(record) {
-            batch.decide(position, Verdict::behind_a_failure());
+            batch.set_verdict(position, Verdict::behind_a_failure());
         } else {
-            open.push((shared.unwrap_or(record.receives), position));
+            open.push((shared.unwrap_or(record.receive_count), position));
         }
     }
     // Suspects change their order. Otherwise the same messages would be with or behind one that never ends each time.
@@ -193,7 +197,7 @@ fn sets(worker: &Worker<'_>, positions: &[usize]) -> VecDeque<Set> {
         for set in alike.chunks(all.div_ceil(smaller)) {
             let mut positions: Vec<usize> = set.iter().map(|it| it.1).collect();
             positions.sort_unstable();
-            sets.push_back(Set::new(batch, positions));
+            sets.push_back(RecordSet::new(batch, positions));
         }
     }
     sets

@@ -3,14 +3,14 @@
 
 use crate::envelope::Unwrapped;
 use crate::source::decode::DecodeError;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_store::without_bom;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 /// The innermost body, if `jsonb` takes it.
 pub(crate) fn for_jsonb<'a>(
-    record: &'a Raw,
+    record: &'a RawRecord,
     content: &'a Unwrapped,
 ) -> Result<&'a str, DecodeError> {
     if content.offloaded.is_some() {

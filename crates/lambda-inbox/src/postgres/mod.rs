@@ -3,19 +3,19 @@
 //! Messages run one by one, or in sets that share a transaction. A single message is a set of one. So there is one way to claim,
 //! run and settle, one way to retry, and a short file for each kind of handler.
 
-mod after;
 mod database;
+mod duplicates;
 mod failed;
-mod finished;
 mod flush;
 mod in_sets;
 pub(crate) mod jsonb;
 mod no_partition;
 mod one_by_one;
 mod parking;
+mod post_commit;
+mod record_set;
 mod retry;
 mod rust_handler;
-mod set;
 mod statement;
 #[cfg(feature = "poll")]
 mod sweep;
@@ -24,7 +24,7 @@ mod worker;
 
 pub(crate) use self::database::Database;
 pub(crate) use self::parking::row_id;
-pub(crate) use self::retry::Attempt;
+pub(crate) use self::retry::HandlerKind;
 pub(crate) use self::rust_handler::RustHandler;
 
 use crate::batch::{Batch, Engine};
@@ -36,12 +36,12 @@ use futures_util::future::BoxFuture;
 use lambda_inbox_store::Layout;
 use std::sync::Arc;
 
-pub(crate) struct Postgres {
+pub(crate) struct PostgresEngine {
     pub(crate) database: Arc<Database>,
-    pub(crate) handler: Box<dyn Attempt>,
+    pub(crate) handler: Box<dyn HandlerKind>,
 }
 
-impl Engine for Postgres {
+impl Engine for PostgresEngine {
     fn name(&self) -> &'static str {
         "postgres"
     }
@@ -74,8 +74,8 @@ impl Engine for Postgres {
     fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         let (store, handler) = (&self.database.store, &*self.handler);
         Box::pin(async move {
-            if batch.may_hold() {
-                Box::pin(finished::acknowledge_first(store, batch)).await?;
+            if batch.needs_lookup_first() {
+                Box::pin(duplicates::acknowledge_first(store, batch)).await?;
             }
             let has_failed =
                 |it: &Record| it.row.was_there && !it.row.is_due && !handler.takes_many();
@@ -84,7 +84,7 @@ impl Engine for Postgres {
                 .iter()
                 .any(|it| it.row.is_behind || has_failed(it))
             {
-                Box::pin(finished::skip_duplicates_first(store, batch)).await;
+                Box::pin(duplicates::skip_duplicates_first(store, batch)).await;
             }
             match handler.takes_many() && !batch.are_due() && !batch.is_watched() {
                 true => Box::pin(in_sets::run(store, handler, batch)).await,
@@ -98,7 +98,7 @@ impl Engine for Postgres {
             if batch.records.iter().any(|it| it.raw.origin.is_some()) {
                 parking::close(&self.database, &batch.records, &batch.deadline).await;
             }
-            after::run(&self.database, batch).await;
+            post_commit::run(&self.database, batch).await;
         })
     }
 
@@ -107,7 +107,7 @@ impl Engine for Postgres {
         batch: &'a Batch,
         record: &'a Record,
     ) -> BoxFuture<'a, Result<bool, Outage>> {
-        Box::pin(finished::has_key(&self.database.store, batch, record))
+        Box::pin(duplicates::has_key(&self.database.store, batch, record))
     }
 
     fn look_up<'a>(

@@ -1,6 +1,6 @@
 //! What to do about a message for which the time-ordered table has no partition. That depends on the message's age.
 
-use super::set::Set;
+use super::record_set::RecordSet;
 use crate::batch::Batch;
 use lambda_inbox_store::DAYS_BACK;
 use std::time::{Duration, SystemTime};
@@ -10,7 +10,7 @@ use time::{Date, OffsetDateTime};
 const AGE_MAX: Duration = Duration::from_secs(DAYS_BACK as u64 * 24 * 60 * 60);
 
 /// The reason for the verdict, with the fix.
-pub(super) fn reason(batch: &Batch, set: &Set) -> String {
+pub(super) fn reason(batch: &Batch, set: &RecordSet) -> String {
     let [position] = set.positions[..] else {
         return "there is no partition for the send time of one message in its transaction"
             .to_owned();

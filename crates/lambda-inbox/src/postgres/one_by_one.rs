@@ -1,10 +1,10 @@
 //! Runs each message by itself: a worker for each connection, and one message after the other on it.
 
 use super::parking::crashes;
-use super::retry::{self, Attempt};
-use super::set::Set;
+use super::record_set::RecordSet;
+use super::retry::{self, HandlerKind};
 use super::worker::Worker;
-use super::{finished, parking};
+use super::{duplicates, parking};
 use crate::batch::{Batch, span};
 use crate::error::Outage;
 use crate::outcome::Verdict;
@@ -13,7 +13,11 @@ use futures_util::stream::FuturesUnordered;
 use lambda_inbox_store::Store;
 
 /// A worker for each connection takes lanes until none is left or the time is up.
-pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> Result<(), Outage> {
+pub(crate) async fn run(
+    store: &Store,
+    handler: &dyn HandlerKind,
+    batch: &Batch,
+) -> Result<(), Outage> {
     let lanes = batch.make_lanes();
     // A handler of many messages does not expect to run twice at once.
     let wanted = match handler.takes_many() || batch.is_watched() {
@@ -35,7 +39,7 @@ pub(crate) async fn run(store: &Store, handler: &dyn Attempt, batch: &Batch) -> 
 }
 
 async fn run_worker(
-    handler: &dyn Attempt,
+    handler: &dyn HandlerKind,
     mut worker: Worker<'_>,
     is_first: bool,
 ) -> Result<(), Outage> {
@@ -45,19 +49,19 @@ async fn run_worker(
         return if is_first { Err(outage) } else { Ok(()) };
     }
     if batch.is_watched() {
-        finished::skip_duplicates(&mut worker).await;
+        duplicates::skip_duplicates(&mut worker).await;
     }
     let mut ran = Ok(());
     while ran.is_ok()
         && let Some(position) = worker.next_position()
     {
         let record = &batch.records[position];
-        if let Some(refusal) = &record.refusal {
-            batch.decide(position, refusal.clone());
+        if let Some(rejection) = &record.rejection {
+            batch.set_verdict(position, rejection.clone());
         } else if worker.is_behind_a_failure(record) {
-            batch.decide(position, Verdict::behind_a_failure());
+            batch.set_verdict(position, Verdict::behind_a_failure());
         } else if !batch.turns.may_start() {
-            batch.decide(position, Verdict::too_late(batch));
+            batch.set_verdict(position, Verdict::too_late(batch));
         } else if record.verdict.get().is_none() && crashes::begin(&mut worker, position).await {
             ran = span::around(record, run_message(handler, &mut worker, position)).await;
             if ran.is_ok() {
@@ -78,19 +82,19 @@ async fn run_worker(
 }
 
 async fn run_message(
-    handler: &dyn Attempt,
+    handler: &dyn HandlerKind,
     worker: &mut Worker<'_>,
     position: usize,
 ) -> Result<(), Outage> {
     let batch = worker.batch;
-    let mut set = Set::new(batch, vec![position]);
+    let mut set = RecordSet::new(batch, vec![position]);
     let attempt = handler.attempt(worker, &mut set).await;
     let Err(setback) = attempt else {
         return Ok(());
     };
     let retried = retry::run(setback, handler, worker, set).await;
     if let Err(outage) = &retried {
-        batch.decide(position, Verdict::outage(outage.clone()));
+        batch.set_verdict(position, Verdict::outage(outage.clone()));
     }
     retried.map(drop)
 }

@@ -1,6 +1,6 @@
 //! What happens if an attempt fails: verdicts, another attempt, or two smaller sets.
 
-use super::set::Set;
+use super::record_set::RecordSet;
 use super::worker::Worker;
 use super::{no_partition, verdicts};
 use crate::batch::Batch;
@@ -33,32 +33,32 @@ const SEARCH_MAX: u32 = 200;
 const NAMINGS_MAX: u32 = 3;
 
 /// A kind of handler: one in Rust, or an SQL statement.
-pub(crate) trait Attempt: Send + Sync {
+pub(crate) trait HandlerKind: Send + Sync {
     /// Claims a set and runs it once. After `Ok` each record has its verdict, which may wait for the disk;
     /// after `Err` those in the set have none.
     fn attempt<'a>(
         &'a self,
         worker: &'a mut Worker<'_>,
-        set: &'a mut Set,
-    ) -> BoxFuture<'a, Result<(), Setback>>;
+        set: &'a mut RecordSet,
+    ) -> BoxFuture<'a, Result<(), AttemptError>>;
 
     /// Whether it takes many messages at once.
     fn takes_many(&self) -> bool;
 }
 
 /// Why an attempt has left records without a verdict.
-pub(crate) enum Setback {
+pub(crate) enum AttemptError {
     /// The set failed as a whole, but a part of it may succeed. If it has one message, this is its verdict.
     Failed(Verdict),
     /// They were rolled back with others, which have left the set.
-    OthersFailed,
+    RolledBackWithOthers,
     /// There was a deadlock, a serialisation failure or the like, and everything was rolled back.
     Conflict(String),
     /// A query failed only because sqlx had to look a type up, and everything was rolled back.
     NewType(String),
     /// An earlier message may have left something in the session that caused this. If a new session fails too, the
     /// verdict holds.
-    Leftover(Verdict),
+    DirtySession(Verdict),
     /// One of our own statements failed, or the connection did.
     Database(StoreError),
 }
@@ -68,11 +68,11 @@ pub(crate) enum Setback {
 /// # Errors
 /// If the database cannot be used. The records have no verdict then, and the next set would fail the same way.
 pub(crate) async fn run(
-    mut setback: Setback,
-    handler: &dyn Attempt,
+    mut setback: AttemptError,
+    handler: &dyn HandlerKind,
     worker: &mut Worker<'_>,
-    mut set: Set,
-) -> Result<Vec<Set>, Outage> {
+    mut set: RecordSet,
+) -> Result<Vec<RecordSet>, Outage> {
     let batch = worker.batch;
     let (mut is_fresh, mut conflicts, mut new_types) = (false, 0, 0);
     // The verdict to use if there is no other connection to retry on.
@@ -81,26 +81,26 @@ pub(crate) async fn run(
         let is_in_time = set.limit.is_none_or(|(latest, _)| latest > Instant::now());
         let has_time = batch.deadline.may_start() && is_in_time;
         let may_reconnect = has_time && !is_fresh;
-        if let Setback::Database(error) = &setback
+        if let AttemptError::Database(error) = &setback
             && error.kind() == ErrorKind::Conflict
         {
-            setback = Setback::Conflict(chain(error));
+            setback = AttemptError::Conflict(chain(error));
         }
         let reconnects = match setback {
-            Setback::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
+            AttemptError::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
                 sleep(CONFLICT_PAUSE * 2_u32.pow(conflicts)).await;
                 conflicts += 1;
                 false
             }
-            Setback::NewType(_) if new_types < NEW_TYPES_MAX && has_time => {
+            AttemptError::NewType(_) if new_types < NEW_TYPES_MAX && has_time => {
                 new_types += 1;
                 false
             }
-            Setback::Leftover(verdict) if may_reconnect => {
+            AttemptError::DirtySession(verdict) if may_reconnect => {
                 leftover = Some(verdict);
                 true
             }
-            Setback::Database(error) if error.kind() == ErrorKind::Connection => {
+            AttemptError::Database(error) if error.kind() == ErrorKind::Connection => {
                 let is_ours = matches!(error.stage(), Stage::Statement | Stage::Settle);
                 if is_ours && error.is_in_doubt() {
                     set.last_verdict = Some(verdicts::unknown(&error));
@@ -118,15 +118,15 @@ pub(crate) async fn run(
                 }
                 true
             }
-            Setback::Database(error) => return give_up(worker, set, &error),
-            Setback::Conflict(reason) | Setback::NewType(reason) => {
+            AttemptError::Database(error) => return give_up(worker, set, &error),
+            AttemptError::Conflict(reason) | AttemptError::NewType(reason) => {
                 return Ok(split(batch, set, Verdict::failed(reason)));
             }
-            Setback::Failed(verdict) | Setback::Leftover(verdict) => {
+            AttemptError::Failed(verdict) | AttemptError::DirtySession(verdict) => {
                 return Ok(split(batch, set, verdict));
             }
-            Setback::OthersFailed if set.positions.is_empty() => return Ok(Vec::new()),
-            Setback::OthersFailed => return Ok(without_the_named(set)),
+            AttemptError::RolledBackWithOthers if set.positions.is_empty() => return Ok(Vec::new()),
+            AttemptError::RolledBackWithOthers => return Ok(without_the_named(set)),
         };
         // After a conflict the connection has worked, so if it fails now, another is worth a try.
         is_fresh = reconnects;
@@ -141,7 +141,11 @@ pub(crate) async fn run(
 }
 
 /// What follows an error of the database if the same set does not run again.
-fn give_up(worker: &mut Worker<'_>, set: Set, error: &StoreError) -> Result<Vec<Set>, Outage> {
+fn give_up(
+    worker: &mut Worker<'_>,
+    set: RecordSet,
+    error: &StoreError,
+) -> Result<Vec<RecordSet>, Outage> {
     let reason = match error.kind() {
         ErrorKind::Busy => return Ok(look_for_busy(worker, set)),
         ErrorKind::Refused if error.lacks_a_partition() => no_partition::reason(worker.batch, &set),
@@ -155,7 +159,7 @@ fn give_up(worker: &mut Worker<'_>, set: Set, error: &StoreError) -> Result<Vec<
 }
 
 /// Splits a set that waited for another delivery in two. Each part waits less.
-fn look_for_busy(worker: &mut Worker<'_>, mut set: Set) -> Vec<Set> {
+fn look_for_busy(worker: &mut Worker<'_>, mut set: RecordSet) -> Vec<RecordSet> {
     let busy = verdicts::busy(&set);
     set.claim_wait = PART_WAIT;
     worker.busy_claims += 1;
@@ -166,7 +170,7 @@ fn look_for_busy(worker: &mut Worker<'_>, mut set: Set) -> Vec<Set> {
 }
 
 /// Splits a set that failed in two. A single message gets its verdict instead.
-fn split(batch: &Batch, mut set: Set, verdict: Verdict) -> Vec<Set> {
+fn split(batch: &Batch, mut set: RecordSet, verdict: Verdict) -> Vec<RecordSet> {
     if set.positions.len() < 2 {
         return end(batch, set, &verdict);
     }
@@ -174,7 +178,7 @@ fn split(batch: &Batch, mut set: Set, verdict: Verdict) -> Vec<Set> {
     halves(set)
 }
 
-fn without_the_named(mut set: Set) -> Vec<Set> {
+fn without_the_named(mut set: RecordSet) -> Vec<RecordSet> {
     set.namings += 1;
     match set.namings >= NAMINGS_MAX && set.positions.len() > 1 {
         true => halves(set),
@@ -182,10 +186,10 @@ fn without_the_named(mut set: Set) -> Vec<Set> {
     }
 }
 
-fn halves(mut set: Set) -> Vec<Set> {
+fn halves(mut set: RecordSet) -> Vec<RecordSet> {
     set.is_new = false;
     set.namings = 0;
-    let right = Set {
+    let right = RecordSet {
         positions: set.positions.split_off(set.positions.len() / 2),
         last_verdict: set.last_verdict.clone(),
         ..set
@@ -194,9 +198,9 @@ fn halves(mut set: Set) -> Vec<Set> {
 }
 
 /// Gives all records the verdict, so that no part is left to run.
-fn end(batch: &Batch, mut set: Set, verdict: &Verdict) -> Vec<Set> {
+fn end(batch: &Batch, mut set: RecordSet, verdict: &Verdict) -> Vec<RecordSet> {
     match set.positions[..] {
-        [only] => batch.decide(only, verdict.clone()),
+        [only] => batch.set_verdict(only, verdict.clone()),
         _ => set.give_up(batch, verdict),
     }
     Vec::new()

@@ -1,7 +1,7 @@
 //! One attempt: claim, handler, settle. The same code runs one message or many.
 
-use super::retry::{Attempt, Setback};
-use super::set::Set;
+use super::record_set::RecordSet;
+use super::retry::{AttemptError, HandlerKind};
 use super::worker::{Unflushed, Worker};
 use super::{failed, verdicts};
 use crate::batch::supervise::supervise;
@@ -14,7 +14,7 @@ use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::other_connections::{self, WARNING_TARGET};
-use lambda_inbox_store::{Claim, Claimed, Held, Settled};
+use lambda_inbox_store::{Claim, ClaimOrConnection, Claimed, Settled};
 use sqlx::{Connection, PgConnection};
 use std::sync::{Arc, Once};
 use tracing::Span;
@@ -37,7 +37,7 @@ pub(crate) struct RustHandler<T, H> {
 }
 
 impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
-    async fn run(&self, worker: &mut Worker<'_>, set: &mut Set) -> Result<(), Setback> {
+    async fn run(&self, worker: &mut Worker<'_>, set: &mut RecordSet) -> Result<(), AttemptError> {
         let Some((mut claim, messages)) = self.claim(worker, set).await? else {
             return Ok(());
         };
@@ -83,8 +83,8 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
                     }));
                 Ok(())
             }
-            Settled::Refused(failure) => Err(Setback::Database(worker.recover(*failure))),
-            Settled::Unknown(error) => Err(Setback::Database(error)),
+            Settled::Refused(failure) => Err(AttemptError::Database(worker.recover(*failure))),
+            Settled::Unknown(error) => Err(AttemptError::Database(error)),
             Settled::Violated(violation) => Err(failed::violated(batch, violation, is_used)),
         }
     }
@@ -135,8 +135,8 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
     async fn claim(
         &self,
         worker: &mut Worker<'_>,
-        set: &mut Set,
-    ) -> Result<Option<(Claim, Vec<Message<T>>)>, Setback> {
+        set: &mut RecordSet,
+    ) -> Result<Option<(Claim, Vec<Message<T>>)>, AttemptError> {
         let batch = worker.batch;
         if !worker.has_claimed(set) {
             worker.confirm().await;
@@ -154,12 +154,12 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         if set.positions.is_empty() {
             return Ok(None);
         }
-        let Claimed { rows, held } = worker.claim(set).await.map_err(Setback::Database)?;
+        let Claimed { rows, held } = worker.claim(set).await.map_err(AttemptError::Database)?;
         // A key that was there makes its record a duplicate, or a mismatch if it was committed for another body.
         let mut messages = Vec::with_capacity(decoded.len());
         let claimed = std::mem::take(&mut set.positions).into_iter().zip(rows);
         for ((position, row), message) in claimed.zip(decoded) {
-            let waits = row.needs_flush() && matches!(held, Held::Claim(_));
+            let waits = row.needs_flush() && matches!(held, ClaimOrConnection::Claim(_));
             match verdicts::not_won(batch, set, position, row) {
                 Some(verdict) if waits => {
                     let span = Span::none();
@@ -169,7 +169,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
                         span,
                     });
                 }
-                Some(verdict) => batch.decide(position, verdict),
+                Some(verdict) => batch.set_verdict(position, verdict),
                 None => {
                     set.positions.push(position);
                     messages.extend(message);
@@ -177,12 +177,12 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             }
         }
         match held {
-            Held::Claim(claim) => {
+            ClaimOrConnection::Claim(claim) => {
                 // We hold the claim, so an earlier attempt whose answer was lost did not commit.
                 set.last_verdict = None;
                 Ok(Some((claim, messages)))
             }
-            Held::Connection(connection) => {
+            ClaimOrConnection::Connection(connection) => {
                 worker.put_back(connection);
                 Ok(None)
             }
@@ -190,12 +190,12 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
     }
 }
 
-impl<T: Send + Sync + 'static, H: Send + Sync> Attempt for RustHandler<T, H> {
+impl<T: Send + Sync + 'static, H: Send + Sync> HandlerKind for RustHandler<T, H> {
     fn attempt<'a>(
         &'a self,
         worker: &'a mut Worker<'_>,
-        set: &'a mut Set,
-    ) -> BoxFuture<'a, Result<(), Setback>> {
+        set: &'a mut RecordSet,
+    ) -> BoxFuture<'a, Result<(), AttemptError>> {
         self.run(worker, set).boxed()
     }
 

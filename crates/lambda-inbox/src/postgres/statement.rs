@@ -4,8 +4,8 @@
 //! send it again: messages that had committed are then duplicates.
 
 use super::jsonb::for_jsonb;
-use super::retry::{Attempt, Setback};
-use super::set::Set;
+use super::record_set::RecordSet;
+use super::retry::{AttemptError, HandlerKind};
 use super::verdicts;
 use super::worker::Worker;
 use crate::outcome::Verdict;
@@ -14,16 +14,16 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{
-    ErrorKind, FreshRow, Held, Limits, RowClaim, Stage, Statement, Status, StoreError,
+    ClaimOrConnection, ErrorKind, FreshRow, Limits, RowClaim, Stage, Statement, Status, StoreError,
 };
 use tokio::time::Instant;
 
-impl Attempt for Statement {
+impl HandlerKind for Statement {
     fn attempt<'a>(
         &'a self,
         worker: &'a mut Worker<'_>,
-        set: &'a mut Set,
-    ) -> BoxFuture<'a, Result<(), Setback>> {
+        set: &'a mut RecordSet,
+    ) -> BoxFuture<'a, Result<(), AttemptError>> {
         run(self, worker, set).boxed()
     }
 
@@ -32,7 +32,11 @@ impl Attempt for Statement {
     }
 }
 
-async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> Result<(), Setback> {
+async fn run(
+    statement: &Statement,
+    worker: &mut Worker<'_>,
+    set: &mut RecordSet,
+) -> Result<(), AttemptError> {
     let batch = worker.batch;
     set.decide(batch, poison);
     if set.positions.is_empty() {
@@ -60,7 +64,7 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
             for (&position, claim) in set.positions.iter().zip(claims) {
                 let committed = || verdicts::committed(&batch.records[position]);
                 let verdict = verdicts::not_won(batch, set, position, claim);
-                batch.decide(position, verdict.unwrap_or_else(committed));
+                batch.set_verdict(position, verdict.unwrap_or_else(committed));
             }
             Ok(())
         }
@@ -68,7 +72,7 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
         Err(error) if error.kind() == ErrorKind::Connection && limits.until <= Instant::now() => {
             batch.turns.stopped();
             let verdict = Verdict::stopped(batch, turn.began.elapsed());
-            Err(Setback::Failed(verdict))
+            Err(AttemptError::Failed(verdict))
         }
         Err(error)
             if may_be_of_one_record(&error)
@@ -76,7 +80,7 @@ async fn run(statement: &Statement, worker: &mut Worker<'_>, set: &mut Set) -> R
         {
             Err(Box::pin(whose_fault(worker, set, error)).await)
         }
-        Err(error) => Err(Setback::Database(error)),
+        Err(error) => Err(AttemptError::Database(error)),
     }
 }
 
@@ -91,18 +95,18 @@ fn may_be_of_one_record(error: &StoreError) -> bool {
 
 /// The claim and the user's statement can end with the same error. Only a failure of the statement can park a record. So we claim
 /// once more, without the statement: if that works, the statement has failed.
-async fn whose_fault(worker: &mut Worker<'_>, set: &Set, error: StoreError) -> Setback {
+async fn whose_fault(worker: &mut Worker<'_>, set: &RecordSet, error: StoreError) -> AttemptError {
     match worker.claim(set).await.map(|claimed| claimed.held) {
-        Ok(Held::Claim(claim)) => {
+        Ok(ClaimOrConnection::Claim(claim)) => {
             let until = worker.batch.deadline.settle_until();
             worker.put_back(claim.roll_back(until).await);
-            Setback::Failed(Verdict::failed(chain(&error)).with_sqlstate(error.sqlstate()))
+            AttemptError::Failed(Verdict::failed(chain(&error)).with_sqlstate(error.sqlstate()))
         }
-        Ok(Held::Connection(connection)) => {
+        Ok(ClaimOrConnection::Connection(connection)) => {
             worker.put_back(connection);
-            Setback::Database(error)
+            AttemptError::Database(error)
         }
-        Err(error) => Setback::Database(error),
+        Err(error) => AttemptError::Database(error),
     }
 }
 
@@ -126,7 +130,7 @@ fn row(record: &Record) -> FreshRow<'_> {
     FreshRow {
         entry: record.entry(),
         body,
-        receive_count: i32::try_from(record.receives).unwrap_or(i32::MAX),
+        receive_count: i32::try_from(record.receive_count).unwrap_or(i32::MAX),
         group_id: record.raw.group_id.as_deref(),
     }
 }

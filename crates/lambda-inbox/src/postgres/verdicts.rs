@@ -1,10 +1,10 @@
 //! Turns results of the store and the handler into verdicts, for all kinds of handler.
 
-use super::set::Set;
+use super::record_set::RecordSet;
 use crate::batch::Batch;
 use crate::handler::HandlerError;
 use crate::metrics;
-use crate::outcome::{Mark, Outcome, Verdict};
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Consumer, RowClaim, Status, StoreError};
@@ -20,7 +20,12 @@ pub(super) fn committed(record: &Record) -> Verdict {
 }
 
 /// The verdict if we did not claim the record.
-pub(super) fn not_won(batch: &Batch, set: &Set, position: usize, row: RowClaim) -> Option<Verdict> {
+pub(super) fn not_won(
+    batch: &Batch,
+    set: &RecordSet,
+    position: usize,
+    row: RowClaim,
+) -> Option<Verdict> {
     let record = &batch.records[position];
     Some(match row {
         RowClaim::Won => return None,
@@ -36,12 +41,12 @@ pub(super) fn not_won(batch: &Batch, set: &Set, position: usize, row: RowClaim) 
 }
 
 /// Another delivery holds a key. If our last COMMIT is in doubt, our own transaction may hold it.
-pub(super) fn busy(set: &Set) -> Verdict {
+pub(super) fn busy(set: &RecordSet) -> Verdict {
     in_doubt(set).unwrap_or_else(|| Verdict::new(Outcome::Busy, HELD))
 }
 
 /// The verdict of the last attempt, if that may have committed.
-pub(super) fn in_doubt(set: &Set) -> Option<Verdict> {
+pub(super) fn in_doubt(set: &RecordSet) -> Option<Verdict> {
     let last = set.last_verdict.as_ref();
     last.filter(|last| last.outcome == Outcome::Unknown)
         .cloned()
@@ -64,7 +69,7 @@ pub(super) fn failed(error: &HandlerError, consumer: &Consumer) -> Verdict {
                       CONFLICT DO NOTHING, or run it in connection.begin() and roll that back";
         return Verdict::failed(reason)
             .with_sqlstate(sqlstate)
-            .marked(Mark::HandlerBug);
+            .with_detail(VerdictDetail::HandlerBug);
     }
     let mut verdict = Verdict::returned(error).with_sqlstate(sqlstate);
     if let Some(reason) = verdict.reason.as_mut().filter(|_| error.is_read_only()) {
@@ -77,7 +82,8 @@ pub(super) fn failed(error: &HandlerError, consumer: &Consumer) -> Verdict {
 /// The handler ended or broke the transaction.
 pub(super) fn violated(violation: &str, consumer: &Consumer) -> Verdict {
     metrics::increment(metrics::BOUNDARY_VIOLATIONS, consumer.as_str());
-    Verdict::failed(format!("BoundaryViolation: {violation}")).marked(Mark::HandlerBug)
+    Verdict::failed(format!("BoundaryViolation: {violation}"))
+        .with_detail(VerdictDetail::HandlerBug)
 }
 
 #[cfg(test)]
@@ -90,6 +96,6 @@ mod tests {
         let pause = Duration::from_secs(90);
         let error = HandlerError::retry_after(pause, "later");
         let verdict = failed(&error, &Consumer::new("payments").unwrap());
-        assert_eq!(verdict.retry_pause, Some(pause));
+        assert_eq!(verdict.retry_delay, Some(pause));
     }
 }

@@ -1,6 +1,6 @@
 //! A worker: one connection, and the records that run on it one after the other.
 
-use super::set::Set;
+use super::record_set::RecordSet;
 use crate::batch::Batch;
 use crate::batch::timekeeper::Turn;
 use crate::batch::turns::SUSPECT_FROM;
@@ -10,8 +10,8 @@ use crate::outcome::Verdict;
 use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{
-    CarriedOver, Claim, Claimed, Connection, Entry, ErrorKind, Failure, Held, Hints, Limits, Next,
-    RowClaim, Settled, Slot, Store, StoreError,
+    CarriedOver, Claim, ClaimOrConnection, Claimed, Connection, Entry, ErrorKind, Failure, Hints,
+    Limits, Next, RowClaim, Settled, Slot, Store, StoreError,
 };
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -142,13 +142,13 @@ impl<'a> Worker<'a> {
     }
 
     /// Whether the set was claimed with the previous COMMIT.
-    pub(super) fn has_claimed(&self, set: &Set) -> bool {
+    pub(super) fn has_claimed(&self, set: &RecordSet) -> bool {
         matches!((&self.carried_over, &set.positions[..]), (CarriedOver::Claimed(entry, _), &[only])
             if Arc::ptr_eq(self.batch.records[only].entry(), entry))
     }
 
     /// Opens a transaction and claims a set in it, unless we have the answer already.
-    pub(super) async fn claim(&mut self, set: &Set) -> Result<Claimed, StoreError> {
+    pub(super) async fn claim(&mut self, set: &RecordSet) -> Result<Claimed, StoreError> {
         if self.has_claimed(set)
             && let CarriedOver::Claimed(_, claimed) = self.take_carried_over()
         {
@@ -159,7 +159,7 @@ impl<'a> Worker<'a> {
             .map(|it| it.stored.get().cloned())
             .collect()
         {
-            let held = Held::Connection(self.idle_connection().await);
+            let held = ClaimOrConnection::Connection(self.idle_connection().await);
             return Ok(Claimed { rows, held });
         }
         let entries: Vec<_> = set
@@ -210,9 +210,9 @@ impl<'a> Worker<'a> {
     }
 
     /// When to stop a set's handler.
-    pub(super) fn stop_at(&self, set: &Set, turn: Turn) -> Instant {
+    pub(super) fn stop_at(&self, set: &RecordSet, turn: Turn) -> Instant {
         let batch = self.batch;
-        let receives = set.records(batch).map(|it| it.receives).min();
+        let receives = set.records(batch).map(|it| it.receive_count).min();
         let mut demand = batch.demand(receives.unwrap_or_default());
         if let Some((latest, waiting)) = set.limit {
             (demand.waiting, demand.workers) = (waiting, 1);
@@ -224,12 +224,12 @@ impl<'a> Worker<'a> {
     }
 
     /// Commits the claim of a set, and claims the next message in the same round trip.
-    pub(super) async fn settle(&mut self, claim: Claim, set: &Set) -> Settled {
+    pub(super) async fn settle(&mut self, claim: Claim, set: &RecordSet) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_new_lane = self.lane.is_empty();
         // A message that has come back twice must not risk one of its last receives on the next handler. Nor must it give up
         // time so that others can be confirmed.
-        let is_young = |record: &Record| record.receives < SUSPECT_FROM;
+        let is_young = |record: &Record| record.receive_count < SUSPECT_FROM;
         let next = self.next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),
             limits,
@@ -272,7 +272,7 @@ impl<'a> Worker<'a> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
         let runs = self.batch.turns.may_start() && !self.is_behind_a_failure(next);
-        (runs && next.is_open()).then_some(next)
+        (runs && next.is_pending()).then_some(next)
     }
 
     /// The connection of the previous set. Gives up a claim that was made in advance and is not needed.
@@ -280,8 +280,10 @@ impl<'a> Worker<'a> {
         match self.take_carried_over() {
             CarriedOver::Connection(connection) => connection,
             CarriedOver::Claimed(_, claimed) => match claimed.held {
-                Held::Claim(claim) => claim.roll_back(self.batch.deadline.settle_until()).await,
-                Held::Connection(connection) => connection,
+                ClaimOrConnection::Claim(claim) => {
+                    claim.roll_back(self.batch.deadline.settle_until()).await
+                }
+                ClaimOrConnection::Connection(connection) => connection,
             },
         }
     }

@@ -22,7 +22,7 @@ const NO_TIME_IN_THE_ID: &str = "the attribute inbox-id holds no send time, whic
      keyed layout, or let the sender publish with a fresh id (see \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
 
 /// Gives each record its key, or a refusal. Waits only for bodies that are stored in S3.
-pub(crate) async fn find_keys(records: &mut [Record], settings: &Settings, deadline: &Deadline) {
+pub(crate) async fn assign_keys(records: &mut [Record], settings: &Settings, deadline: &Deadline) {
     let mut has_warned = false;
     for some in records.chunks_mut(FETCHES_MAX) {
         let found = join_all(some.iter_mut().map(|it| it.find_key(settings, deadline))).await;
@@ -36,7 +36,7 @@ pub(crate) async fn find_keys(records: &mut [Record], settings: &Settings, deadl
                         tracing::warn!(consumer, message_id = record.id(), "{}", weak.advice());
                     }
                 }
-                Err(refusal) => record.refusal = Some(refusal),
+                Err(rejection) => record.rejection = Some(rejection),
             }
         }
     }
@@ -51,8 +51,8 @@ impl Record {
     ) -> Result<Option<Weak>, Verdict> {
         let id = self.id().and(self.raw.message_id.clone());
         let id = id.ok_or_else(|| Verdict::poison(DecodeError::NoMessageId))?;
-        if let Some(refusal) = self.refusal.take() {
-            return Err(refusal);
+        if let Some(rejection) = self.rejection.take() {
+            return Err(rejection);
         }
         self.check_layout(settings).map_err(Verdict::poison)?;
         let is_ignored = settings.s3_test_events == S3TestEvents::Ignore
@@ -92,7 +92,7 @@ impl Record {
                 false => fingerprint,
             },
             transport_message_id: id,
-            former: found.former,
+            legacy: found.legacy,
         }));
         Ok(found.weak)
     }

@@ -5,7 +5,7 @@ pub(crate) mod parked_row;
 mod read;
 mod sqs;
 
-pub(crate) use self::identify::find_keys;
+pub(crate) use self::identify::assign_keys;
 pub(crate) use self::read::{Delivery, Question, read};
 
 use self::parked_row::Row;
@@ -13,10 +13,10 @@ use crate::deadline::Deadline;
 use crate::envelope::{Unwrapped, advice};
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
-use crate::outcome::{Mark, Verdict};
+use crate::outcome::{Verdict, VerdictDetail};
 use crate::settings::Settings;
 use crate::source::decode::DecodeError;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use lambda_inbox_store::{Entry, RowClaim, Status};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
@@ -24,17 +24,17 @@ use std::sync::{Arc, OnceLock};
 /// One record of the event. The batch owns them all; lanes and sets name one by its position.
 pub(crate) struct Record {
     /// As it came. If it does not decode, only what we need to report it.
-    pub(crate) raw: Arc<Raw>,
+    pub(crate) raw: Arc<RawRecord>,
     /// How often it has been delivered, this time included.
-    pub(crate) receives: u32,
+    pub(crate) receive_count: u32,
     /// Records that share it run in order, and wait behind one that failed.
     pub(crate) group: Option<Arc<str>>,
     /// The body without its envelopes.
     pub(crate) content: Arc<Unwrapped>,
-    /// Its row for the inbox, with the key. After [`find_keys`], a record has either this or a refusal.
+    /// Its row for the inbox, with the key. After [`assign_keys`], a record has either this or a refusal.
     pub(crate) entry: Option<Arc<Entry>>,
     /// Why it cannot run. This becomes its verdict when its turn comes.
-    pub(crate) refusal: Option<Verdict>,
+    pub(crate) rejection: Option<Verdict>,
     /// Its row, if the claim of another record has found that on disk.
     pub(crate) stored: OnceLock<RowClaim>,
     pub(crate) verdict: OnceLock<Verdict>,
@@ -43,14 +43,14 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    pub(crate) fn new(raw: Arc<Raw>) -> Self {
+    pub(crate) fn new(raw: Arc<RawRecord>) -> Self {
         Self {
-            receives: raw.receive_count.get(),
+            receive_count: raw.receive_count.get(),
             raw,
             group: None,
             content: Arc::default(),
             entry: None,
-            refusal: None,
+            rejection: None,
             stored: OnceLock::new(),
             verdict: OnceLock::new(),
             row: Row::default(),
@@ -77,8 +77,8 @@ impl Record {
     }
 
     /// Whether its handler may still have to run.
-    pub(crate) fn is_open(&self) -> bool {
-        self.refusal.is_none() && self.stored.get().is_none() && self.verdict.get().is_none()
+    pub(crate) fn is_pending(&self) -> bool {
+        self.rejection.is_none() && self.stored.get().is_none() && self.verdict.get().is_none()
     }
 
     /// Whether the database is proven to hold its key and its effect.
@@ -89,13 +89,15 @@ impl Record {
     }
 
     /// Whether the source must deliver it again. It must until a verdict says otherwise, or it is parked or stored.
-    pub(crate) fn goes_back(&self) -> bool {
-        self.verdict.get().is_none_or(Verdict::goes_back) && !self.row.is_in_the_table()
+    pub(crate) fn needs_redelivery(&self) -> bool {
+        self.verdict.get().is_none_or(Verdict::needs_redelivery) && !self.row.is_in_the_table()
     }
 
     /// Whether the later records of its group must not run now. In a retry they also wait for one that is parked again.
     pub(crate) fn holds_its_group(&self) -> bool {
-        self.goes_back() || self.row.is_stored() || self.row.is_due && self.row.is_in_the_table()
+        self.needs_redelivery()
+            || self.row.is_stored()
+            || self.row.is_due && self.row.is_in_the_table()
     }
 
     /// The message for the handler; `None` if the handler has nothing to do.
@@ -109,8 +111,10 @@ impl Record {
             return Ok(None);
         }
         // A type's own `Deserialize` is the user's code and may panic.
-        let body = catch_unwind(AssertUnwindSafe(|| decode(&self.raw, self.body())))
-            .map_err(|_| Verdict::failed("decoding the body panicked").marked(Mark::HandlerBug))?;
+        let body =
+            catch_unwind(AssertUnwindSafe(|| decode(&self.raw, self.body()))).map_err(|_| {
+                Verdict::failed("decoding the body panicked").with_detail(VerdictDetail::HandlerBug)
+            })?;
         let body = body.map_err(|error| match self.content.offloaded {
             Some(_) => Verdict::poison(DecodeError::Offloaded),
             None => self.unexpected(&error.to_string(), settings),
@@ -120,7 +124,7 @@ impl Record {
             Arc::clone(self.entry()),
             Arc::clone(&self.raw),
             Arc::clone(&self.content),
-            self.receives,
+            self.receive_count,
             Some(deadline.handler_until()),
         )))
     }

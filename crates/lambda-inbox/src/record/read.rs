@@ -6,8 +6,8 @@ use crate::json::object::Object;
 use crate::outcome::Verdict;
 use crate::source;
 use crate::source::event::InboxEvent;
-use crate::source::item::Item;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
+use crate::source::stream_record::StreamRecord;
 use std::sync::Arc;
 
 /// What an event brings.
@@ -63,7 +63,7 @@ pub(crate) fn read(event: InboxEvent, partition_order: bool) -> Result<Delivery,
         Some(items) if items.is_empty() => Ok(Delivery::Parked(None)),
         Some(items) => {
             let items = items.into_iter().enumerate();
-            let records = items.map(|(position, item)| Record::of_item(item, position));
+            let records = items.map(|(position, item)| Record::from_stream(item, position));
             Ok(Delivery::Whole(records.collect()))
         }
         None => sqs::read_one_by_one(&event).map(Delivery::Sqs),
@@ -73,10 +73,10 @@ pub(crate) fn read(event: InboxEvent, partition_order: bool) -> Result<Delivery,
 impl Record {
     /// The record of a source other than SQS.
     #[cold]
-    pub(crate) fn of_item(item: Item, position: usize) -> Self {
-        let raw = Raw::of_item(item, position);
+    pub(crate) fn from_stream(item: StreamRecord, position: usize) -> Self {
+        let raw = RawRecord::from_stream(item, position);
         Self {
-            refusal: raw.undecoded().map(Verdict::poison),
+            rejection: raw.undecoded().map(Verdict::poison),
             group: raw.group_id.as_deref().map(Arc::from),
             ..Self::new(Arc::new(raw))
         }

@@ -6,12 +6,12 @@ use crate::outcome::Verdict;
 use crate::record::Record;
 use crate::source::decode::{decode, salvage};
 use crate::source::event;
-use crate::source::raw::Raw;
+use crate::source::raw::RawRecord;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
 /// The records of an event as SQS writes it.
-pub(super) fn records(usual: Vec<Arc<Raw>>) -> Vec<Record> {
+pub(super) fn records(usual: Vec<Arc<RawRecord>>) -> Vec<Record> {
     grouped(usual.into_iter().map(Record::new).collect())
 }
 
@@ -41,7 +41,7 @@ fn read_one(json: &RawValue) -> Record {
     match decode(json) {
         Ok(raw) => Record::new(Arc::new(raw.into())),
         Err(error) => Record {
-            refusal: Some(Verdict::poison(error)),
+            rejection: Some(Verdict::poison(error)),
             ..Record::new(Arc::new(salvage(json).into()))
         },
     }

@@ -71,7 +71,7 @@ impl Engine for RedisEngine {
                 places: &Semaphore::new(places),
                 floor: Floor::default(),
             };
-            if batch.may_hold() {
+            if batch.needs_lookup_first() {
                 batch.acknowledge_first(&invocation.keys.find_all().await);
             }
             let lanes = FuturesUnordered::new();
@@ -93,7 +93,7 @@ impl<'a> Invocation<'a> {
             for (index, &position) in lane.iter().enumerate() {
                 let record = &self.batch.records[position];
                 let group = record.group.as_deref();
-                let claim = match record.verdict.get().or(record.refusal.as_ref()) {
+                let claim = match record.verdict.get().or(record.rejection.as_ref()) {
                     Some(verdict) => Err(verdict.clone()),
                     None if group.is_some_and(|it| failed_groups.contains(it)) => {
                         Err(Verdict::behind_a_failure())
@@ -102,9 +102,9 @@ impl<'a> Invocation<'a> {
                 };
                 match claim {
                     Ok(latest) => self.run_and_settle(position, latest).await,
-                    Err(verdict) => self.batch.decide(position, verdict),
+                    Err(verdict) => self.batch.set_verdict(position, verdict),
                 }
-                failed_groups.extend(group.filter(|_| record.goes_back()));
+                failed_groups.extend(group.filter(|_| record.needs_redelivery()));
             }
             drop(place);
         };
@@ -163,7 +163,7 @@ impl<'a> Invocation<'a> {
         });
         let ((verdict, span), pause) = self.floor.run(run).await;
         let (verdict, ()) = join(self.keys.settle(position, verdict), pause).await;
-        span.in_scope(|| batch.decide(position, verdict));
+        span.in_scope(|| batch.set_verdict(position, verdict));
         span::note_outcome(&span, record);
     }
 }

@@ -114,7 +114,11 @@ async fn take_turn(
     work: impl Future<Output = Result<(), HandlerError>>,
 ) -> Verdict {
     let turn = batch.turns.begin();
-    let turn_ends = || batch.turns.stop_at(turn, batch.demand(record.receives));
+    let turn_ends = || {
+        batch
+            .turns
+            .stop_at(turn, batch.demand(record.receive_count))
+    };
     match batch
         .take_turn(turn, || turn_ends().min(latest), work)
         .await

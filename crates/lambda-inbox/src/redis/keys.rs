@@ -3,7 +3,7 @@
 use super::server::Server;
 use super::step::{Answer, Step};
 use crate::batch::Batch;
-use crate::batch::turns::Found;
+use crate::batch::turns::KeyStatus;
 use crate::error::Outage;
 use crate::metrics;
 use crate::outcome::{Outcome, Verdict};
@@ -47,21 +47,21 @@ impl<'a> Keys<'a> {
     }
 
     /// Looks up all keys, for [`Batch::acknowledge_first`].
-    pub(super) async fn find_all(&self) -> Vec<Found> {
+    pub(super) async fn find_all(&self) -> Vec<KeyStatus> {
         let all: Vec<_> = (0..self.looked_up.len()).collect();
         let left = self.batch.deadline.handler_until() - Instant::now();
         _ = timeout(left / LOOK_UP_SHARE, self.look_up_each(&all)).await;
         let found = self.looked_up.iter().map(|it| match it.get() {
-            Some(Err(verdict)) if verdict.outcome == Outcome::Duplicate => Found::Duplicate,
-            Some(Err(verdict)) if verdict.outcome == Outcome::Mismatch => Found::Mismatch,
-            _ => Found::Nothing,
+            Some(Err(verdict)) if verdict.outcome == Outcome::Duplicate => KeyStatus::Duplicate,
+            Some(Err(verdict)) if verdict.outcome == Outcome::Mismatch => KeyStatus::Mismatch,
+            _ => KeyStatus::Absent,
         });
         found.collect()
     }
 
     pub(super) async fn look_up_each(&self, positions: &[usize]) {
         let mut open = positions.to_vec();
-        open.retain(|&it| self.batch.records[it].is_open());
+        open.retain(|&it| self.batch.records[it].is_pending());
         join_all(open.into_iter().map(|it| self.look_up(it))).await;
     }
 
@@ -122,7 +122,7 @@ impl<'a> Keys<'a> {
 
     /// Ends a claim, and returns the record's final verdict. It is done only if Redis has confirmed its mark.
     pub(super) async fn settle(&self, position: usize, verdict: Verdict) -> Verdict {
-        if verdict.goes_back() {
+        if verdict.needs_redelivery() {
             _ = self.send(position, Step::Release).await;
             return verdict;
         }

@@ -3,7 +3,7 @@
 //! A typed event fails as a whole: one record that does not fit would send the other nine back too. So we check only
 //! the event's shape here, and decode each record on its own.
 
-use super::raw::Raw;
+use super::raw::RawRecord;
 use crate::error::EventError;
 use crate::json::object::Object;
 use serde::Deserialize;
@@ -28,11 +28,11 @@ impl InboxEvent {
 
     /// The event's messages if all records are as SQS writes them. This reads the text once instead of twice.
     /// `None` if we must decode them one by one.
-    pub(crate) fn messages(&self) -> Option<Vec<Arc<Raw>>> {
+    pub(crate) fn messages(&self) -> Option<Vec<Arc<RawRecord>>> {
         #[derive(Deserialize)]
         struct Messages {
             #[serde(rename = "Records")]
-            records: Vec<Arc<Raw>>,
+            records: Vec<Arc<RawRecord>>,
             #[serde(rename = "lambdaInbox")]
             command: Option<IgnoredAny>,
         }

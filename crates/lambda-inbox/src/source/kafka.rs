@@ -2,11 +2,11 @@
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-msk.html>
 
-use super::item::{Item, KAFKA_KEY, decode, encode};
+use super::stream_record::{KAFKA_KEY, StreamRecord, decode, encode};
 use super::system::System;
 use crate::json::object::{Lacks, Object};
 
-pub(super) fn items(event: &Object<'_>, partition_order: bool) -> Result<Vec<Item>, Lacks> {
+pub(super) fn items(event: &Object<'_>, partition_order: bool) -> Result<Vec<StreamRecord>, Lacks> {
     let partitions = event.object("records");
     if !partitions.json.starts_with('{') {
         return Err("records");
@@ -24,7 +24,11 @@ pub(super) fn items(event: &Object<'_>, partition_order: bool) -> Result<Vec<Ite
     Ok(items)
 }
 
-fn item(record: &Object<'_>, arn: Option<String>, partition_order: bool) -> Result<Item, Lacks> {
+fn item(
+    record: &Object<'_>,
+    arn: Option<String>,
+    partition_order: bool,
+) -> Result<StreamRecord, Lacks> {
     let (topic, partition) = (record.needed("topic")?, record.needed("partition")?);
     // An offset alone is no key: a topic that is made anew starts at 0 again.
     let (offset, time) = (record.needed("offset")?, record.needed("timestamp")?);
@@ -47,7 +51,7 @@ fn item(record: &Object<'_>, arn: Option<String>, partition_order: bool) -> Resu
             );
         }
     }
-    Ok(Item {
+    Ok(StreamRecord {
         id: Some(format!("{partition}:{offset}:{time}")),
         group: key.or_else(|| partition_order.then(|| format!("{topic}-{partition}"))),
         arn,
@@ -55,7 +59,7 @@ fn item(record: &Object<'_>, arn: Option<String>, partition_order: bool) -> Resu
         data: record.text("value"),
         headers,
         attributes: attributes(record),
-        ..Item::new(System::Kafka, topic)
+        ..StreamRecord::new(System::Kafka, topic)
     })
 }
 

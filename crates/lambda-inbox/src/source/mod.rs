@@ -2,18 +2,18 @@
 
 pub(crate) mod decode;
 pub(crate) mod event;
-pub(crate) mod item;
 mod kafka;
 mod mq;
 mod nil;
 mod packed;
 pub(crate) mod raw;
+pub(crate) mod stream_record;
 mod streams;
 pub(crate) mod system;
 
 pub(crate) use self::nil::is_nil;
 
-use self::item::Item;
+use self::stream_record::StreamRecord;
 use self::system::System;
 use crate::error::EventError;
 use crate::json::object::Object;
@@ -23,7 +23,7 @@ use crate::json::object::Object;
 pub(crate) fn items(
     event: &Object<'_>,
     partition_order: bool,
-) -> Result<Option<Vec<Item>>, EventError> {
+) -> Result<Option<Vec<StreamRecord>>, EventError> {
     // It wants a state in the response, and the last one of a window may have no record.
     if event.has("window") && event.has("state") {
         return Err(EventError::Window);

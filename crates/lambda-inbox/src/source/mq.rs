@@ -3,11 +3,11 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-mq.html>
 
 use super::is_nil;
-use super::item::{Item, encode};
+use super::stream_record::{StreamRecord, encode};
 use super::system::System;
 use crate::json::object::{Lacks, Object};
 
-pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
+pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
     const QUEUES: &str = "rmqMessagesByQueue";
     let queues = event.object(QUEUES);
     if !queues.json.starts_with('{') {
@@ -19,8 +19,8 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
         for message in queues.objects(name).ok_or(QUEUES)? {
             let properties = message.object("basicProperties");
             let id = properties.needed("messageId").ok();
-            let item = Item::new(System::RabbitMq, queue.to_owned());
-            items.push(Item {
+            let item = StreamRecord::new(System::RabbitMq, queue.to_owned());
+            items.push(StreamRecord {
                 id: id.filter(|id| !is_nil(id)),
                 arn: event.text("eventSourceArn"),
                 data: message.text("data"),
@@ -31,11 +31,11 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
     Ok(items)
 }
 
-pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
+pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
     let item = |message: &Object<'_>| {
         let queue = message.object("destination").text("physicalName");
-        let item = Item::new(System::ActiveMq, queue.unwrap_or_default());
-        Ok(Item {
+        let item = StreamRecord::new(System::ActiveMq, queue.unwrap_or_default());
+        Ok(StreamRecord {
             id: Some(message.needed("messageID")?),
             arn: event.text("eventSourceArn"),
             sent_at: message.time("timestamp", 1.0),
@@ -52,7 +52,7 @@ pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<Item>, Lacks> {
 }
 
 /// Adds the producer's own headers, and the standard properties that handlers look at.
-fn with_headers(mut item: Item, properties: &Object<'_>, own: &str) -> Item {
+fn with_headers(mut item: StreamRecord, properties: &Object<'_>, own: &str) -> StreamRecord {
     let own = properties.object(own);
     // For ActiveMQ, Lambda writes `correlationID`, and the text "null" if there is no `replyTo`.
     let has_no_reply =

@@ -3,21 +3,21 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html>,
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-ddb.html>
 
-use super::item::{EQUAL_PARTS, Item, decode, encode};
 use super::packed::unpack;
+use super::stream_record::{EQUAL_PARTS, StreamRecord, decode, encode};
 use super::system::System;
 use crate::json::object::{Lacks, Object};
 use serde_json::Value;
 use std::collections::HashMap;
 
 /// Parts of a packed record share its `eventID`, also if Lambda has unpacked them. So those after the first get a number.
-pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<Item>, Lacks> {
+pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<StreamRecord>, Lacks> {
     let mut items = Vec::with_capacity(records.len());
     let (mut previous, mut number) = (String::new(), 0_u32);
     let mut seen = HashMap::new();
     for record in records {
         let (id, kinesis) = (record.needed("eventID")?, record.object("kinesis"));
-        let whole = Item {
+        let whole = StreamRecord {
             sent_at: kinesis.time("approximateArrivalTimestamp", 1000.0),
             ..of_stream(System::Kinesis, record)?
         };
@@ -42,7 +42,7 @@ pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<Item>, Lacks> {
             let equal = seen.entry((group.clone(), data.clone())).or_insert(0_u32);
             let attribute = (*equal > 0).then(|| (EQUAL_PARTS.to_owned(), equal.to_string()));
             *equal += 1;
-            items.push(Item {
+            items.push(StreamRecord {
                 id: Some(match number {
                     0 => id.clone(),
                     _ => format!("{id}/{number}"),
@@ -63,7 +63,7 @@ pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<Item>, Lacks> {
 const PACKED: &str = "84maw";
 
 /// The body is the whole record, because the handler needs `eventName` too.
-pub(super) fn dynamodb(record: &Object<'_>) -> Result<Item, Lacks> {
+pub(super) fn dynamodb(record: &Object<'_>) -> Result<StreamRecord, Lacks> {
     let change = record.object("dynamodb");
     let keys = change.raw("Keys").ok_or("Keys")?;
     // The order of the fields must not make two groups of one item.
@@ -71,7 +71,7 @@ pub(super) fn dynamodb(record: &Object<'_>) -> Result<Item, Lacks> {
         keys.sort_all_objects();
         keys.to_string()
     });
-    Ok(Item {
+    Ok(StreamRecord {
         id: Some(record.needed("eventID")?),
         group: Some(sorted.unwrap_or_else(|_| keys.to_owned())),
         sent_at: change.time("ApproximateCreationDateTime", 1000.0),
@@ -81,11 +81,11 @@ pub(super) fn dynamodb(record: &Object<'_>) -> Result<Item, Lacks> {
 }
 
 /// The name is the second part of `stream/NAME/consumer/..` and of `table/NAME/stream/..`.
-fn of_stream(system: System, record: &Object<'_>) -> Result<Item, Lacks> {
+fn of_stream(system: System, record: &Object<'_>) -> Result<StreamRecord, Lacks> {
     let arn = record.needed("eventSourceARN")?;
     let queue = arn.split('/').nth(1).unwrap_or(&arn).to_owned();
-    Ok(Item {
+    Ok(StreamRecord {
         arn: Some(arn),
-        ..Item::new(system, queue)
+        ..StreamRecord::new(system, queue)
     })
 }

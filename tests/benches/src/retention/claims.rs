@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, bail};
 use lambda_inbox_store::{
-    CarriedOver, Connection, Consumer, Entry, Fingerprint, Held, Hints, Key, Layout, Limits,
-    Profile, Schema, Settled, Status, Store, Table,
+    CarriedOver, ClaimOrConnection, Connection, Consumer, Entry, Fingerprint, Hints, Key, Layout,
+    Limits, Profile, Schema, Settled, Status, Store, Table,
 };
 use tokio::time::Instant;
 
@@ -67,7 +67,7 @@ fn batch() -> Result<Vec<Arc<Entry>>> {
         Ok(Arc::new(Entry {
             consumer: consumer.clone(),
             fingerprint: Fingerprint::of_bytes(id.as_bytes()),
-            former: None,
+            legacy: None,
             key: Key::new("sqs", id.as_str())?,
             sent_at: Some(SystemTime::now()),
             status: Status::Processed,
@@ -89,7 +89,7 @@ async fn commit(connection: Connection, entries: &[Arc<Entry>]) -> Result<Connec
         ..Hints::default()
     };
     let claimed = connection.claim(entries, hints, &limits).await;
-    let Held::Claim(claim) = claimed.map_err(|failure| failure.error)?.held else {
+    let ClaimOrConnection::Claim(claim) = claimed.map_err(|failure| failure.error)?.held else {
         bail!("fresh keys were not claimed");
     };
     let settled = claim.settle(Instant::now() + LONG, None).await;

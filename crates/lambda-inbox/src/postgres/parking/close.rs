@@ -24,7 +24,7 @@ pub(crate) async fn close(database: &Database, records: &[Record], deadline: &De
         note_all(database, expiring(records, settings), records, until).await;
         for chunk in behind(records).chunks(STORED_AT_ONCE) {
             note_all(database, chunk.to_vec(), records, until).await;
-            if chunk.iter().any(|it| it.0.goes_back()) {
+            if chunk.iter().any(|it| it.0.needs_redelivery()) {
                 break;
             }
         }
@@ -82,7 +82,7 @@ fn behind(records: &[Record]) -> Vec<(&Record, Cause)> {
     let groups: HashSet<&str> = waiting.filter_map(|it| it.group.as_deref()).collect();
     records
         .iter()
-        .filter(|it| it.goes_back())
+        .filter(|it| it.needs_redelivery())
         .filter(|it| it.row.is_behind || it.group.as_deref().is_some_and(|it| groups.contains(it)))
         .map(|it| (it, Cause::Behind))
         .collect()
@@ -90,13 +90,13 @@ fn behind(records: &[Record]) -> Vec<(&Record, Cause)> {
 
 /// A record without a row's id gets a new row each time. So it is noted only if the batch then does not come again.
 fn nameless(records: &[Record]) -> Vec<(&Record, Cause)> {
-    let open = records.iter().filter(|it| it.goes_back());
+    let open = records.iter().filter(|it| it.needs_redelivery());
     let failed = open.map(|it| Some((it, cause(it).filter(|_| it.row.id.is_none())?)));
     failed.collect::<Option<_>>().unwrap_or_default()
 }
 
 async fn release(database: &Database, records: &[Record], until: Instant) {
-    let is_skipped = |it: &Verdict| it.outcome == Outcome::Mismatch && !it.goes_back();
+    let is_skipped = |it: &Verdict| it.outcome == Outcome::Mismatch && !it.needs_redelivery();
     let (mut committed, mut not_run) = (Vec::new(), Vec::new());
     for record in records.iter().filter(|it| it.row.was_there) {
         if record.is_committed() || record.verdict.get().is_some_and(is_skipped) {

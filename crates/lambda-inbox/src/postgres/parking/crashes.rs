@@ -15,7 +15,7 @@ use crate::postgres::database::Database;
 use crate::postgres::worker::Worker;
 use crate::record::Record;
 use crate::settings::Settings;
-use crate::source::item::Item;
+use crate::source::stream_record::StreamRecord;
 use lambda_inbox_store::{Cause, FailedRecord, ParkedRow, Parking};
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering::Relaxed;
@@ -44,7 +44,7 @@ pub(super) fn of_the_batch<'a>(
     records: &'a mut [Record],
     takes_many: bool,
 ) -> Option<(FailedRecord<'a>, u32)> {
-    let runs = |it: &Record| it.row.id.is_some() && it.refusal.is_none();
+    let runs = |it: &Record| it.row.id.is_some() && it.rejection.is_none();
     let first = records.iter().position(runs)?;
     let item = &records[first].raw.origin.as_ref()?.item;
     let is_new_process = is_first_of_its_shard(item, records[first].row.id?, database);
@@ -55,7 +55,7 @@ pub(super) fn of_the_batch<'a>(
         // No deliveries are left to find each record that kills, so the search goes on in the table.
         for record in records.iter_mut().filter(|it| runs(it)) {
             record.row.is_behind = true;
-            record.refusal = Some(Verdict::not_started(KEEPS_ENDING));
+            record.rejection = Some(Verdict::not_started(KEEPS_ENDING));
         }
         return None;
     }
@@ -78,7 +78,7 @@ pub(super) fn of_the_batch<'a>(
 }
 
 /// A new process may get another shard's batch before the one that has killed its predecessor.
-fn is_first_of_its_shard(item: &Item, row: Uuid, database: &Database) -> bool {
+fn is_first_of_its_shard(item: &StreamRecord, row: Uuid, database: &Database) -> bool {
     let mut seen = database
         .shards_seen
         .lock()
@@ -114,7 +114,7 @@ pub(super) fn of_the_rest<'a>(
         let verdict = it
             .verdict
             .get()
-            .filter(|_| it.row.start.is_watched && it.goes_back());
+            .filter(|_| it.row.start.is_watched && it.needs_redelivery());
         verdict.is_some_and(|it| it.outcome == Outcome::NotStarted && !it.is_outage())
     };
     let record = records.iter().find(waits)?;
@@ -142,7 +142,7 @@ pub(crate) async fn begin(worker: &mut Worker<'_>, position: usize) -> bool {
     let rows = warn(ask_between(worker, &what).await, settings);
     let is_in_the_table = rows.iter().any(|it| it.is_in_the_table);
     if is_in_the_table {
-        batch.decide(position, Verdict::failed(NEVER_ENDED));
+        batch.set_verdict(position, Verdict::failed(NEVER_ENDED));
         noted(&[record], Ok(rows), settings);
     }
     !is_in_the_table
@@ -168,7 +168,7 @@ pub(super) fn ended(records: &[Record]) -> Vec<Uuid> {
     let mut ids = Vec::new();
     for record in records {
         let Some(id) = record.row.id else { continue };
-        if record.row.start.before.is_some() && !record.goes_back() {
+        if record.row.start.before.is_some() && !record.needs_redelivery() {
             ids.extend([id, row_id(id)]);
         } else if record.row.start.is_noted.load(Relaxed) {
             ids.push(row_id(id));

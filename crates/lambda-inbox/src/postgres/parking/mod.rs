@@ -16,11 +16,11 @@ use super::database::Database;
 use super::worker::Worker;
 use crate::deadline::Deadline;
 use crate::error::Outage;
-use crate::outcome::{Mark, Verdict};
+use crate::outcome::{Verdict, VerdictDetail};
 use crate::record::Record;
 use crate::record::parked_row::Start;
 use crate::settings::Settings;
-use crate::source::item::Item;
+use crate::source::stream_record::StreamRecord;
 use lambda_inbox_connect::facts::{MANAGED_TIMEOUT_MAX, TIMEOUT_MAX};
 use lambda_inbox_store::{ParkedRow, Parking};
 use std::collections::BTreeSet;
@@ -65,14 +65,14 @@ pub(crate) async fn look_up(
         record.row.start = Start::new(start);
         if let Some(row) = row {
             record.row.was_there = true;
-            record.receives = row.failures.saturating_add(1);
+            record.receive_count = row.failures.saturating_add(1);
         }
         if row.into_iter().chain(start).any(|it| it.is_in_the_table) {
             record.entry = None;
             let verdict = Verdict::not_started(
                 "an earlier delivery has parked it, or stored it: see `inboxctl parked`",
             );
-            record.refusal = Some(verdict.marked(Mark::Skipped));
+            record.rejection = Some(verdict.with_detail(VerdictDetail::Skipped));
         }
     }
     let are_waiting = rows.iter().any(|row| row.id.is_none());
@@ -122,9 +122,14 @@ async fn hold_groups(
         .map(|it| group_of(it).is_some_and(|it| waiting.contains(&it)))
         .collect();
     for (record, is_behind) in records.iter_mut().zip(are_behind) {
-        if is_behind && record.refusal.as_ref().is_none_or(Verdict::goes_back) {
+        if is_behind
+            && record
+                .rejection
+                .as_ref()
+                .is_none_or(Verdict::needs_redelivery)
+        {
             record.row.is_behind = true;
-            record.refusal = Some(Verdict::not_started(BEHIND));
+            record.rejection = Some(Verdict::not_started(BEHIND));
         }
     }
     Ok(())
@@ -176,11 +181,13 @@ pub(crate) async fn take_due(
         Vec::new()
     });
     let record = |(position, row): (usize, ParkedRow)| {
-        let item = str::from_utf8(&row.record).ok().and_then(Item::from_json);
+        let item = str::from_utf8(&row.record)
+            .ok()
+            .and_then(StreamRecord::from_json);
         let is_readable = item.is_some();
-        let mut record = Record::of_item(item.unwrap_or_default(), position);
+        let mut record = Record::from_stream(item.unwrap_or_default(), position);
         if !is_readable {
-            record.refusal = Some(Verdict::poison("its stored record cannot be read"));
+            record.rejection = Some(Verdict::poison("its stored record cannot be read"));
         }
         (record.row.id, record.row.was_there, record.row.is_due) = (row.id, true, true);
         record

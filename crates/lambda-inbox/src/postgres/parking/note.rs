@@ -1,7 +1,7 @@
 //! The note of a failure or of a start, and what the table answers to it.
 
 use crate::error::Outage;
-use crate::outcome::{Mark, Outcome, Verdict};
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::record::Record;
 use crate::settings::Settings;
 use crate::{metrics, process};
@@ -29,14 +29,23 @@ pub(super) fn is_expiring(record: &Record, settings: &Settings) -> bool {
 
 /// `None` unless the record has run and failed. Another delivery or an outage says nothing about it.
 pub(super) fn cause(record: &Record) -> Option<Cause> {
-    let is_new = |it: &&Verdict| it.goes_back() && !record.row.is_noted.load(Relaxed);
+    let is_new = |it: &&Verdict| it.needs_redelivery() && !record.row.is_noted.load(Relaxed);
     let verdict = record.verdict.get().filter(is_new)?;
     match verdict.outcome {
         // Without a note it is given back, and is the first of its group next time.
-        _ if record.row.is_due && matches!(verdict.mark, Mark::Hurried | Mark::Shared) => None,
-        _ if record.row.is_due && verdict.mark == Mark::CutShort => Some(Cause::CutShort),
+        _ if record.row.is_due
+            && matches!(
+                verdict.detail,
+                VerdictDetail::Hurried | VerdictDetail::Shared
+            ) =>
+        {
+            None
+        }
+        _ if record.row.is_due && verdict.detail == VerdictDetail::CutShort => {
+            Some(Cause::CutShort)
+        }
         // The count makes the next sets smaller.
-        _ if verdict.mark == Mark::Shared => Some(Cause::NotRun),
+        _ if verdict.detail == VerdictDetail::Shared => Some(Cause::NotRun),
         Outcome::Poison | Outcome::Mismatch => Some(Cause::Hopeless),
         Outcome::Failed | Outcome::Unknown => Some(Cause::Failed),
         Outcome::Processed

@@ -3,9 +3,9 @@
 //! An [`SqsMessage`] takes twenty allocations, and few handlers ask for one. So we keep the fields that the inbox reads, pack
 //! the others into one text, and make the `SqsMessage` if somebody asks.
 
-mod of_item;
+mod from_stream;
 
-use super::item::Origin;
+use super::stream_record::Origin;
 use super::system::System;
 use crate::json::object::Fields;
 use aws_lambda_events::sqs::{SqsMessage, SqsMessageAttribute};
@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 /// It deserialises only from a record as AWS writes it. Any other is read as an [`SqsMessage`] and converted.
-pub(crate) struct Raw {
+pub(crate) struct RawRecord {
     pub(crate) message_id: Option<Arc<str>>,
     pub(crate) body: Option<String>,
     pub(crate) event_source_arn: Option<String>,
@@ -69,7 +69,7 @@ enum Sqs {
 /// The line of a field that is absent. No borrowed text has a control character.
 const ABSENT: &str = "\0";
 
-impl Raw {
+impl RawRecord {
     fn new<'a>(attributes: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let mut raw = Self {
             message_id: None,
@@ -176,13 +176,13 @@ fn unpack(lines: &str) -> SqsMessage {
     message
 }
 
-impl<'de> Deserialize<'de> for Raw {
+impl<'de> Deserialize<'de> for RawRecord {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
         Usual::deserialize(json).map(Self::from)
     }
 }
 
-impl From<Usual<'_>> for Raw {
+impl From<Usual<'_>> for RawRecord {
     fn from(usual: Usual<'_>) -> Self {
         let attributes = || usual.attributes.0.iter().copied();
         let mut lines = String::with_capacity(usual.receipt_handle.len() + 320);
@@ -208,7 +208,7 @@ impl From<Usual<'_>> for Raw {
     }
 }
 
-impl From<SqsMessage> for Raw {
+impl From<SqsMessage> for RawRecord {
     fn from(mut message: SqsMessage) -> Self {
         let attributes = message.attributes.iter();
         let raw = Self::new(attributes.map(|(name, value)| (&**name, &**value)));
@@ -223,7 +223,7 @@ impl From<SqsMessage> for Raw {
     }
 }
 
-impl fmt::Debug for Raw {
+impl fmt::Debug for RawRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.whole().fmt(f)
     }
@@ -253,7 +253,7 @@ mod tests {
             record(|it| it["messageAttributes"] = attribute),
         ] {
             let message: SqsMessage = serde_json::from_str(&json).unwrap();
-            let packed: Raw = serde_json::from_str(&json).unwrap();
+            let packed: RawRecord = serde_json::from_str(&json).unwrap();
             assert_eq!(packed.whole(), &message);
             for name in ["SenderId", "New", "g", ""] {
                 assert_eq!(
@@ -261,7 +261,7 @@ mod tests {
                     message.attributes.get(name).map(String::as_str)
                 );
             }
-            assert_eq!(Raw::from(message.clone()).whole(), &message);
+            assert_eq!(RawRecord::from(message.clone()).whole(), &message);
         }
     }
 
@@ -273,7 +273,7 @@ mod tests {
             record(|it| it["eventSource"] = json!("aws:kinesis")),
             record(|it| it["new"] = json!(1)),
         ] {
-            assert!(serde_json::from_str::<Raw>(&json).is_err(), "{json}");
+            assert!(serde_json::from_str::<RawRecord>(&json).is_err(), "{json}");
         }
     }
 
@@ -281,7 +281,7 @@ mod tests {
     fn metadata_that_makes_no_sense_is_absent_and_harmless() {
         for (count, sent) in [("0", "-1"), ("x", "soon"), ("", "99999999999999999999")] {
             let attributes = [("ApproximateReceiveCount", count), ("SentTimestamp", sent)];
-            let raw = Raw::new(attributes.into_iter());
+            let raw = RawRecord::new(attributes.into_iter());
             assert_eq!((raw.receive_count.get(), raw.sent_at), (1, None));
         }
     }

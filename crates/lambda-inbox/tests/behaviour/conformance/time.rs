@@ -5,7 +5,7 @@
 #[allow(dead_code, reason = "a consumer calls the rest")]
 mod turns;
 
-use self::turns::{Budget, Demand, Moment, Shown};
+use self::turns::{Budget, Contention, HandlerStats, Moment};
 use super::{FOLDER, load};
 use crate::kinds::KINDS;
 use crate::support::{MINUTE, World, invoke, invoke_until};
@@ -64,14 +64,14 @@ fn turns_are_as_the_cases_say() {
                 closed: Duration::ZERO,
             },
             left: time((given.time - margin).saturating_sub(given.elapsed)),
-            shown: Shown {
+            shown: HandlerStats {
                 longest_success: given.longest_success.map(time),
                 has_any_started: given.has_any_started,
                 was_any_stopped: given.was_any_stopped,
             },
             is_patient: given.is_patient,
         };
-        let demand = Demand {
+        let demand = Contention {
             receives: given.receives,
             waiting: given.waiting,
             workers: given.workers,
@@ -129,12 +129,12 @@ struct Sent {
     id: Option<String>,
     receives: u32,
     group: Option<String>,
-    found: Option<Found>,
+    found: Option<KeyStatus>,
 }
 
 #[derive(Clone, Copy, Deserialize, PartialEq)]
 #[serde(rename_all = "lowercase")]
-enum Found {
+enum KeyStatus {
     Duplicate,
     Mismatch,
 }
@@ -215,7 +215,11 @@ async fn each_kind_of_handler_holds_the_messages_that_the_cases_say() {
             let batch = records(&format!("{kind}-{number}"), &case.messages);
             for (sent, record) in case.messages.iter().zip(&batch) {
                 let Some(found) = sent.found else { continue };
-                let body = if found == Found::Duplicate { "1" } else { "2" };
+                let body = if found == KeyStatus::Duplicate {
+                    "1"
+                } else {
+                    "2"
+                };
                 let earlier = event([sent.record(record.id(), body)]);
                 assert_eq!(invoke(service, MINUTE, earlier).await, Ok(vec![]));
             }

@@ -1,7 +1,7 @@
 //! Puts a record of another source into SQS's words, so that handlers and key strategies read every source in the same way.
 
-use super::{Raw, Rest};
-use crate::source::item::{Item, Origin, decode};
+use super::{RawRecord, Rest};
+use crate::source::stream_record::{Origin, StreamRecord, decode};
 use aws_lambda_events::encodings::Base64Data;
 use aws_lambda_events::sqs::SqsMessageAttribute;
 use std::time::{Duration, UNIX_EPOCH};
@@ -9,10 +9,10 @@ use std::time::{Duration, UNIX_EPOCH};
 /// A producer's time that is further ahead is no time. Some producers write microseconds.
 const AHEAD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-impl Raw {
+impl RawRecord {
     /// It has neither a body nor bytes if the item's data is not base64.
     #[cold]
-    pub(crate) fn of_item(item: Item, position: usize) -> Self {
+    pub(crate) fn from_stream(item: StreamRecord, position: usize) -> Self {
         let attributes = system_attributes(&item);
         let raw = Self::new(attributes.iter().map(|(name, value)| (&**name, &**value)));
         let id = item.id.as_deref().map(without_nul);
@@ -47,7 +47,7 @@ fn without_nul(text: &str) -> String {
     text.replace('\0', "\u{fffd}")
 }
 
-fn system_attributes(item: &Item) -> Vec<(String, String)> {
+fn system_attributes(item: &StreamRecord) -> Vec<(String, String)> {
     let group = item.group.as_deref().map(without_nul);
     let latest = UNIX_EPOCH.elapsed().unwrap_or_default() + AHEAD_MAX;
     let is_a_time = |it: &u64| item.system.has_a_true_time() || Duration::from_millis(*it) < latest;

@@ -13,7 +13,7 @@ pub(crate) const KAFKA_KEY: &str = "KafkaKey";
 pub(crate) const EQUAL_PARTS: &str = "EqualPartsBefore";
 
 #[derive(Clone, Default)]
-pub(crate) struct Item {
+pub(crate) struct StreamRecord {
     pub(crate) system: System,
     /// The source of the default key, such as `kafka:TOPIC`.
     pub(crate) source: String,
@@ -35,9 +35,9 @@ pub(crate) struct Item {
     pub(crate) former_headers: Vec<(String, String)>,
 }
 
-/// What a [`Raw`](super::raw::Raw) has of a source other than SQS.
+/// What a [`RawRecord`](super::raw::Raw) has of a source other than SQS.
 pub(crate) struct Origin {
-    pub(crate) item: Item,
+    pub(crate) item: StreamRecord,
     /// The body, if it is no text.
     pub(crate) bytes: Option<Vec<u8>>,
 }
@@ -50,7 +50,7 @@ pub(crate) fn decode(base64: &str) -> Option<Vec<u8>> {
     STANDARD.decode(base64).ok()
 }
 
-impl Item {
+impl StreamRecord {
     pub(super) fn new(system: System, queue: String) -> Self {
         Self {
             system,

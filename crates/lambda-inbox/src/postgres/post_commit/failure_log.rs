@@ -4,7 +4,7 @@
 //! written, we log a warning and the response stays the same.
 
 use crate::batch::Batch;
-use crate::outcome::{Mark, Outcome};
+use crate::outcome::{Outcome, VerdictDetail};
 use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{FailedMessage, Store};
@@ -53,13 +53,13 @@ fn row(record: &Record) -> Option<FailedMessage> {
         | Outcome::Busy
         | Outcome::NotStarted => false,
     };
-    (is_failure && verdict.mark != Mark::Outage).then(|| FailedMessage {
+    (is_failure && verdict.detail != VerdictDetail::Outage).then(|| FailedMessage {
         key: record.entry.as_ref().map(|entry| entry.key.clone()),
         transport_message_id: record.id().map(str::to_owned),
         outcome: verdict.outcome.as_str(),
         sqlstate: verdict.sqlstate.clone(),
         error: verdict.reason.as_deref().unwrap_or_default().to_owned(),
-        receive_count: record.receives,
+        receive_count: record.receive_count,
     })
 }
 

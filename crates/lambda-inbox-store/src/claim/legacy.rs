@@ -28,7 +28,7 @@ impl Connection {
         };
         // The error does not say whose former key it was, so we ask for each by itself.
         let mut chosen = entries.to_vec();
-        for entry in chosen.chunks_mut(1).filter(|it| it[0].former.is_some()) {
+        for entry in chosen.chunks_mut(1).filter(|it| it[0].legacy.is_some()) {
             connection = match connection.look_up_former_keys(entry, limits).await {
                 Ok((connection, found)) => {
                     entry.clone_from_slice(&found);
@@ -45,13 +45,13 @@ impl Connection {
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Self, Vec<Arc<Entry>>), Box<Failure>> {
-        let former: Vec<_> = entries
+        let legacy: Vec<_> = entries
             .iter()
             .filter_map(|entry| under_former_key(entry))
             .collect();
         let begun = self.begin(limits, None).await;
         let mut transaction = begun.map_err(Failure::without_connection)?;
-        let look = transaction.connection.look_and_roll_back(&former, limits);
+        let look = transaction.connection.look_and_roll_back(&legacy, limits);
         let error = match timeout_at(limits.until, look).await {
             Ok(Ok(committed)) => {
                 let entries = entries.iter().map(|entry| chosen(entry, &committed));
@@ -101,18 +101,18 @@ fn if_a_character_is_lacking(mut failure: Box<Failure>) -> Result<Connection, Bo
 
 fn under_former_key(entry: &Entry) -> Option<Arc<Entry>> {
     Some(Arc::new(Entry {
-        key: entry.former.as_ref()?.key.clone(),
+        key: entry.legacy.as_ref()?.key.clone(),
         ..entry.clone()
     }))
 }
 
 fn chosen(entry: &Arc<Entry>, committed: &Committed) -> Arc<Entry> {
-    let former = entry.former.as_ref().filter(|former| {
-        let ours = former.deliveries.as_ref();
-        let delivery = committed.get(&former.key);
+    let legacy = entry.legacy.as_ref().filter(|legacy| {
+        let ours = legacy.deliveries.as_ref();
+        let delivery = committed.get(&legacy.key);
         delivery.is_some_and(|delivery| ours.is_none_or(|ours| ours.contains(delivery)))
     });
-    former
+    legacy
         .and_then(|_| under_former_key(entry))
         .unwrap_or_else(|| Arc::clone(entry))
 }

@@ -31,7 +31,7 @@ impl Wish {
         let Some(verdict) = record.verdict.get() else {
             return Self::AsTheQueueSays;
         };
-        match (verdict.retry_pause, verdict.outcome) {
+        match (verdict.retry_delay, verdict.outcome) {
             (Some(pause), _) => Self::After(pause),
             (None, Outcome::Failed) => Self::Later,
             (None, Outcome::NotStarted) if verdict.is_outage() => Self::Later,
@@ -53,7 +53,7 @@ impl Wish {
 /// first one that failed.
 pub(super) fn pauses(records: &[Record], queue: Rules, max: Duration) -> Vec<(String, Duration)> {
     let mut of_groups = HashMap::new();
-    let failed = records.iter().filter(|record| record.goes_back());
+    let failed = records.iter().filter(|record| record.needs_redelivery());
     let pauses = failed.filter_map(|message| {
         let receipt = message.raw.whole().receipt_handle.clone()?;
         let own = || Some(pause(message, queue.timeout, max)?.min(longest(message, queue)));
@@ -74,7 +74,7 @@ fn longest(message: &Record, queue: Rules) -> Duration {
     };
     let age = message.raw.sent_at.and_then(|at| at.elapsed().ok());
     let age = age.unwrap_or_default();
-    let receives = receives_max.saturating_sub(message.receives - 1);
+    let receives = receives_max.saturating_sub(message.receive_count - 1);
     let needed = queue.timeout.saturating_mul(receives);
     let left = (queue.retention / 4 * 3).saturating_sub(age);
     // A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
@@ -83,7 +83,7 @@ fn longest(message: &Record, queue: Rules) -> Duration {
 }
 
 fn pause(message: &Record, timeout: Duration, max: Duration) -> Option<Duration> {
-    let earlier = message.receives - 1;
+    let earlier = message.receive_count - 1;
     match Wish::of(message) {
         Wish::After(asked) => Some(asked.min(PAUSE_MAX)),
         Wish::Later if earlier > 0 => {
@@ -120,7 +120,7 @@ mod tests {
             Wish::AsTheQueueSays => Verdict::poison("why"),
             Wish::Later => Verdict::failed("why"),
             Wish::After(pause) => Verdict {
-                retry_pause: Some(pause),
+                retry_delay: Some(pause),
                 ..Verdict::failed("why")
             },
         };

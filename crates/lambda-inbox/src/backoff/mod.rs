@@ -7,9 +7,9 @@
 //! It is off by default on Lambda, because a network without a way to SQS would wait two seconds in each failing batch. AWS does
 //! not document whether its poller keeps our pauses after a failed invocation.
 
-mod length;
+mod delay;
 
-use self::length::{Wish, pauses};
+use self::delay::{Wish, pauses};
 use crate::batch::Batch;
 use crate::record::Record;
 use crate::sqs::NO_WAY;
@@ -23,7 +23,8 @@ const POSTPONE_MAX: Duration = Duration::from_secs(2);
 /// Hides failed messages for as long as each should wait.
 pub(crate) async fn postpone(batch: &Batch) {
     let records = batch.records.iter();
-    let mut failed = records.filter(|it| it.goes_back() && it.raw.whole().receipt_handle.is_some());
+    let mut failed =
+        records.filter(|it| it.needs_redelivery() && it.raw.whole().receipt_handle.is_some());
     let Some(redelivery) = &batch.settings.redelivery else {
         if failed.any(|record| Wish::of(record) != Wish::AsTheQueueSays) {
             say_once_that_it_is_off();
@@ -33,7 +34,7 @@ pub(crate) async fn postpone(batch: &Batch) {
     // Most often there is nothing to do: SQS itself sees to the second delivery.
     let is_needed = |record: &Record| match Wish::of(record) {
         Wish::AsTheQueueSays => false,
-        Wish::Later => record.receives > 1,
+        Wish::Later => record.receive_count > 1,
         Wish::After(_) => true,
     };
     let (Some(arn), true) = (batch.queue_arn(), failed.any(is_needed)) else {

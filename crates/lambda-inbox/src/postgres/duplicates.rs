@@ -2,7 +2,7 @@
 
 use super::worker::Worker;
 use crate::batch::Batch;
-use crate::batch::turns::Found;
+use crate::batch::turns::KeyStatus;
 use crate::error::Outage;
 use crate::outcome::Verdict;
 use crate::record::Record;
@@ -34,8 +34,8 @@ pub(super) async fn skip_duplicates_first(store: &Store, batch: &Batch) {
 /// a large batch might never end. If this fails, they do take them.
 pub(super) async fn skip_duplicates(worker: &mut Worker<'_>) {
     for (position, found) in look_up(worker).await.into_iter().enumerate() {
-        if found == Found::Duplicate {
-            worker.batch.decide(position, Verdict::duplicate());
+        if found == KeyStatus::Duplicate {
+            worker.batch.set_verdict(position, Verdict::duplicate());
         }
     }
 }
@@ -53,17 +53,17 @@ pub(super) async fn has_key(store: &Store, batch: &Batch, record: &Record) -> Re
 }
 
 /// Reads the key of each record, and waits until those that exist are on disk. If that fails, nothing is found.
-async fn look_up(worker: &mut Worker<'_>) -> Vec<Found> {
+async fn look_up(worker: &mut Worker<'_>) -> Vec<KeyStatus> {
     let batch = worker.batch;
     let keyed = batch.records.iter().enumerate();
     let (positions, entries): (Vec<_>, Vec<_>) = keyed
         .filter_map(|(at, it)| Some((at, it.entry.clone()?)))
         .unzip();
     let rows = worker.read(entries, batch.deadline.before_handler()).await;
-    let mut found = vec![Found::Nothing; batch.records.len()];
+    let mut found = vec![KeyStatus::Absent; batch.records.len()];
     for (position, row) in positions.into_iter().zip(rows.unwrap_or_default()) {
         if let RowClaim::Existing { other_body, .. } = row {
-            found[position] = other_body.map_or(Found::Duplicate, |_| Found::Mismatch);
+            found[position] = other_body.map_or(KeyStatus::Duplicate, |_| KeyStatus::Mismatch);
         }
     }
     found

@@ -1,13 +1,13 @@
 //! Records that share one transaction.
 
 use crate::batch::Batch;
-use crate::outcome::{Mark, Outcome, Verdict};
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::record::Record;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Records that share one transaction. A message that runs by itself is a set of one.
-pub(crate) struct Set {
+pub(crate) struct RecordSet {
     /// Those that have no verdict yet.
     pub(super) positions: Vec<usize>,
     /// How long its claim waits for other deliveries.
@@ -22,10 +22,12 @@ pub(crate) struct Set {
     pub(super) limit: Option<(Instant, usize)>,
 }
 
-impl Set {
+impl RecordSet {
     pub(crate) fn new(batch: &Batch, positions: Vec<usize>) -> Self {
         Self {
-            is_new: positions.iter().all(|&it| batch.records[it].receives < 2),
+            is_new: positions
+                .iter()
+                .all(|&it| batch.records[it].receive_count < 2),
             positions,
             claim_wait: batch.settings.timing.claim_wait,
             last_verdict: None,
@@ -47,7 +49,7 @@ impl Set {
         self.decide(batch, |record| {
             let mut verdict = verdict.clone();
             if record.raw.origin.is_some() && std::mem::take(&mut is_first) {
-                verdict.mark = Mark::Shared;
+                verdict.detail = VerdictDetail::Shared;
             } else if record.raw.origin.is_some() && verdict.outcome != Outcome::Busy {
                 verdict.outcome = Outcome::NotStarted;
             }
@@ -65,7 +67,7 @@ impl Set {
             let Some(verdict) = verdict(&batch.records[position]) else {
                 return true;
             };
-            batch.decide(position, verdict);
+            batch.set_verdict(position, verdict);
             false
         });
     }
