@@ -9,7 +9,7 @@ use std::{env, fs};
 const SNIPPETS: [(&str, &str, &str); 4] = [
     ("first.rs", "crates/lambda-inbox/src/lib.md", "fn charge("),
     ("outbox.rs", "crates/lambda-inbox/src/outbox/mod.rs", "UPDATE orders"),
-    ("bulk.rs", "crates/lambda-inbox/src/handler/bulk.rs", "UPDATE stock"),
+    ("bulk.rs", "crates/lambda-inbox/src/bulk/handler.rs", "UPDATE stock"),
     ("statement.rs", "crates/lambda-inbox/src/inbox/mod.rs", "FROM fresh"),
 ];
 

@@ -5,6 +5,7 @@ pub mod address;
 #[cfg(feature = "sqs")]
 mod backoff;
 mod batch;
+mod bulk;
 mod deadline;
 #[cfg(feature = "dynamodb")]
 pub mod dynamodb;
@@ -36,14 +37,15 @@ mod source;
 #[doc(hidden)]
 pub mod sqs;
 
+pub use bulk::{BulkHandler, bulk_handler_fn};
 pub use deadline::Clock;
 pub use error::{BoxError, EventError, InboxError, Outage};
 #[cfg(feature = "sqs")]
 pub use handler::RetryAfter;
+pub use handler::handler_fn;
 pub use handler::message::Message;
 pub use handler::nested::nested;
-pub use handler::{BulkError, BulkHandler, Handler, HandlerError, HandlerFn, Permanent};
-pub use handler::{bulk_handler_fn, handler_fn};
+pub use handler::{BulkError, Handler, HandlerError, HandlerFn, Permanent};
 pub use host::run;
 #[doc(hidden)]
 pub use inbox::reading::Reading;

@@ -133,7 +133,7 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::Break, World),
     (Step::Prove, Code("lambda-inbox-store/src/claim/settle.rs", "proof")),
     (Step::Commit, Code("lambda-inbox-store/src/claim/settle.rs", "settle")),
-    (Step::CommitWithoutReply, Code("lambda-inbox/src/postgres/retry.rs", "run")),
+    (Step::CommitWithoutReply, Code("lambda-inbox/src/postgres/retry.rs", "retry_attempt")),
     (Step::CommitWithoutFlush, Code("lambda-inbox-store/src/claim/settle.rs", "carry_over")),
     (Step::Flush, Code("lambda-inbox/src/postgres/flush.rs", "flushed")),
     (Step::MissFlush, World),

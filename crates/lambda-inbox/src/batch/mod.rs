@@ -78,6 +78,11 @@ impl Batch {
         }
     }
 
+    /// Whether the batch is from SQS, rather than from a stream or a broker.
+    pub(crate) fn is_from_sqs(&self) -> bool {
+        self.records.iter().all(|record| record.raw.is_from_sqs())
+    }
+
     /// It is the same in all records.
     pub(crate) fn queue_arn(&self) -> Option<&str> {
         self.records

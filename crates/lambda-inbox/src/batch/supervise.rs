@@ -1,6 +1,5 @@
 //! Runs a handler, which may fail, panic or never return. None of these ends the batch.
 
-use crate::handler::BulkError;
 use futures_util::FutureExt;
 use std::any::Any;
 use std::future::Future;
@@ -8,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tokio::time::{Instant, timeout_at};
 
 /// Why a handler did not succeed.
-pub(crate) enum Fault<E = BulkError> {
+pub(crate) enum Fault<E> {
     Failed(E),
     Panicked(String),
     Stopped,

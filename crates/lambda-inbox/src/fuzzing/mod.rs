@@ -1,10 +1,10 @@
 //! An event's way to its response without a database. Only `tests/fuzz/` and the tests compile this.
 
 use crate::batch::response;
+use crate::bulk::jsonb;
 use crate::deadline::Deadline;
 use crate::handler::body;
 use crate::outcome::Verdict;
-use crate::postgres::jsonb;
 use crate::record::{self, Record, assign_keys};
 use crate::{BoxError, Inbox, InboxEvent};
 use lambda_inbox_store::Entry;

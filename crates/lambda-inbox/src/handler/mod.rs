@@ -1,13 +1,13 @@
 //! The user's code, and the message that it gets.
 
 pub(crate) mod body;
-mod bulk;
+mod bulk_error;
 mod error;
 mod function;
 pub(crate) mod message;
 pub(crate) mod nested;
 
-pub use bulk::{BulkError, BulkHandler, bulk_handler_fn};
+pub use bulk_error::BulkError;
 #[cfg(feature = "sqs")]
 pub use error::RetryAfter;
 pub use error::{HandlerError, Permanent};

@@ -1,6 +1,6 @@
 //! A part of a handler's work that may fail or be cancelled.
 
-use super::bulk::BulkError;
+use super::bulk_error::BulkError;
 use super::error::{HandlerError, NewType, ReplacedType, is_lost_statement};
 use crate::error::BoxError;
 use lambda_inbox_connect::{Pooler, sources};

@@ -7,7 +7,8 @@ pub(crate) mod reading;
 pub use builder::{BuildError, InboxBuilder};
 pub use environment::EnvError;
 
-use crate::handler::{BulkHandler, Handler, body};
+use crate::bulk::{BulkHandler, rust_bulk_handler};
+use crate::handler::{Handler, body};
 use crate::postgres::{Database, HandlerKind, PostgresEngine, RustHandler};
 use crate::service::InboxService;
 use crate::settings::Settings;
@@ -51,23 +52,24 @@ impl Inbox {
         T: DeserializeOwned + Send + Sync + 'static,
         H: Handler<T>,
     {
-        self.serve(RustHandler::of_one(body::json, handler))
+        self.serve(RustHandler::for_single_messages(body::json, handler))
     }
 
     /// Takes a handler of text bodies, unchanged byte for byte.
     pub fn text_handler<H: Handler<String>>(self, handler: H) -> InboxService {
-        self.serve(RustHandler::of_one(body::text, handler))
+        self.serve(RustHandler::for_single_messages(body::text, handler))
     }
 
     /// Takes a handler of bodies that may be no text, such as Avro or Protobuf on Kafka or Kinesis. A tombstone's body is empty,
     /// and its [`Message::bytes`](crate::Message::bytes) is `None`.
     pub fn bytes_handler<H: Handler<Vec<u8>>>(self, handler: H) -> InboxService {
-        self.serve(RustHandler::of_one(body::bytes, handler))
+        self.serve(RustHandler::for_single_messages(body::bytes, handler))
     }
 
     /// Takes a handler of whole records; the body may be absent.
     pub fn record_handler<H: Handler<SqsMessage>>(self, handler: H) -> InboxService {
-        let handler = RustHandler::of_one(|record, _| Ok(record.whole().clone()), handler);
+        let handler =
+            RustHandler::for_single_messages(|record, _| Ok(record.whole().clone()), handler);
         self.serve(handler)
     }
 
@@ -82,7 +84,7 @@ impl Inbox {
         T: DeserializeOwned + Send + Sync + 'static,
         H: BulkHandler<T>,
     {
-        self.serve(RustHandler::of_many(body::json, handler))
+        self.serve_sets(rust_bulk_handler(body::json, handler))
     }
 
     /// Takes one SQL statement as the handler: an INSERT, UPDATE or DELETE that reads the relation `fresh`, which has a
@@ -126,13 +128,23 @@ impl Inbox {
     /// [`StatementError`] if `sql` is not one INSERT, UPDATE or DELETE.
     pub fn statement(self, sql: &str) -> Result<InboxService, StatementError> {
         let statement = Statement::new(sql, &self.settings.table)?;
-        Ok(self.serve(statement))
+        Ok(self.serve_sets(statement))
     }
 
     fn serve(self, handler: impl HandlerKind + 'static) -> InboxService {
         let engine = PostgresEngine {
             database: self.database,
             handler: Box::new(handler),
+            takes_many: false,
+        };
+        InboxService::new(self.settings, engine)
+    }
+
+    fn serve_sets(self, handler: impl HandlerKind + 'static) -> InboxService {
+        let engine = PostgresEngine {
+            database: self.database,
+            handler: Box::new(handler),
+            takes_many: true,
         };
         InboxService::new(self.settings, engine)
     }

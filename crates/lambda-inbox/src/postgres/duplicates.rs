@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// On SQS: see [`Batch::acknowledge_first`]. The connection is kept for the batch's first worker.
 pub(super) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<(), Outage> {
-    let Some(mut worker) = Worker::up_to(1, store, batch).await.pop() else {
+    let Some(mut worker) = Worker::single(store, batch).await else {
         return Ok(());
     };
     worker.connect(true).await?;
@@ -23,8 +23,8 @@ pub(super) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<()
 
 /// Keeps a duplicate from being stored behind a later record of its group, and lets the note of a failure say that others have
 /// committed.
-pub(super) async fn skip_duplicates_first(store: &Store, batch: &Batch) {
-    if let Some(mut worker) = Worker::up_to(1, store, batch).await.pop() {
+pub(crate) async fn skip_duplicates_first(store: &Store, batch: &Batch) {
+    if let Some(mut worker) = Worker::single(store, batch).await {
         skip_duplicates(&mut worker).await;
         worker.leave().await;
     }
@@ -32,7 +32,7 @@ pub(super) async fn skip_duplicates_first(store: &Store, batch: &Batch) {
 
 /// A source that repeats whole batches needs all records proven in one invocation. If duplicates took their turns in many small sets,
 /// a large batch might never end. If this fails, they do take them.
-pub(super) async fn skip_duplicates(worker: &mut Worker<'_>) {
+pub(crate) async fn skip_duplicates(worker: &mut Worker<'_>) {
     for (position, found) in look_up(worker).await.into_iter().enumerate() {
         if found == KeyStatus::Duplicate {
             worker.batch.set_verdict(position, Verdict::duplicate());
@@ -41,7 +41,7 @@ pub(super) async fn skip_duplicates(worker: &mut Worker<'_>) {
 }
 
 pub(super) async fn has_key(store: &Store, batch: &Batch, record: &Record) -> Result<bool, Outage> {
-    let Some(mut worker) = Worker::up_to(1, store, batch).await.pop() else {
+    let Some(mut worker) = Worker::single(store, batch).await else {
         return Ok(false);
     };
     worker.connect(true).await?;

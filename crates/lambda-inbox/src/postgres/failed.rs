@@ -26,7 +26,7 @@ pub(super) async fn roll_back(
     worker: &mut Worker<'_>,
     claim: Claim,
     set: &mut RecordSet,
-    fault: Fault,
+    fault: Fault<BulkError>,
     turn: Turn,
 ) -> AttemptError {
     let batch = worker.batch;
@@ -77,7 +77,7 @@ pub(super) async fn roll_back(
 }
 
 /// The reason, if a query has failed only because sqlx had to look a type up.
-fn new_type(fault: &Fault) -> Option<String> {
+fn new_type(fault: &Fault<BulkError>) -> Option<String> {
     let reason = |error: &HandlerError| error.is_of_a_new_type().then(|| chain(error.error()));
     match fault {
         Fault::Failed(BulkError::Whole(error)) => reason(error),
@@ -116,7 +116,7 @@ fn named(
     failed: &HashMap<String, HandlerError>,
 ) -> AttemptError {
     let all = set.positions.len();
-    set.decide(batch, |record| {
+    set.set_verdicts(batch, |record| {
         let error = failed.get(record.id()?)?;
         Some(verdicts::failed(error, &batch.settings.consumer))
     });

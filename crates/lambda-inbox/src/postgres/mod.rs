@@ -4,28 +4,27 @@
 //! run and settle, one way to retry, and a short file for each kind of handler.
 
 mod database;
-mod duplicates;
+pub(crate) mod duplicates;
 mod failed;
 mod flush;
-mod in_sets;
-pub(crate) mod jsonb;
 mod no_partition;
 mod one_by_one;
-mod parking;
+pub(crate) mod parking;
 mod post_commit;
 mod record_set;
 mod retry;
 mod rust_handler;
-mod statement;
 #[cfg(feature = "poll")]
 mod sweep;
-mod verdicts;
+pub(crate) mod verdicts;
 mod worker;
 
 pub(crate) use self::database::Database;
 pub(crate) use self::parking::row_id;
-pub(crate) use self::retry::HandlerKind;
+pub(crate) use self::record_set::{RecordSet, TimeLimit};
+pub(crate) use self::retry::{AttemptError, HandlerKind, RetryEnd, retry_attempt};
 pub(crate) use self::rust_handler::RustHandler;
+pub(crate) use self::worker::Worker;
 
 use crate::batch::{Batch, Engine};
 use crate::deadline::Deadline;
@@ -39,6 +38,7 @@ use std::sync::Arc;
 pub(crate) struct PostgresEngine {
     pub(crate) database: Arc<Database>,
     pub(crate) handler: Box<dyn HandlerKind>,
+    pub(crate) takes_many: bool,
 }
 
 impl Engine for PostgresEngine {
@@ -49,7 +49,7 @@ impl Engine for PostgresEngine {
     fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
         match delivery {
             Delivery::Sqs(records) | Delivery::Verify(_, records) => {
-                if self.handler.takes_many() && records.iter().any(|it| it.group.is_some()) {
+                if self.takes_many && records.iter().any(|it| it.group.is_some()) {
                     let consumer = settings.consumer.clone();
                     return Err(InboxError::Fifo { consumer });
                 }
@@ -77,8 +77,7 @@ impl Engine for PostgresEngine {
             if batch.needs_lookup_first() {
                 Box::pin(duplicates::acknowledge_first(store, batch)).await?;
             }
-            let has_failed =
-                |it: &Record| it.row.was_there && !it.row.is_due && !handler.takes_many();
+            let has_failed = |it: &Record| it.row.was_there && !it.row.is_due && !self.takes_many;
             if batch
                 .records
                 .iter()
@@ -86,9 +85,9 @@ impl Engine for PostgresEngine {
             {
                 Box::pin(duplicates::skip_duplicates_first(store, batch)).await;
             }
-            match handler.takes_many() && !batch.are_due() && !batch.is_watched() {
-                true => Box::pin(in_sets::run(store, handler, batch)).await,
-                false => Box::pin(one_by_one::run(store, handler, batch)).await,
+            match self.takes_many && !batch.are_due() && !batch.is_watched() {
+                true => Box::pin(crate::bulk::process_in_sets(self, batch)).await,
+                false => Box::pin(one_by_one::run(store, handler, batch, self.takes_many)).await,
             }
         })
     }
@@ -119,7 +118,7 @@ impl Engine for PostgresEngine {
             &self.database,
             records,
             deadline,
-            self.handler.takes_many(),
+            self.takes_many,
         ))
     }
 

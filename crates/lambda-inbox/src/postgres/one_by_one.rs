@@ -2,7 +2,7 @@
 
 use super::parking::crashes;
 use super::record_set::RecordSet;
-use super::retry::{self, HandlerKind};
+use super::retry::{HandlerKind, RetryEnd, retry_attempt};
 use super::worker::Worker;
 use super::{duplicates, parking};
 use crate::batch::{Batch, span};
@@ -17,10 +17,11 @@ pub(crate) async fn run(
     store: &Store,
     handler: &dyn HandlerKind,
     batch: &Batch,
+    takes_many: bool,
 ) -> Result<(), Outage> {
     let lanes = batch.make_lanes();
     // A handler of many messages does not expect to run twice at once.
-    let wanted = match handler.takes_many() || batch.is_watched() {
+    let wanted = match takes_many || batch.is_watched() {
         true => lanes.min(1),
         false => lanes,
     };
@@ -88,13 +89,21 @@ async fn run_message(
 ) -> Result<(), Outage> {
     let batch = worker.batch;
     let mut set = RecordSet::new(batch, vec![position]);
-    let attempt = handler.attempt(worker, &mut set).await;
-    let Err(setback) = attempt else {
+    let Err(error) = handler.attempt(worker, &mut set).await else {
         return Ok(());
     };
-    let retried = retry::run(setback, handler, worker, set).await;
-    if let Err(outage) = &retried {
-        batch.set_verdict(position, Verdict::outage(outage.clone()));
+    match retry_attempt(error, handler, worker, &mut set).await {
+        Ok(RetryEnd::Failed(verdict) | RetryEnd::Busy(verdict) | RetryEnd::Abandoned(verdict)) => {
+            set.set_verdicts(batch, |_| Some(verdict.clone()));
+            Ok(())
+        }
+        // The last two occur only if several records share a transaction.
+        Ok(RetryEnd::Decided | RetryEnd::RolledBackWithOthers | RetryEnd::ConnectionLostTwice) => {
+            Ok(())
+        }
+        Err(outage) => {
+            batch.set_verdict(position, Verdict::outage(outage.clone()));
+            Err(outage)
+        }
     }
-    retried.map(drop)
 }

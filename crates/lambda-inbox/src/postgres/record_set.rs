@@ -1,70 +1,62 @@
-//! Records that share one transaction.
+//! The records that share one transaction.
 
 use crate::batch::Batch;
-use crate::outcome::{Outcome, Verdict, VerdictDetail};
+use crate::outcome::Verdict;
 use crate::record::Record;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Records that share one transaction. A message that runs by itself is a set of one.
+/// The records that are claimed and committed in one transaction. Usually that is a single record.
+#[derive(Clone)]
 pub(crate) struct RecordSet {
-    /// Those that have no verdict yet.
-    pub(super) positions: Vec<usize>,
-    /// How long its claim waits for other deliveries.
-    pub(super) claim_wait: Duration,
-    /// How the last attempt with these records ended. It is their verdict if there is no time for another attempt.
-    pub(super) last_verdict: Option<Verdict>,
-    /// Whether SQS delivers all of them for the first time and they have not failed together.
-    pub(super) is_new: bool,
-    /// How often it was rolled back because of others, which have left it.
-    pub(super) namings: u32,
-    /// For handlers of many messages: when it is stopped at the latest, and how many others wait behind it.
-    pub(super) limit: Option<(Instant, usize)>,
+    /// The positions in the batch of the records that have no verdict yet.
+    pub(crate) positions: Vec<usize>,
+    /// How long the claim waits for a key that another delivery holds.
+    pub(crate) claim_wait: Duration,
+    /// The result of the previous attempt. It becomes final if there is no time for another one.
+    pub(crate) last_verdict: Option<Verdict>,
+    /// Whether this is the first delivery and the first set of all its records.
+    pub(crate) is_new: bool,
+    /// Overrides the batch's rule for how long the handler may run.
+    pub(crate) time_limit: Option<TimeLimit>,
+}
+
+/// The time limit of a set that shares its connection with other sets.
+#[derive(Clone, Copy)]
+pub(crate) struct TimeLimit {
+    /// When the handler is stopped at the latest.
+    pub(crate) latest: Instant,
+    /// How many other sets are waiting for the connection.
+    pub(crate) waiting: usize,
 }
 
 impl RecordSet {
     pub(crate) fn new(batch: &Batch, positions: Vec<usize>) -> Self {
+        let is_first_delivery = |&position: &usize| batch.records[position].receive_count < 2;
         Self {
-            is_new: positions
-                .iter()
-                .all(|&it| batch.records[it].receive_count < 2),
+            is_new: positions.iter().all(is_first_delivery),
             positions,
             claim_wait: batch.settings.timing.claim_wait,
             last_verdict: None,
-            namings: 0,
-            limit: None,
+            time_limit: None,
         }
     }
 
-    pub(super) fn records<'a>(&self, batch: &'a Batch) -> impl Iterator<Item = &'a Record> {
-        self.positions.iter().map(|&it| &batch.records[it])
+    pub(crate) fn records<'a>(&self, batch: &'a Batch) -> impl Iterator<Item = &'a Record> {
+        self.positions
+            .iter()
+            .map(|&position| &batch.records[position])
     }
 
-    /// Gives all records a verdict that was not reached for each by itself.
-    ///
-    /// SQS counts a receive for each. For other sources we count a failure of the first, which makes the next sets smaller.
-    pub(super) fn give_up(&mut self, batch: &Batch, verdict: &Verdict) {
-        let mut is_first =
-            verdict.outcome != Outcome::NotStarted && verdict.outcome != Outcome::Busy;
-        self.decide(batch, |record| {
-            let mut verdict = verdict.clone();
-            if record.raw.origin.is_some() && std::mem::take(&mut is_first) {
-                verdict.detail = VerdictDetail::Shared;
-            } else if record.raw.origin.is_some() && verdict.outcome != Outcome::Busy {
-                verdict.outcome = Outcome::NotStarted;
-            }
-            Some(verdict)
-        });
-    }
-
-    /// Asks for a verdict on each record. Those that get one leave the set.
-    pub(super) fn decide(
+    /// Calls `verdict_of` for each record. A record for which it returns a verdict gets that
+    /// verdict and leaves the set.
+    pub(crate) fn set_verdicts(
         &mut self,
         batch: &Batch,
-        mut verdict: impl FnMut(&Record) -> Option<Verdict>,
+        mut verdict_of: impl FnMut(&Record) -> Option<Verdict>,
     ) {
         self.positions.retain(|&position| {
-            let Some(verdict) = verdict(&batch.records[position]) else {
+            let Some(verdict) = verdict_of(&batch.records[position]) else {
                 return true;
             };
             batch.set_verdict(position, verdict);

@@ -1,4 +1,6 @@
-//! What happens if an attempt fails: verdicts, another attempt, or two smaller sets.
+//! Decides what follows a failed attempt: another attempt, a verdict, or an outage.
+//!
+//! The decision depends on the SQLSTATE and on the stage at which the error occurred.
 
 use super::record_set::RecordSet;
 use super::worker::Worker;
@@ -12,196 +14,166 @@ use lambda_inbox_store::{ErrorKind, Stage, StoreError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How often messages run again at once after a deadlock or a serialisation failure.
+/// The maximum number of retries after a deadlock or a serialization failure.
 const CONFLICT_RETRIES_MAX: u32 = 3;
 
-/// The pause before the first of these runs. It doubles each time.
-const CONFLICT_PAUSE: Duration = Duration::from_millis(10);
+/// The delay before the first retry after a conflict. It doubles with each further retry.
+const CONFLICT_BACKOFF: Duration = Duration::from_millis(10);
 
-/// How often messages run again because a query has met a new type behind a pooler. Each run learns at least one type.
-const NEW_TYPES_MAX: u32 = 30;
+/// The maximum number of retries after [`AttemptError::NewType`]. Each attempt adds at least one
+/// type to sqlx's cache, so the retries make progress.
+const NEW_TYPE_RETRIES_MAX: u32 = 30;
 
-/// How long the claim of a part waits while we search for the busy keys of a set.
-const PART_WAIT: Duration = Duration::from_millis(5);
-
-/// How many claims may fail while we search for busy keys; the rest is then reported as busy. This takes about two seconds.
-/// Without a limit, a thousand keys that another delivery holds would take twenty. We count claims, because on a slow
-/// server two seconds would report messages that nobody holds.
-const SEARCH_MAX: u32 = 200;
-
-/// A set is halved after so many runs in which its handler has named others, because it may name only the first of many.
-const NAMINGS_MAX: u32 = 3;
-
-/// A kind of handler: one in Rust, or an SQL statement.
+/// A way to apply the effect of messages: a Rust function, or an SQL statement.
 pub(crate) trait HandlerKind: Send + Sync {
-    /// Claims a set and runs it once. After `Ok` each record has its verdict, which may wait for the disk;
-    /// after `Err` those in the set have none.
+    /// Claims the keys of `set`, runs the handler once, and commits.
+    ///
+    /// After `Ok`, every record has a verdict, or will get one when its commit is flushed to disk.
+    /// After `Err`, the records that remain in `set` have none.
     fn attempt<'a>(
         &'a self,
         worker: &'a mut Worker<'_>,
         set: &'a mut RecordSet,
     ) -> BoxFuture<'a, Result<(), AttemptError>>;
-
-    /// Whether it takes many messages at once.
-    fn takes_many(&self) -> bool;
 }
 
-/// Why an attempt has left records without a verdict.
+/// The reason why an attempt left records without a verdict.
 pub(crate) enum AttemptError {
-    /// The set failed as a whole, but a part of it may succeed. If it has one message, this is its verdict.
+    /// The handler failed, and retrying the same records at once would not help.
     Failed(Verdict),
-    /// They were rolled back with others, which have left the set.
+    /// The records were rolled back only because other records in their transaction failed.
     RolledBackWithOthers,
-    /// There was a deadlock, a serialisation failure or the like, and everything was rolled back.
+    /// A transient error, such as a deadlock or a serialization failure, rolled the attempt back.
     Conflict(String),
-    /// A query failed only because sqlx had to look a type up, and everything was rolled back.
+    /// Behind a pooler, a query failed only because sqlx had to look up a type first.
     NewType(String),
-    /// An earlier message may have left something in the session that caused this. If a new session fails too, the
-    /// verdict holds.
+    /// The failure may be caused by session state that an earlier message left behind. The verdict
+    /// applies if the attempt also fails on a new connection.
     DirtySession(Verdict),
-    /// One of our own statements failed, or the connection did.
+    /// The connection failed, or one of the inbox's own statements did.
     Database(StoreError),
 }
 
-/// Runs a set again until it has its verdicts or is split. Returns the parts. A single message is never split.
+/// How the retries ended. Unless they are [`Decided`](Self::Decided), the caller must give the
+/// remaining records a verdict, or run them in smaller sets.
+pub(crate) enum RetryEnd {
+    /// No record is left without a verdict.
+    Decided,
+    /// The set failed as a whole.
+    Failed(Verdict),
+    /// Another delivery holds at least one of the keys.
+    Busy(Verdict),
+    /// The connection was lost, and no further reconnect is allowed.
+    Abandoned(Verdict),
+    /// See [`AttemptError::RolledBackWithOthers`]. This needs a set of several records.
+    RolledBackWithOthers,
+    /// A set of several records lost a new connection too, so one of them is the likely cause.
+    ConnectionLostTwice,
+}
+
+/// Repeats an attempt that failed with `error`, as long as another attempt is likely to succeed.
+///
+/// Repeating is safe even if the answer to a COMMIT was lost, because each attempt claims the keys
+/// again and so finds out whether the previous one committed.
 ///
 /// # Errors
-/// If the database cannot be used. The records have no verdict then, and the next set would fail the same way.
-pub(crate) async fn run(
-    mut setback: AttemptError,
+/// [`Outage`] if the database is unusable, so that all other records would fail in the same way.
+pub(crate) async fn retry_attempt(
+    mut error: AttemptError,
     handler: &dyn HandlerKind,
     worker: &mut Worker<'_>,
-    mut set: RecordSet,
-) -> Result<Vec<RecordSet>, Outage> {
+    set: &mut RecordSet,
+) -> Result<RetryEnd, Outage> {
     let batch = worker.batch;
-    let (mut is_fresh, mut conflicts, mut new_types) = (false, 0, 0);
-    // The verdict to use if there is no other connection to retry on.
-    let mut leftover = None;
+    let mut has_just_reconnected = false;
+    let mut conflict_retries = 0;
+    let mut new_type_retries = 0;
+    // The verdict from a dirty session, which applies if no new connection can be opened.
+    let mut dirty_session_verdict = None;
     loop {
-        let is_in_time = set.limit.is_none_or(|(latest, _)| latest > Instant::now());
-        let has_time = batch.deadline.may_start() && is_in_time;
-        let may_reconnect = has_time && !is_fresh;
-        if let AttemptError::Database(error) = &setback
-            && error.kind() == ErrorKind::Conflict
+        let has_time = has_time_to_retry(batch, set);
+        let may_reconnect = has_time && !has_just_reconnected;
+        if let AttemptError::Database(cause) = &error
+            && cause.kind() == ErrorKind::Conflict
         {
-            setback = AttemptError::Conflict(chain(error));
+            error = AttemptError::Conflict(chain(cause));
         }
-        let reconnects = match setback {
-            AttemptError::Conflict(_) if conflicts < CONFLICT_RETRIES_MAX && has_time => {
-                sleep(CONFLICT_PAUSE * 2_u32.pow(conflicts)).await;
-                conflicts += 1;
+        let needs_new_connection = match error {
+            AttemptError::Conflict(_) if conflict_retries < CONFLICT_RETRIES_MAX && has_time => {
+                sleep(CONFLICT_BACKOFF * 2_u32.pow(conflict_retries)).await;
+                conflict_retries += 1;
                 false
             }
-            AttemptError::NewType(_) if new_types < NEW_TYPES_MAX && has_time => {
-                new_types += 1;
+            AttemptError::NewType(_) if new_type_retries < NEW_TYPE_RETRIES_MAX && has_time => {
+                new_type_retries += 1;
                 false
             }
             AttemptError::DirtySession(verdict) if may_reconnect => {
-                leftover = Some(verdict);
+                dirty_session_verdict = Some(verdict);
                 true
             }
-            AttemptError::Database(error) if error.kind() == ErrorKind::Connection => {
-                let is_ours = matches!(error.stage(), Stage::Statement | Stage::Settle);
-                if is_ours && error.is_in_doubt() {
-                    set.last_verdict = Some(verdicts::unknown(&error));
+            AttemptError::Database(cause) if cause.kind() == ErrorKind::Connection => {
+                let was_committing = matches!(cause.stage(), Stage::Statement | Stage::Settle);
+                if was_committing && cause.is_in_doubt() {
+                    set.last_verdict = Some(verdicts::unknown(&cause));
                 }
-                // The connection failed twice while our statements ran. So one of the messages causes it, not the
-                // network.
-                if is_fresh && is_ours && set.positions.len() > 1 {
-                    return Ok(halves(set));
+                if was_committing && has_just_reconnected && set.positions.len() > 1 {
+                    return Ok(RetryEnd::ConnectionLostTwice);
                 }
                 if !may_reconnect {
-                    return match verdicts::in_doubt(&set).or(leftover) {
-                        Some(verdict) => Ok(end(batch, set, &verdict)),
-                        None => give_up(worker, set, &error),
+                    return match verdicts::in_doubt(set).or(dirty_session_verdict) {
+                        Some(verdict) => Ok(RetryEnd::Abandoned(verdict)),
+                        None => end_with_database_error(batch, set, &cause),
                     };
                 }
                 true
             }
-            AttemptError::Database(error) => return give_up(worker, set, &error),
+            AttemptError::Database(cause) => return end_with_database_error(batch, set, &cause),
             AttemptError::Conflict(reason) | AttemptError::NewType(reason) => {
-                return Ok(split(batch, set, Verdict::failed(reason)));
+                return Ok(RetryEnd::Failed(Verdict::failed(reason)));
             }
             AttemptError::Failed(verdict) | AttemptError::DirtySession(verdict) => {
-                return Ok(split(batch, set, verdict));
+                return Ok(RetryEnd::Failed(verdict));
             }
-            AttemptError::RolledBackWithOthers if set.positions.is_empty() => return Ok(Vec::new()),
-            AttemptError::RolledBackWithOthers => return Ok(without_the_named(set)),
+            AttemptError::RolledBackWithOthers if set.positions.is_empty() => {
+                return Ok(RetryEnd::Decided);
+            }
+            AttemptError::RolledBackWithOthers => return Ok(RetryEnd::RolledBackWithOthers),
         };
-        // After a conflict the connection has worked, so if it fails now, another is worth a try.
-        is_fresh = reconnects;
-        if reconnects {
+        // A conflict shows that the connection worked, so it allows one more reconnect later.
+        has_just_reconnected = needs_new_connection;
+        if needs_new_connection {
             worker.renew();
         }
-        match handler.attempt(worker, &mut set).await {
-            Ok(()) => return Ok(Vec::new()),
-            Err(next) => setback = next,
+        match handler.attempt(worker, set).await {
+            Ok(()) => return Ok(RetryEnd::Decided),
+            Err(next_error) => error = next_error,
         }
     }
 }
 
-/// What follows an error of the database if the same set does not run again.
-fn give_up(
-    worker: &mut Worker<'_>,
-    set: RecordSet,
+fn has_time_to_retry(batch: &Batch, set: &RecordSet) -> bool {
+    let is_within_limit = set
+        .time_limit
+        .is_none_or(|limit| limit.latest > Instant::now());
+    batch.deadline.may_start() && is_within_limit
+}
+
+/// Classifies a database error that is not retried: either it concerns these records, or it is an
+/// outage.
+fn end_with_database_error(
+    batch: &Batch,
+    set: &RecordSet,
     error: &StoreError,
-) -> Result<Vec<RecordSet>, Outage> {
+) -> Result<RetryEnd, Outage> {
     let reason = match error.kind() {
-        ErrorKind::Busy => return Ok(look_for_busy(worker, set)),
-        ErrorKind::Refused if error.lacks_a_partition() => no_partition::reason(worker.batch, &set),
+        ErrorKind::Busy => return Ok(RetryEnd::Busy(verdicts::busy(set))),
+        ErrorKind::Refused if error.lacks_a_partition() => no_partition::reason(batch, set),
         ErrorKind::Refused | ErrorKind::Conflict => chain(error),
-        // The server had taken the claim and then refused the COMMIT, so this is the messages' own error.
+        // The server accepted the claim and then rejected the COMMIT, so the messages caused it.
         ErrorKind::Connection if error.stage() == Stage::Settle => chain(error),
         ErrorKind::Connection | ErrorKind::Setup => return Err(Outage(chain(error))),
     };
     let verdict = Verdict::failed(reason).with_sqlstate(error.sqlstate());
-    Ok(split(worker.batch, set, verdict))
-}
-
-/// Splits a set that waited for another delivery in two. Each part waits less.
-fn look_for_busy(worker: &mut Worker<'_>, mut set: RecordSet) -> Vec<RecordSet> {
-    let busy = verdicts::busy(&set);
-    set.claim_wait = PART_WAIT;
-    worker.busy_claims += 1;
-    match worker.busy_claims < SEARCH_MAX {
-        true => split(worker.batch, set, busy),
-        false => end(worker.batch, set, &busy),
-    }
-}
-
-/// Splits a set that failed in two. A single message gets its verdict instead.
-fn split(batch: &Batch, mut set: RecordSet, verdict: Verdict) -> Vec<RecordSet> {
-    if set.positions.len() < 2 {
-        return end(batch, set, &verdict);
-    }
-    set.last_verdict = Some(verdict);
-    halves(set)
-}
-
-fn without_the_named(mut set: RecordSet) -> Vec<RecordSet> {
-    set.namings += 1;
-    match set.namings >= NAMINGS_MAX && set.positions.len() > 1 {
-        true => halves(set),
-        false => vec![set],
-    }
-}
-
-fn halves(mut set: RecordSet) -> Vec<RecordSet> {
-    set.is_new = false;
-    set.namings = 0;
-    let right = RecordSet {
-        positions: set.positions.split_off(set.positions.len() / 2),
-        last_verdict: set.last_verdict.clone(),
-        ..set
-    };
-    vec![set, right]
-}
-
-/// Gives all records the verdict, so that no part is left to run.
-fn end(batch: &Batch, mut set: RecordSet, verdict: &Verdict) -> Vec<RecordSet> {
-    match set.positions[..] {
-        [only] => batch.set_verdict(only, verdict.clone()),
-        _ => set.give_up(batch, verdict),
-    }
-    Vec::new()
+    Ok(RetryEnd::Failed(verdict))
 }

@@ -8,7 +8,7 @@ use crate::batch::supervise::supervise;
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
 use crate::handler::nested::NestedCalls;
-use crate::handler::{BulkError, BulkHandler, Handler};
+use crate::handler::{BulkError, Handler};
 use crate::outbox::Scope;
 use crate::outcome::Verdict;
 use futures_util::FutureExt;
@@ -22,16 +22,18 @@ use tracing::Span;
 const UNFINISHED_COPY: &str = "a nested() ended during a COPY, so later queries got the wrong results and nothing was stored: call \
     the COPY's finish().await or abort().await on every code path, and put no timeout around it";
 
+/// Calls the user's handler with the claimed messages of a set, on the transaction's connection.
+type Call<T, H> = for<'a> fn(
+    &'a H,
+    &'a [Message<T>],
+    &'a mut PgConnection,
+) -> BoxFuture<'a, Result<(), BulkError>>;
+
 /// A handler in Rust, for one message or for many. The other kind is an SQL statement.
 pub(crate) struct RustHandler<T, H> {
     handler: H,
     decode: Decode<T>,
-    #[expect(clippy::type_complexity, reason = "the signature of a bulk handler")]
-    call: for<'a> fn(
-        &'a H,
-        &'a [Message<T>],
-        &'a mut PgConnection,
-    ) -> BoxFuture<'a, Result<(), BulkError>>,
+    call: Call<T, H>,
     takes_many: bool,
     other_connection_warning: Once,
 }
@@ -69,7 +71,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             Settled::Committed(carried_over) => {
                 worker.carried_over = carried_over;
                 worker.flushed();
-                set.decide(batch, |record| Some(verdicts::committed(record)));
+                set.set_verdicts(batch, |record| Some(verdicts::committed(record)));
                 Ok(())
             }
             Settled::Unflushed(carried_over) => {
@@ -143,7 +145,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         }
         let mut decoded = Vec::with_capacity(set.positions.len());
         let in_doubt = verdicts::in_doubt(set);
-        set.decide(batch, |record| {
+        set.set_verdicts(batch, |record| {
             // An earlier message of its group could not be confirmed.
             if worker.is_behind_a_failure(record) {
                 return Some(in_doubt.clone().unwrap_or_else(Verdict::behind_a_failure));
@@ -198,14 +200,10 @@ impl<T: Send + Sync + 'static, H: Send + Sync> HandlerKind for RustHandler<T, H>
     ) -> BoxFuture<'a, Result<(), AttemptError>> {
         self.run(worker, set).boxed()
     }
-
-    fn takes_many(&self) -> bool {
-        self.takes_many
-    }
 }
 
 impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
-    pub(crate) fn of_one(decode: Decode<T>, handler: H) -> Self {
+    pub(crate) fn for_single_messages(decode: Decode<T>, handler: H) -> Self {
         Self {
             handler,
             decode,
@@ -224,19 +222,13 @@ impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
     }
 }
 
-impl<T: Send + Sync + 'static, H: BulkHandler<T>> RustHandler<T, H> {
-    pub(crate) fn of_many(decode: Decode<T>, handler: H) -> Self {
+impl<T, H> RustHandler<T, H> {
+    /// Creates a handler for which `call` passes all messages of a set at once.
+    pub(crate) fn for_sets(decode: Decode<T>, handler: H, call: Call<T, H>) -> Self {
         Self {
             handler,
             decode,
-            call: |handler, messages, connection| {
-                Box::pin(async move {
-                    handler
-                        .handle(messages, connection)
-                        .await
-                        .map_err(Into::into)
-                })
-            },
+            call,
             takes_many: true,
             other_connection_warning: Once::new(),
         }

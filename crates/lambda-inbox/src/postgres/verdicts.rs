@@ -12,7 +12,7 @@ use lambda_inbox_store::{Consumer, RowClaim, Status, StoreError};
 const HELD: &str = "another delivery of the same message is at work on it, or another transaction locks the \
                                inbox's table; or there were too many such messages to look at each";
 
-pub(super) fn committed(record: &Record) -> Verdict {
+pub(crate) fn committed(record: &Record) -> Verdict {
     match record.entry().status {
         Status::Processed => Verdict::processed(),
         Status::Ignored => Verdict::ignored(),
@@ -20,7 +20,7 @@ pub(super) fn committed(record: &Record) -> Verdict {
 }
 
 /// The verdict if we did not claim the record.
-pub(super) fn not_won(
+pub(crate) fn not_won(
     batch: &Batch,
     set: &RecordSet,
     position: usize,

@@ -1,6 +1,6 @@
 //! A worker: one connection, and the records that run on it one after the other.
 
-use super::record_set::RecordSet;
+use super::record_set::{RecordSet, TimeLimit};
 use crate::batch::Batch;
 use crate::batch::timekeeper::Turn;
 use crate::batch::turns::SUSPECT_FROM;
@@ -42,8 +42,6 @@ pub(crate) struct Worker<'a> {
     pub(super) unflushed: Vec<Unflushed>,
     /// What the previous set has left: its connection, or the claim that was sent with its COMMIT.
     pub(super) carried_over: CarriedOver,
-    /// How many of its claims have met another delivery's.
-    pub(super) busy_claims: u32,
     /// The right to one of the process's connections.
     slot: Slot,
     needs_new_connection: bool,
@@ -71,12 +69,16 @@ impl<'a> Worker<'a> {
             failed_groups: HashSet::new(),
             unflushed: Vec::new(),
             carried_over: CarriedOver::Connection(None),
-            busy_claims: 0,
             slot,
             needs_new_connection: false,
             lane: VecDeque::new(),
         });
         workers.collect()
+    }
+
+    /// Creates the only worker of a batch, or returns `None` if there is no time for one.
+    pub(crate) async fn single(store: &Store, batch: &'a Batch) -> Option<Self> {
+        Self::up_to(1, store, batch).await.pop()
     }
 
     /// Gets a connection before any record is taken. Only the `first` worker of an invocation must have one; the others
@@ -101,7 +103,7 @@ impl<'a> Worker<'a> {
     }
 
     /// The connection of the previous set, a kept one, or a new one.
-    pub(super) async fn connection(&mut self) -> Result<Connection, StoreError> {
+    pub(crate) async fn connection(&mut self) -> Result<Connection, StoreError> {
         self.connection_by(self.batch.deadline.before_handler())
             .await
     }
@@ -122,7 +124,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Takes the connection back after a statement has failed.
-    pub(super) fn recover(&mut self, failure: Failure) -> StoreError {
+    pub(crate) fn recover(&mut self, failure: Failure) -> StoreError {
         self.put_back(failure.connection);
         failure.error
     }
@@ -148,7 +150,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Opens a transaction and claims a set in it, unless we have the answer already.
-    pub(super) async fn claim(&mut self, set: &RecordSet) -> Result<Claimed, StoreError> {
+    pub(crate) async fn claim(&mut self, set: &RecordSet) -> Result<Claimed, StoreError> {
         if self.has_claimed(set)
             && let CarriedOver::Claimed(_, claimed) = self.take_carried_over()
         {
@@ -210,11 +212,11 @@ impl<'a> Worker<'a> {
     }
 
     /// When to stop a set's handler.
-    pub(super) fn stop_at(&self, set: &RecordSet, turn: Turn) -> Instant {
+    pub(crate) fn stop_at(&self, set: &RecordSet, turn: Turn) -> Instant {
         let batch = self.batch;
         let receives = set.records(batch).map(|it| it.receive_count).min();
         let mut demand = batch.demand(receives.unwrap_or_default());
-        if let Some((latest, waiting)) = set.limit {
+        if let Some(TimeLimit { latest, waiting }) = set.time_limit {
             (demand.waiting, demand.workers) = (waiting, 1);
             return batch.turns.stop_at(turn, demand).min(latest);
         }

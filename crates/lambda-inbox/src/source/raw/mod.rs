@@ -112,6 +112,11 @@ impl RawRecord {
             .find_map(|(it, value)| (it == name).then_some(value))
     }
 
+    /// Whether the record is from SQS, rather than from a stream or a broker.
+    pub(crate) fn is_from_sqs(&self) -> bool {
+        self.origin.is_none()
+    }
+
     /// The body, if it is no text.
     pub(crate) fn binary(&self) -> Option<&[u8]> {
         self.origin.as_ref()?.bytes.as_deref()

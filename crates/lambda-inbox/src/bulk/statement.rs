@@ -4,11 +4,8 @@
 //! send it again: messages that had committed are then duplicates.
 
 use super::jsonb::for_jsonb;
-use super::record_set::RecordSet;
-use super::retry::{AttemptError, HandlerKind};
-use super::verdicts;
-use super::worker::Worker;
 use crate::outcome::Verdict;
+use crate::postgres::{AttemptError, HandlerKind, RecordSet, Worker, verdicts};
 use crate::record::Record;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -26,10 +23,6 @@ impl HandlerKind for Statement {
     ) -> BoxFuture<'a, Result<(), AttemptError>> {
         run(self, worker, set).boxed()
     }
-
-    fn takes_many(&self) -> bool {
-        true
-    }
 }
 
 async fn run(
@@ -38,7 +31,7 @@ async fn run(
     set: &mut RecordSet,
 ) -> Result<(), AttemptError> {
     let batch = worker.batch;
-    set.decide(batch, poison);
+    set.set_verdicts(batch, poison);
     if set.positions.is_empty() {
         return Ok(());
     }
@@ -76,7 +69,7 @@ async fn run(
         }
         Err(error)
             if may_be_of_one_record(&error)
-                && set.records(batch).any(|it| it.raw.origin.is_some()) =>
+                && set.records(batch).any(|record| !record.raw.is_from_sqs()) =>
         {
             Err(Box::pin(whose_fault(worker, set, error)).await)
         }

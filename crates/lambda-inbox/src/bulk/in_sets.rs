@@ -1,0 +1,248 @@
+//! Processes a batch in sets of messages that share a transaction. One message that fails or
+//! hangs must not fail ten thousand others.
+//!
+//! New messages run as one set, which gets all the time if nothing else is waiting. Redelivered
+//! messages run separately, in sets that become four times smaller with each receive. A set that
+//! fails or takes too long is halved, down to single messages, which then get their verdict.
+
+use super::split::{Part, Splitter, give_up};
+use crate::batch::Batch;
+use crate::batch::turns::{self, SUSPECT_FROM};
+use crate::error::Outage;
+use crate::outcome::Verdict;
+use crate::postgres::{PostgresEngine, RecordSet, TimeLimit, Worker, duplicates, retry_attempt};
+use crate::record::Record;
+use std::collections::{HashMap, VecDeque};
+use tokio::time::Instant;
+
+/// Sets become this many times smaller with each receive.
+const SHRINK_FACTOR: usize = 4;
+
+/// Processes all records of a batch on one connection, wave by wave and set by set.
+pub(crate) async fn process_in_sets(
+    postgres: &PostgresEngine,
+    batch: &Batch,
+) -> Result<(), Outage> {
+    if batch.records.is_empty() {
+        return Ok(());
+    }
+    let Some(mut worker) = Worker::single(&postgres.database.store, batch).await else {
+        return Ok(());
+    };
+    worker.connect(true).await?;
+    let mut waves = split_into_waves(&batch.records);
+    let is_redelivered = batch.records.iter().any(|record| record.receive_count > 1);
+    if !batch.is_from_sqs() && (waves.len() > 1 || is_redelivered) {
+        duplicates::skip_duplicates(&mut worker).await;
+        waves = split_into_waves(&batch.records);
+    }
+    let handler = &*postgres.handler;
+    let mut splitter = Splitter::new(batch);
+    while let Some(wave) = waves.pop_front() {
+        let mut queue = PartQueue::new(initial_parts(&worker, &wave));
+        while let Some(mut part) = queue.pop() {
+            let set = &mut part.set;
+            // This checks only the deadline, and not `batch.turns`: one set's duration says little
+            // about the next one's, and a set that was stopped must get the chance to be halved.
+            if !batch.deadline.may_start() {
+                let verdict = set.last_verdict.take();
+                let verdict = verdict.unwrap_or_else(|| Verdict::too_late(batch));
+                give_up(batch, set, &verdict);
+                continue;
+            }
+            let is_next_wave_waiting = waves
+                .front()
+                .is_some_and(|next_wave| is_waiting(next_wave, batch, set));
+            let waiting = queue.len + usize::from(is_next_wave_waiting);
+            set.time_limit = Some(time_limit(batch, set, waiting));
+            if let Err(error) = handler.attempt(&mut worker, set).await {
+                let end = retry_attempt(error, handler, &mut worker, set).await?;
+                queue.push(splitter.split(part, end), batch.turns.was_any_stopped());
+            }
+        }
+        crate::postgres::parking::note_failures(&mut worker, &wave).await;
+        for position in wave {
+            worker.stop_group_if_failed(&batch.records[position]);
+        }
+    }
+    worker.leave().await;
+    Ok(())
+}
+
+/// The parts of a wave that have not run yet, in the order in which they run.
+///
+/// Both halves of a set run before either is halved again, because one of them is often good.
+/// After that the newest parts come first, so that some become small enough to commit before the
+/// time is up. If a handler has hung, new parts come last instead. What remains of a set after a
+/// partial failure is probably good, so it runs immediately.
+struct PartQueue {
+    /// The parts that run next.
+    siblings: VecDeque<Part>,
+    /// The remaining groups of parts. The last group runs first.
+    stack: VecDeque<Vec<Part>>,
+    len: usize,
+}
+
+impl PartQueue {
+    fn new(siblings: VecDeque<Part>) -> Self {
+        Self {
+            len: siblings.len(),
+            siblings,
+            stack: VecDeque::new(),
+        }
+    }
+
+    fn pop(&mut self) -> Option<Part> {
+        while self.siblings.is_empty() {
+            self.siblings = self.stack.pop_back()?.into();
+        }
+        self.len -= 1;
+        self.siblings.pop_front()
+    }
+
+    fn push(&mut self, mut parts: Vec<Part>, has_any_hung: bool) {
+        self.len += parts.len();
+        if has_any_hung {
+            self.stack.push_front(parts);
+        } else if parts.len() == 1 {
+            self.siblings.push_front(parts.remove(0));
+        } else {
+            self.stack.push_back(parts);
+        }
+    }
+}
+
+/// Whether the next wave counts as waiting for `set`. A single message is not stopped in favor of
+/// records that cannot run before it has finished.
+fn is_waiting(next_wave: &[usize], batch: &Batch, set: &RecordSet) -> bool {
+    let [position] = set.positions[..] else {
+        return true;
+    };
+    let running = &batch.records[position];
+    let depends_on_running = |record: &Record| {
+        let is_in_same_group = record.group.is_some() && record.group == running.group;
+        is_in_same_group || record.entry().key == running.entry().key
+    };
+    next_wave
+        .iter()
+        .map(|&position| &batch.records[position])
+        .any(|record| record.is_pending() && !depends_on_running(record))
+}
+
+/// Gives a set at most half of the remaining time, so that its parts and other sets can still run.
+///
+/// A new set or a single message gets all of the time if nothing else is waiting. If Lambda has
+/// set a deadline, a single message is limited only by its [turn](turns).
+fn time_limit(batch: &Batch, set: &RecordSet, waiting: usize) -> TimeLimit {
+    let gets_all_time = match set.positions.len() {
+        1 => waiting == 0 || batch.deadline.total().is_some(),
+        _ => waiting == 0 && set.is_new,
+    };
+    let now = Instant::now();
+    let until = batch.deadline.handler_until();
+    let latest = if gets_all_time {
+        until
+    } else {
+        now + until.saturating_duration_since(now) / 2
+    };
+    TimeLimit { latest, waiting }
+}
+
+/// Splits the undecided records into waves, which run one after the other.
+///
+/// A record is in a later wave than every earlier record with the same key or group, so a handler
+/// never has to keep an order within a set.
+fn split_into_waves(records: &[Record]) -> VecDeque<Vec<usize>> {
+    let mut waves: VecDeque<Vec<usize>> = VecDeque::new();
+    // For each key and group, the first wave that does not contain it yet.
+    let mut next_wave_of_key = HashMap::with_capacity(records.len());
+    let mut next_wave_of_group = HashMap::new();
+    for (position, record) in records.iter().enumerate() {
+        if record.verdict.get().is_some() {
+            continue;
+        }
+        let key = record.entry.as_ref().map(|entry| &entry.key);
+        // A handler reports failed messages by id, and a RabbitMQ producer may use an id twice.
+        // So records with the same id are kept apart, like those of one group.
+        let stream_id = record.id().filter(|_| !record.raw.is_from_sqs());
+        let group = record.group.as_deref().or(stream_id);
+        let for_key = key.map(|key| next_wave_of_key.entry(key).or_insert(0));
+        let for_group = group.map(|group| next_wave_of_group.entry(group).or_insert(0));
+        let wave = for_key.as_deref().max(for_group.as_deref()).copied();
+        let wave = wave.unwrap_or(0);
+        for next_wave in for_key.into_iter().chain(for_group) {
+            *next_wave = wave + 1;
+        }
+        match waves.get_mut(wave) {
+            Some(positions) => positions.push(position),
+            None => waves.push_back(vec![position]),
+        }
+    }
+    waves
+}
+
+/// A record that is about to be assigned to a set.
+#[derive(Clone, Copy)]
+struct Candidate {
+    position: usize,
+    receive_count: u32,
+}
+
+/// Groups the records of a wave into sets by their receive count. Records that must not run get
+/// their verdicts instead.
+fn initial_parts(worker: &Worker<'_>, wave: &[usize]) -> VecDeque<Part> {
+    let batch = worker.batch;
+    // Streams have no receive count, so their records share the highest one that was recorded.
+    let stream_receive_count = wave
+        .iter()
+        .map(|&position| &batch.records[position])
+        .filter(|record| !record.raw.is_from_sqs() && record.rejection.is_none())
+        .map(|record| record.receive_count)
+        .max();
+    let mut candidates = Vec::with_capacity(wave.len());
+    for &position in wave {
+        let record = &batch.records[position];
+        if let Some(rejection) = &record.rejection {
+            batch.set_verdict(position, rejection.clone());
+        } else if worker.is_behind_a_failure(record) {
+            batch.set_verdict(position, Verdict::behind_a_failure());
+        } else {
+            candidates.push(Candidate {
+                position,
+                receive_count: stream_receive_count.unwrap_or(record.receive_count),
+            });
+        }
+    }
+    reorder_suspects(batch, &mut candidates);
+    candidates.sort_by_key(|candidate| candidate.receive_count);
+    let mut parts = VecDeque::new();
+    for same_count in candidates.chunk_by(|left, right| left.receive_count == right.receive_count) {
+        let redeliveries = same_count[0].receive_count.saturating_sub(1);
+        let set_size = wave
+            .len()
+            .div_ceil(SHRINK_FACTOR.saturating_pow(redeliveries));
+        for members in same_count.chunks(set_size) {
+            let mut positions: Vec<_> = members.iter().map(|member| member.position).collect();
+            positions.sort_unstable();
+            parts.push_back(Part::new(RecordSet::new(batch, positions)));
+        }
+    }
+    parts
+}
+
+/// Changes the order of the messages that were received several times. Otherwise the same
+/// messages would run with or after a hanging one in every delivery.
+fn reorder_suspects(batch: &Batch, candidates: &mut Vec<Candidate>) {
+    let suspects: Vec<_> = candidates
+        .extract_if(.., |candidate| candidate.receive_count >= SUSPECT_FROM)
+        .collect();
+    let counts_and_ids: Vec<_> = suspects
+        .iter()
+        .map(|suspect| {
+            let id = batch.records[suspect.position].id();
+            (suspect.receive_count, id.unwrap_or_default())
+        })
+        .collect();
+    let order = turns::order(&counts_and_ids);
+    candidates.extend(order.into_iter().map(|index| suspects[index]));
+}

@@ -1,0 +1,126 @@
+//! Splits a set that failed, so that one bad message does not fail the others.
+
+use crate::batch::Batch;
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
+use crate::postgres::{RecordSet, RetryEnd};
+use std::time::Duration;
+
+/// How long a claim waits for another delivery during the search for busy keys.
+const SEARCH_CLAIM_WAIT: Duration = Duration::from_millis(5);
+
+/// The number of busy claims after which the search for busy keys ends, and all remaining records
+/// are reported as busy.
+///
+/// This many claims take about two seconds, whereas a search through a thousand busy keys would
+/// take twenty. The limit counts claims instead of time, because on a slow server a time limit
+/// would report messages that no other delivery holds.
+const BUSY_CLAIMS_MAX: u32 = 200;
+
+/// The number of partial failures after which a set is halved. A handler may report only the
+/// first of many bad messages, and removing one per attempt would take too long.
+const PARTIAL_FAILURES_MAX: u32 = 3;
+
+/// A set that is waiting to run.
+pub(super) struct Part {
+    pub(super) set: RecordSet,
+    /// How often the set was rolled back because the handler reported some of its messages.
+    partial_failures: u32,
+}
+
+impl Part {
+    pub(super) fn new(set: RecordSet) -> Self {
+        Self {
+            set,
+            partial_failures: 0,
+        }
+    }
+}
+
+/// Splits the failed sets of one batch.
+pub(super) struct Splitter<'a> {
+    batch: &'a Batch,
+    /// How many claims of this batch have found a key that another delivery holds.
+    busy_claims: u32,
+}
+
+impl<'a> Splitter<'a> {
+    pub(super) fn new(batch: &'a Batch) -> Self {
+        Self {
+            batch,
+            busy_claims: 0,
+        }
+    }
+
+    /// Returns the parts that run next. Records that are in none of them have their verdicts.
+    pub(super) fn split(&mut self, mut part: Part, end: RetryEnd) -> Vec<Part> {
+        match end {
+            RetryEnd::Decided => Vec::new(),
+            RetryEnd::Failed(verdict) => self.halve_or_fail(part.set, verdict),
+            RetryEnd::Busy(verdict) => {
+                part.set.claim_wait = SEARCH_CLAIM_WAIT;
+                self.busy_claims += 1;
+                if self.busy_claims < BUSY_CLAIMS_MAX {
+                    self.halve_or_fail(part.set, verdict)
+                } else {
+                    self.fail(part.set, &verdict)
+                }
+            }
+            RetryEnd::Abandoned(verdict) => self.fail(part.set, &verdict),
+            RetryEnd::ConnectionLostTwice => halve(part.set),
+            RetryEnd::RolledBackWithOthers => {
+                part.partial_failures += 1;
+                if part.partial_failures >= PARTIAL_FAILURES_MAX && part.set.positions.len() > 1 {
+                    halve(part.set)
+                } else {
+                    vec![part]
+                }
+            }
+        }
+    }
+
+    fn halve_or_fail(&self, mut set: RecordSet, verdict: Verdict) -> Vec<Part> {
+        if set.positions.len() < 2 {
+            return self.fail(set, &verdict);
+        }
+        set.last_verdict = Some(verdict);
+        halve(set)
+    }
+
+    fn fail(&self, mut set: RecordSet, verdict: &Verdict) -> Vec<Part> {
+        match set.positions[..] {
+            [position] => self.batch.set_verdict(position, verdict.clone()),
+            _ => give_up(self.batch, &mut set, verdict),
+        }
+        Vec::new()
+    }
+}
+
+/// Gives all records of a set a verdict, without knowing which of them caused it.
+///
+/// SQS counts a receive for each message, which makes the next delivery's sets smaller. Streams
+/// count nothing, so a failure is recorded for the first record to get the same effect.
+pub(super) fn give_up(batch: &Batch, set: &mut RecordSet, verdict: &Verdict) {
+    let mut is_failure_unassigned = !matches!(verdict.outcome, Outcome::NotStarted | Outcome::Busy);
+    set.set_verdicts(batch, |record| {
+        let mut verdict = verdict.clone();
+        if record.raw.is_from_sqs() {
+            return Some(verdict);
+        }
+        if is_failure_unassigned {
+            is_failure_unassigned = false;
+            verdict.detail = VerdictDetail::Shared;
+        } else if verdict.outcome != Outcome::Busy {
+            verdict.outcome = Outcome::NotStarted;
+        }
+        Some(verdict)
+    });
+}
+
+fn halve(mut first: RecordSet) -> Vec<Part> {
+    first.is_new = false;
+    let mut positions = std::mem::take(&mut first.positions);
+    let mut second = first.clone();
+    second.positions = positions.split_off(positions.len() / 2);
+    first.positions = positions;
+    vec![Part::new(first), Part::new(second)]
+}
