@@ -46,15 +46,12 @@ pub(crate) struct Deadline {
     /// How much time the invocation had when it began.
     total: Duration,
     /// How much later than `lambda` the true deadline is.
-    for_parking: Duration,
+    shortening: Duration,
     timing: Timing,
 }
 
 /// A deadline that is so long past is none: `cargo lambda watch` sends one of 1970 with every event.
 const PAST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// The most time that is kept for parking records.
-const PARKING_MAX: Duration = Duration::from_secs(2);
 
 impl Deadline {
     /// `epoch_milliseconds` is the deadline in Lambda's context. 0 and times long ago mean that there is none.
@@ -75,22 +72,21 @@ impl Deadline {
         Self {
             lambda: total.map(|total| Instant::now() + total),
             total: total.unwrap_or_default(),
-            for_parking: Duration::ZERO,
+            shortening: Duration::ZERO,
             timing,
         }
     }
 
-    /// Ends all work earlier, so that a handler that was stopped at the last moment can still be noted, on a new connection.
-    pub(crate) fn with_time_for_parking(mut self) -> Self {
-        let spare = self.total.saturating_sub(self.timing.reserve);
-        self.for_parking = (spare / 10).min(PARKING_MAX);
-        self.lambda = self.lambda.map(|at| at - self.for_parking);
+    /// Moves the deadline forward, so that the caller has that much time left for work of its own.
+    pub(crate) fn shortened_by(mut self, shortening: Duration) -> Self {
+        self.shortening = shortening;
+        self.lambda = self.lambda.map(|lambda| lambda - shortening);
         self
     }
 
-    /// When to stop waiting for the table of parked records.
-    pub(crate) fn park_until(&self) -> Instant {
-        self.settle_until() + self.for_parking
+    /// Returns by how much the deadline was [shortened](Self::shortened_by).
+    pub(crate) fn shortening(&self) -> Duration {
+        self.shortening
     }
 
     /// How much time the invocation had when it began; `None` without a deadline.
@@ -103,14 +99,9 @@ impl Deadline {
         &self.timing
     }
 
-    /// A third of the time that handlers have in an invocation. The first to start gets more, unless it starts late.
-    pub(crate) fn fair_turn(&self) -> Duration {
-        self.for_handlers() / 3
-    }
-
     /// The part of the whole time in which handlers may run.
     pub(crate) fn for_handlers(&self) -> Duration {
-        let kept = self.timing.settle_margin + self.for_parking;
+        let kept = self.timing.settle_margin + self.shortening;
         self.total.saturating_sub(kept)
     }
 

@@ -30,12 +30,15 @@ mod process;
 mod record;
 #[cfg(feature = "redis")]
 pub mod redis;
+mod router;
 mod service;
 mod settings;
 mod source;
 #[cfg(feature = "sqs")]
 #[doc(hidden)]
 pub mod sqs;
+mod streams;
+mod verify;
 
 pub use bulk::{BulkHandler, bulk_handler_fn};
 pub use deadline::Clock;
@@ -54,7 +57,7 @@ pub use lambda_inbox_connect::Connector;
 pub use lambda_inbox_store::{Consumer, StatementError};
 pub use outcome::{Outcome, Report};
 pub use process::log::install_log;
-pub use service::InboxService;
+pub use router::InboxService;
 pub use settings::{MismatchPolicy, OutagePolicy, OutboxIds, S3TestEvents};
 pub use source::event::InboxEvent;
 

@@ -105,13 +105,15 @@ pub(crate) enum VerdictDetail {
     Outage,
     /// The mismatch policy says to skip, or an earlier delivery has parked it. So the record is not reported.
     Skipped,
-    /// A set has failed, and we do not know which of its records is the cause. Or a record was stopped after others had used
-    /// a part of the time. So none is parked for it.
-    Shared,
-    /// The handler was stopped before it had a fair part of the function's time.
-    Hurried,
-    /// The handler was stopped after a fair part of the function's time, but before it had most of it.
-    CutShort,
+    /// A set of several records failed, and it is unknown which of them caused that.
+    FailedInSet,
+    /// The handler ran out of time.
+    Stopped {
+        /// How long it had run.
+        ran: Duration,
+        /// Whether other handlers had used up part of the time, so that it may merely be slow.
+        is_excused: bool,
+    },
     /// The handler has a bug that someone must fix.
     HandlerBug,
 }

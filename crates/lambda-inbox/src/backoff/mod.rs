@@ -22,6 +22,9 @@ const POSTPONE_MAX: Duration = Duration::from_secs(2);
 
 /// Hides failed messages for as long as each should wait.
 pub(crate) async fn postpone(batch: &Batch) {
+    if !batch.is_from_sqs() {
+        return;
+    }
     let records = batch.records.iter();
     let mut failed =
         records.filter(|it| it.needs_redelivery() && it.raw.whole().receipt_handle.is_some());

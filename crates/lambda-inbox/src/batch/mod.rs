@@ -14,19 +14,18 @@ pub(crate) mod supervise;
 pub(crate) mod timekeeper;
 pub(crate) mod turns;
 mod verdicts;
-pub(crate) mod verify;
 
 pub(crate) use self::engine::Engine;
-pub(crate) use self::response::response;
+pub(crate) use self::response::partial_batch_response;
 
 use self::report::report;
 use self::timekeeper::Timekeeper;
-use self::turns::{Contention, KeyStatus, RANDOM_FROM, Seen};
+use self::turns::{Contention, KeyStatus, Seen};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
 use crate::outbox::Published;
-use crate::outcome::{Outcome, Verdict};
+use crate::outcome::Verdict;
 use crate::record::Record;
 use crate::settings::{OutagePolicy, Settings};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -62,7 +61,7 @@ impl Batch {
         rolls_back: bool,
     ) -> Self {
         let receives: Vec<_> = records.iter().map(|it| it.receive_count).collect();
-        let is_sqs = records.iter().all(|it| it.raw.origin.is_none());
+        let is_sqs = records.iter().all(|it| it.raw.is_from_sqs());
         let is_patient = turns::is_patient(rolls_back, is_sqs, &receives);
         Self {
             workers: turns::at_once(is_sqs, &receives, settings.connections.get()),
@@ -90,40 +89,9 @@ impl Batch {
             .find_map(|it| it.raw.event_source_arn.as_deref())
     }
 
-    /// Its records' sources, as the SQL function `source_of` names them. Empty for SQS.
-    #[cold]
-    pub(crate) fn sources(&self) -> Vec<String> {
-        let origins = self.records.iter().filter_map(|it| it.raw.origin.as_ref());
-        let mut sources = Vec::from_iter(
-            origins.map(|it| format!("{}:{}", it.item.system.name(), it.item.queue)),
-        );
-        sources.dedup();
-        sources
-    }
-
-    /// Whether its records are stored or due. They never share a set, because one failure parks a due record again.
-    pub(crate) fn are_due(&self) -> bool {
-        self.records.first().is_some_and(|it| it.row.is_due)
-    }
-
-    /// Whether an earlier delivery had finished all its records.
-    pub(crate) fn is_a_repeat(&self) -> bool {
-        let is_new = |it: &Record| it.row.id.is_some() && it.row.is_in_the_table();
-        let has_processed = self.verdicts().any(|it| it.outcome == Outcome::Processed);
-        !(has_processed || self.records.iter().any(is_new))
-    }
-
-    /// Whether its records run one at a time, because one of them may kill the process.
-    pub(crate) fn is_watched(&self) -> bool {
-        self.records
-            .first()
-            .is_some_and(|it| it.row.start.is_watched)
-    }
-
     /// Whether the engine must look up all keys and call [`acknowledge_first`](Self::acknowledge_first).
     pub(crate) fn needs_lookup_first(&self) -> bool {
-        let of_sqs = self.records.iter().filter(|it| it.raw.origin.is_none());
-        turns::needs_lookup_first(of_sqs.map(|it| it.receive_count))
+        turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
     }
 
     /// Gives their verdicts to the finished records, and to those that are held for them. `found` has an item for each record.
@@ -155,21 +123,23 @@ impl Batch {
     }
 
     /// Sorts the records into lanes, and returns how many there are. A lane whose records all have a verdict is left out.
-    /// Records that may kill the process come last, in random order.
     pub(crate) fn make_lanes(&self) -> usize {
+        self.make_lanes_by(|position| self.records[position].receive_count)
+    }
+
+    /// Like [`make_lanes`](Self::make_lanes), but orders the lanes as if each record had the
+    /// receive count that `receive_count` returns for its position.
+    pub(crate) fn make_lanes_by(&self, receive_count: impl Fn(usize) -> u32) -> usize {
         let mut lanes = lanes(&self.records);
         lanes.retain(|lane| {
             lane.iter()
                 .any(|&it| self.records[it].verdict.get().is_none())
         });
         let describe = |lane: &VecDeque<usize>| {
-            let records = lane.iter().map(|&position| &self.records[position]);
-            let receives = records.filter(|it| it.rejection.is_none()).map(|it| {
-                match it.row.start.is_suspect() {
-                    true => RANDOM_FROM,
-                    false => it.receive_count,
-                }
-            });
+            let receives = lane
+                .iter()
+                .filter(|&&position| self.records[position].rejection.is_none())
+                .map(|&position| receive_count(position));
             let id = lane.back().and_then(|&last| self.records[last].id());
             (receives.max().unwrap_or_default(), id.unwrap_or_default())
         };
@@ -234,7 +204,7 @@ impl Batch {
     }
 
     /// Gives a verdict to the records that did not run, because there was no connection or no time. Counts all outcomes.
-    pub(crate) fn close(&self, outage: Option<Outage>) {
+    pub(crate) fn complete_verdicts(&self, outage: Option<Outage>) {
         let untouched = outage.map_or_else(|| Verdict::too_late(self), Verdict::outage);
         let records = self.records.iter().enumerate();
         for (position, record) in records.filter(|(_, it)| it.verdict.get().is_none()) {
@@ -250,7 +220,7 @@ impl Batch {
     }
 
     /// Why the invocation must fail as a whole, if it must.
-    pub(crate) fn check(&self) -> Result<(), InboxError> {
+    pub(crate) fn check_invocation(&self) -> Result<(), InboxError> {
         let consumer = self.settings.consumer.clone();
         let count = self.records.iter().filter(|it| it.id().is_none()).count();
         if count > 0 {
@@ -265,22 +235,6 @@ impl Batch {
             return Err(InboxError::Outage { consumer, source });
         }
         Ok(())
-    }
-
-    /// Like [`check`](Self::check), for a source that takes no single record back.
-    pub(crate) fn check_whole(&self) -> Result<(), InboxError> {
-        let mut open = self.records.iter().filter(|it| it.needs_redelivery());
-        let Some(first) = open.next() else {
-            return Ok(());
-        };
-        self.check()?;
-        let reason = first.verdict.get().and_then(|it| it.reason.as_deref());
-        Err(InboxError::Incomplete {
-            consumer: self.settings.consumer.clone(),
-            count: open.count() + 1,
-            message_id: first.id().unwrap_or_default().to_owned(),
-            reason: reason.unwrap_or_default().to_owned(),
-        })
     }
 
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = &Verdict> {

@@ -35,7 +35,7 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
     let message_id = record.id().unwrap_or("(none)");
     let key = record.entry.as_ref().map(|entry| entry.key.id());
     let reason = verdict.reason.as_deref().unwrap_or_default();
-    let is_sqs = record.raw.origin.is_none();
+    let is_sqs = record.raw.is_from_sqs();
     let has_a_lasting_id = || {
         let entry = record.entry.as_ref();
         entry.is_some_and(|entry| time_of_a_lasting_id(&entry.key).is_some())

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 ///
 /// If a message is in the batch twice and one copy committed, its id is not listed, because SQS would deliver a
 /// finished message again.
-pub(crate) fn response(records: &[Record]) -> SqsBatchResponse {
+pub(crate) fn partial_batch_response(records: &[Record]) -> SqsBatchResponse {
     let mut response = SqsBatchResponse::default();
     if !records.iter().any(Record::needs_redelivery) {
         return response;
@@ -69,7 +69,7 @@ mod tests {
             verdict: Verdict::new(outcome, "why").into(),
             ..record(id)
         });
-        serde_json::to_string(&response(&records.collect::<Vec<_>>())).unwrap()
+        serde_json::to_string(&partial_batch_response(&records.collect::<Vec<_>>())).unwrap()
     }
 
     /// One wrong letter in the keys would fail the whole batch.

@@ -12,7 +12,7 @@ use tracing::{Instrument, Span};
 
 pub(crate) fn batch(consumer: &Consumer, records: &[Record]) -> Span {
     let mut all = records.iter().map(|it| &*it.raw);
-    let named = all.find(|it| it.event_source_arn.is_some() || it.origin.is_some());
+    let named = all.find(|it| it.event_source_arn.is_some() || !it.is_from_sqs());
     let span = process(consumer, named);
     span.record("messaging.batch.message_count", records.len());
     span
@@ -71,8 +71,8 @@ fn traceparent(record: &Record) -> Option<&str> {
 }
 
 fn process(consumer: &Consumer, record: Option<&RawRecord>) -> Span {
-    let (system, queue) = match record.and_then(|it| it.origin.as_ref()) {
-        Some(origin) => (origin.item.system.name(), origin.item.queue.as_str()),
+    let (system, queue) = match record.and_then(RawRecord::stream) {
+        Some(stream) => (stream.system.name(), stream.queue.as_str()),
         None => (
             "aws_sqs",
             queue_name(record.and_then(|it| it.event_source_arn.as_deref())),

@@ -14,14 +14,9 @@ impl Verdict {
     /// The handler did not end in time.
     pub(crate) fn stopped(batch: &Batch, ran: Duration) -> Self {
         let deadline = &batch.deadline;
-        let detail = if batch.turns.excuses_stops() {
-            VerdictDetail::Shared
-        } else if ran < deadline.fair_turn() {
-            VerdictDetail::Hurried
-        } else if ran < deadline.for_handlers() * 4 / 5 {
-            VerdictDetail::CutShort
-        } else {
-            VerdictDetail::None
+        let detail = VerdictDetail::Stopped {
+            ran,
+            is_excused: batch.turns.excuses_stops(),
         };
         let (ran, why) = (ran.as_secs_f64(), deadline.why_stopped());
         Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).with_detail(detail)

@@ -10,8 +10,12 @@ use crate::batch::Batch;
 use crate::batch::turns::{self, SUSPECT_FROM};
 use crate::error::Outage;
 use crate::outcome::Verdict;
-use crate::postgres::{PostgresEngine, RecordSet, TimeLimit, Worker, duplicates, retry_attempt};
+use crate::postgres::one_by_one::move_past;
+use crate::postgres::{
+    HandlerKind, RecordHooks, RecordSet, TimeLimit, Worker, duplicates, retry_attempt,
+};
 use crate::record::Record;
+use lambda_inbox_store::Store;
 use std::collections::{HashMap, VecDeque};
 use tokio::time::Instant;
 
@@ -20,13 +24,15 @@ const SHRINK_FACTOR: usize = 4;
 
 /// Processes all records of a batch on one connection, wave by wave and set by set.
 pub(crate) async fn process_in_sets(
-    postgres: &PostgresEngine,
+    store: &Store,
+    handler: &dyn HandlerKind,
     batch: &Batch,
+    hooks: &impl RecordHooks,
 ) -> Result<(), Outage> {
     if batch.records.is_empty() {
         return Ok(());
     }
-    let Some(mut worker) = Worker::single(&postgres.database.store, batch).await else {
+    let Some(mut worker) = Worker::single(store, batch).await else {
         return Ok(());
     };
     worker.connect(true).await?;
@@ -36,7 +42,6 @@ pub(crate) async fn process_in_sets(
         duplicates::skip_duplicates(&mut worker).await;
         waves = split_into_waves(&batch.records);
     }
-    let handler = &*postgres.handler;
     let mut splitter = Splitter::new(batch);
     while let Some(wave) = waves.pop_front() {
         let mut queue = PartQueue::new(initial_parts(&worker, &wave));
@@ -60,10 +65,7 @@ pub(crate) async fn process_in_sets(
                 queue.push(splitter.split(part, end), batch.turns.was_any_stopped());
             }
         }
-        crate::postgres::parking::note_failures(&mut worker, &wave).await;
-        for position in wave {
-            worker.stop_group_if_failed(&batch.records[position]);
-        }
+        move_past(&mut worker, &wave, hooks).await;
     }
     worker.leave().await;
     Ok(())

@@ -13,3 +13,54 @@ pub use self::handler::{BulkHandler, bulk_handler_fn};
 
 pub(crate) use self::handler::rust_bulk_handler;
 pub(crate) use self::in_sets::process_in_sets;
+
+use crate::batch::{Batch, Engine};
+use crate::error::{InboxError, Outage};
+use crate::postgres::{NoHooks, PostgresEngine, duplicates};
+use crate::record::Record;
+use crate::settings::Settings;
+use futures_util::future::BoxFuture;
+
+/// The Postgres engine, with the loop over single messages replaced by the loop over sets.
+pub(crate) struct BulkEngine(pub(crate) PostgresEngine);
+
+impl Engine for BulkEngine {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn rolls_back(&self) -> bool {
+        self.0.rolls_back()
+    }
+
+    /// Rejects the events of a FIFO queue.
+    fn check_supported(&self, records: &[Record], settings: &Settings) -> Result<(), InboxError> {
+        if records.iter().any(|record| record.group.is_some()) {
+            let consumer = settings.consumer.clone();
+            return Err(InboxError::Fifo { consumer });
+        }
+        Ok(())
+    }
+
+    fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+        let store = &self.0.database.store;
+        Box::pin(async move {
+            if batch.needs_lookup_first() {
+                Box::pin(duplicates::acknowledge_first(store, batch)).await?;
+            }
+            process_in_sets(store, &*self.0.handler, batch, &NoHooks).await
+        })
+    }
+
+    fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
+        self.0.finish(batch)
+    }
+
+    fn has_key<'a>(
+        &'a self,
+        batch: &'a Batch,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<bool, Outage>> {
+        self.0.has_key(batch, record)
+    }
+}

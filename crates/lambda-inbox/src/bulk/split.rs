@@ -108,7 +108,7 @@ pub(super) fn give_up(batch: &Batch, set: &mut RecordSet, verdict: &Verdict) {
         }
         if is_failure_unassigned {
             is_failure_unassigned = false;
-            verdict.detail = VerdictDetail::Shared;
+            verdict.detail = VerdictDetail::FailedInSet;
         } else if verdict.outcome != Outcome::Busy {
             verdict.outcome = Outcome::NotStarted;
         }

@@ -10,12 +10,11 @@ use super::shared_name;
 use super::table::Table;
 use crate::batch::turns::KeyStatus;
 use crate::batch::{Batch, Engine, span};
-use crate::error::{EventError, InboxError, Outage};
+use crate::error::{EventError, Outage};
 use crate::handler::body::Decode;
 use crate::metrics;
 use crate::outcome::Verdict;
-use crate::record::{Delivery, Record};
-use crate::settings::Settings;
+use crate::record::Record;
 use crate::source::system::System;
 use aws_sdk_dynamodb::Client;
 use futures_util::future::{BoxFuture, join_all};
@@ -39,22 +38,12 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
         "dynamodb"
     }
 
-    fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
-        let origin = match delivery {
-            Delivery::Sqs(_) | Delivery::Verify(..) => return Ok(()),
-            Delivery::Whole(records) => records.first().and_then(|it| it.raw.origin.as_ref()),
-            Delivery::Parked(_) => None,
-        };
-        let from = title(origin.map(|it| it.item.system).unwrap_or_default());
-        Err(settings.refuse(EventError::DynamoDb { from }))
-    }
-
     /// The writes of a handler that is stopped are never sent.
     fn rolls_back(&self) -> bool {
         true
     }
 
-    fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+    fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         Box::pin(async move {
             if !batch.turns.may_start() {
                 return Ok(());
@@ -194,13 +183,15 @@ fn existing(item: &Item, record: &Record, batch: &Batch) -> Verdict {
     )
 }
 
-fn title(system: System) -> &'static str {
-    match system {
+/// Returns the error for an event of a stream, which this engine does not support.
+pub(super) fn stream_error(system: System) -> EventError {
+    let from = match system {
         System::Kinesis => "Kinesis",
         System::DynamoDb => "DynamoDB streams",
         System::Kafka => "Kafka",
         System::RabbitMq => "RabbitMQ",
         System::ActiveMq => "ActiveMQ",
         System::Unknown => "a stream or a broker",
-    }
+    };
+    EventError::DynamoDb { from }
 }

@@ -49,8 +49,9 @@ pub use handler::{Handler, handler_fn};
 use self::engine::DynamoDbEngine;
 use self::table::Table;
 use crate::handler::body::{self, Decode};
-use crate::service::InboxService;
+use crate::router::InboxService;
 use crate::settings::Settings;
+use crate::streams::StreamSupport;
 use aws_lambda_events::sqs::SqsMessage;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -95,7 +96,8 @@ impl DynamoDbInbox {
             decode,
             handler,
         };
-        InboxService::new(self.settings, engine)
+        let streams = StreamSupport::Refused(engine::stream_error);
+        InboxService::new(self.settings, engine, streams)
     }
 }
 

@@ -1,11 +1,12 @@
 //! An event's way to its response without a database. Only `tests/fuzz/` and the tests compile this.
 
-use crate::batch::response;
+use crate::batch::partial_batch_response;
 use crate::bulk::jsonb;
 use crate::deadline::Deadline;
 use crate::handler::body;
 use crate::outcome::Verdict;
-use crate::record::{self, Record, assign_keys};
+use crate::record::{Record, assign_keys};
+use crate::router::read_event;
 use crate::{BoxError, Inbox, InboxEvent};
 use lambda_inbox_store::Entry;
 use serde::de::DeserializeOwned;
@@ -34,7 +35,7 @@ pub async fn read<T: DeserializeOwned>(
 ) -> Result<(Vec<Reading>, Vec<String>), BoxError> {
     let settings = &inbox.settings;
     let deadline = Deadline::new(0, settings.timing.clone());
-    let mut records = record::read(InboxEvent::from_json(event)?, true)?.into_records();
+    let mut records = read_event(InboxEvent::from_json(event)?, true)?.into_records();
     assign_keys(&mut records, settings, &deadline).await;
     let reading = |record: &Record| {
         let rejection = record.rejection.clone().or_else(|| {
@@ -52,7 +53,9 @@ pub async fn read<T: DeserializeOwned>(
         }
     };
     let readings = records.iter().map(reading).collect();
-    let reported = response(&records).batch_item_failures.into_iter();
+    let reported = partial_batch_response(&records)
+        .batch_item_failures
+        .into_iter();
     Ok((readings, reported.map(|it| it.item_identifier).collect()))
 }
 

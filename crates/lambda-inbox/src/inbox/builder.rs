@@ -231,7 +231,11 @@ impl InboxBuilder {
         let connector = self.connector.take().expect("a connector");
         let settings = self.settings(connections.each)?;
         let database = Database::new(connector, Arc::clone(&settings), connections.total);
-        Ok(Inbox { settings, database })
+        Ok(Inbox {
+            settings,
+            database,
+            seen_shards: Arc::default(),
+        })
     }
 
     /// The settings without what needs Postgres. Functions may share an environment, so its variables are no error.

@@ -7,11 +7,13 @@ pub(crate) mod reading;
 pub use builder::{BuildError, InboxBuilder};
 pub use environment::EnvError;
 
-use crate::bulk::{BulkHandler, rust_bulk_handler};
+use crate::bulk::{BulkEngine, BulkHandler, rust_bulk_handler};
 use crate::handler::{Handler, body};
 use crate::postgres::{Database, HandlerKind, PostgresEngine, RustHandler};
-use crate::service::InboxService;
+use crate::router::InboxService;
 use crate::settings::Settings;
+use crate::streams::parking::SeenShards;
+use crate::streams::{StreamConsumer, StreamSupport};
 use aws_lambda_events::sqs::SqsMessage;
 use lambda_inbox_connect::Connector;
 use lambda_inbox_store::{Statement, StatementError};
@@ -24,6 +26,7 @@ use std::sync::Arc;
 pub struct Inbox {
     pub(crate) settings: Arc<Settings>,
     pub(crate) database: Arc<Database>,
+    seen_shards: Arc<SeenShards>,
 }
 
 impl Inbox {
@@ -131,22 +134,33 @@ impl Inbox {
         Ok(self.serve_sets(statement))
     }
 
+    /// Creates the service for a handler of single messages.
     fn serve(self, handler: impl HandlerKind + 'static) -> InboxService {
-        let engine = PostgresEngine {
-            database: self.database,
-            handler: Box::new(handler),
-            takes_many: false,
-        };
-        InboxService::new(self.settings, engine)
+        let (engine, streams) = self.engine_and_streams(Arc::new(handler), false);
+        InboxService::new(self.settings, engine, streams)
     }
 
+    /// Creates the service for a handler that processes many messages in one transaction.
     fn serve_sets(self, handler: impl HandlerKind + 'static) -> InboxService {
+        let (engine, streams) = self.engine_and_streams(Arc::new(handler), true);
+        InboxService::new(self.settings, BulkEngine(engine), streams)
+    }
+
+    fn engine_and_streams(
+        &self,
+        handler: Arc<dyn HandlerKind>,
+        is_bulk: bool,
+    ) -> (PostgresEngine, StreamSupport) {
         let engine = PostgresEngine {
-            database: self.database,
-            handler: Box::new(handler),
-            takes_many: true,
+            database: Arc::clone(&self.database),
+            handler,
         };
-        InboxService::new(self.settings, engine)
+        let consumer = StreamConsumer {
+            postgres: engine.clone(),
+            is_bulk,
+            seen_shards: Arc::clone(&self.seen_shards),
+        };
+        (engine, StreamSupport::Supported(Arc::new(consumer)))
     }
 }
 

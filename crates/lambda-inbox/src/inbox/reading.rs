@@ -4,9 +4,10 @@ use super::Inbox;
 use crate::deadline::Deadline;
 use crate::error::EventError;
 use crate::handler::message::Message;
-use crate::postgres::row_id;
-use crate::record::{self, Record, assign_keys};
+use crate::record::{Record, assign_keys};
+use crate::router::read_event;
 use crate::source::event::InboxEvent;
+use crate::streams::parking::{row_id, stored_record};
 use lambda_inbox_store::Entry;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -38,7 +39,7 @@ impl Inbox {
     pub async fn read(&self, event: InboxEvent) -> Result<Vec<Reading>, EventError> {
         let settings = &self.settings;
         let deadline = Deadline::new(0, settings.timing.clone());
-        let mut records = record::read(event, settings.partition_order)?.into_records();
+        let mut records = read_event(event, settings.partition_order)?.into_records();
         assign_keys(&mut records, settings, &deadline).await;
         let message = |record: &Record| {
             record.entry.as_ref()?;
@@ -54,7 +55,7 @@ impl Inbox {
             message: message(record),
             group: record.group.clone(),
             row_id: row_id(record, settings),
-            parked: record.raw.origin.as_ref().map(|it| it.item.to_json()),
+            parked: record.raw.stream().map(stored_record::to_json),
         };
         Ok(records.iter().map(reading).collect())
     }

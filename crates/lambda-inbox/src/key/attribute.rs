@@ -59,8 +59,8 @@ impl Attribute {
             (None, None) => return Err(KeyProblem::Missing { field: field() }),
         };
         let mut keyed = Keyed::new(self.scope.clone(), &value, field)?;
-        let origins = message.record.origin.iter();
-        let mut respelled = origins.flat_map(|it| &it.item.former_headers);
+        let streams = message.record.stream().into_iter();
+        let mut respelled = streams.flat_map(|stream| &stream.former_headers);
         if let Some((_, spelling)) = respelled.find(|(name, _)| *name == self.name) {
             keyed.legacy = legacy_key(&keyed.key, spelling);
         }

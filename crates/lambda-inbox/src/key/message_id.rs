@@ -61,7 +61,7 @@ impl MessageId {
     }
 
     pub(super) fn find(&self, message: &Subject<'_>) -> Result<Keyed, KeyProblem> {
-        let item = message.record.origin.as_ref().map(|it| &it.item);
+        let item = message.record.stream();
         if let Some(item) = item.filter(|it| self.has_content && it.system.may_repeat_keys()) {
             let id = content::id(message.record, item);
             return Keyed::new(item.source.clone(), &id, || "the source".to_owned());
@@ -82,8 +82,7 @@ impl MessageId {
 /// The key by MessageId, without redrive stamps.
 pub(crate) fn by_message_id(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     let field = || "messageId".to_owned();
-    if let Some(origin) = &record.origin {
-        let item = &origin.item;
+    if let Some(item) = record.stream() {
         let missing = || KeyProblem::NotAnIdentity {
             field: field(),
             problem: "is missing; let the producer set it, or take a key from a header, from the body, or \

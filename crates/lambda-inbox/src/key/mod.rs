@@ -46,7 +46,6 @@ mod envelope;
 mod failure;
 mod json_pointer;
 mod message_id;
-mod probe;
 mod tools;
 mod weak;
 
@@ -62,7 +61,6 @@ pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
 pub(crate) use message_id::{OUTBOX, OUTBOX_ID, by_message_id, time_of_a_lasting_id};
-pub(crate) use probe::of_probe;
 pub(crate) use weak::Weak;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};
@@ -273,7 +271,7 @@ pub(crate) struct Keyed {
 
 impl Keyed {
     /// Makes a key from a value found in `field`. A value that is a UUID is trimmed and lower-cased.
-    fn new(
+    pub(crate) fn new(
         source: impl Into<Cow<'static, str>>,
         value: &str,
         field: impl FnOnce() -> String,

@@ -1,11 +1,9 @@
 //! For tools that must read a record as a consumer does.
 
 use crate::envelope::{Envelope, is_s3_test_event};
-use crate::error::{BoxError, EventError};
-use crate::json::object::Object;
+use crate::error::BoxError;
 use crate::key::{Key, KeyStrategy, by_message_id};
 use crate::source::decode::decode;
-use crate::source::items;
 use crate::source::raw::RawRecord;
 use serde_json::value::RawValue;
 
@@ -24,32 +22,7 @@ impl KeyStrategy {
             .await
     }
 
-    /// The key of each record, or why it has none. `None` unless the event is of a stream or a broker. Made for `inboxctl`,
-    /// and not stable.
-    ///
-    /// # Errors
-    /// If a consumer would refuse the whole event.
-    #[doc(hidden)]
-    pub async fn keys_of_event(
-        &self,
-        event: &str,
-        envelopes: &[Envelope],
-    ) -> Result<Option<Vec<Result<Key, BoxError>>>, EventError> {
-        let Some(items) = items(&Object::read(event), true)? else {
-            return Ok(None);
-        };
-        let mut keys = Vec::new();
-        for (position, item) in items.into_iter().enumerate() {
-            let record = RawRecord::from_stream(item, position);
-            keys.push(match record.undecoded() {
-                Some(reason) => Err(reason.into()),
-                None => self.key_as_a_consumer(&record, envelopes).await,
-            });
-        }
-        Ok(Some(keys))
-    }
-
-    async fn key_as_a_consumer(
+    pub(crate) async fn key_as_a_consumer(
         &self,
         record: &RawRecord,
         envelopes: &[Envelope],

@@ -24,8 +24,6 @@ pub(super) fn own_names() -> Vec<Consumer> {
 pub(crate) struct Database {
     pub(crate) settings: Arc<Settings>,
     pub(crate) store: Store,
-    /// The shards and partitions of which this process has begun a batch. If the source names none, its first batches.
-    pub(super) shards_seen: Mutex<Vec<String>>,
     /// For each queue, when we last asked whether another function uses the consumer's name.
     pub(super) name_checked: Mutex<BTreeMap<String, SystemTime>>,
 }
@@ -44,7 +42,6 @@ impl Database {
         let database = Arc::new(Self {
             store: Store::new(connector, settings.table.clone(), connections),
             settings,
-            shards_seen: Mutex::default(),
             name_checked: Mutex::default(),
         });
         register(&database);

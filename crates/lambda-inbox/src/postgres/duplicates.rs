@@ -11,7 +11,7 @@ use lambda_inbox_store::{RowClaim, Store};
 use std::sync::Arc;
 
 /// On SQS: see [`Batch::acknowledge_first`]. The connection is kept for the batch's first worker.
-pub(super) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<(), Outage> {
+pub(crate) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<(), Outage> {
     let Some(mut worker) = Worker::single(store, batch).await else {
         return Ok(());
     };
@@ -19,15 +19,6 @@ pub(super) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<()
     batch.acknowledge_first(&look_up(&mut worker).await);
     worker.leave().await;
     Ok(())
-}
-
-/// Keeps a duplicate from being stored behind a later record of its group, and lets the note of a failure say that others have
-/// committed.
-pub(crate) async fn skip_duplicates_first(store: &Store, batch: &Batch) {
-    if let Some(mut worker) = Worker::single(store, batch).await {
-        skip_duplicates(&mut worker).await;
-        worker.leave().await;
-    }
 }
 
 /// A source that repeats whole batches needs all records proven in one invocation. If duplicates took their turns in many small sets,

@@ -86,7 +86,9 @@ impl Worker<'_> {
         it.span
             .in_scope(|| self.batch.set_verdict(it.position, it.verdict));
         span::note_outcome(&it.span, record);
-        self.stop_group_if_failed(record);
+        if record.needs_redelivery() {
+            self.block_group(record);
+        }
     }
 }
 

@@ -1,15 +1,18 @@
-//! The engine on Postgres: a message's key commits in the same transaction as its effect.
+//! The Postgres engine, which commits a message's key in the same transaction as its effect.
 //!
-//! Messages run one by one, or in sets that share a transaction. A single message is a set of one. So there is one way to claim,
-//! run and settle, one way to retry, and a short file for each kind of handler.
+//! [`one_by_one`] starts a [`Worker`] for each connection and feeds it one record after the other.
+//! [`rust_handler`] makes one attempt at a record: claim, handle, settle. If that fails, [`failed`]
+//! rolls back and [`retry`] decides whether to try again.
+//!
+//! An attempt works on a [`RecordSet`], which here always holds one record. That lets handlers
+//! that put several records into a transaction reuse the same claim, commit and retries.
 
 mod database;
 pub(crate) mod duplicates;
 mod failed;
 mod flush;
 mod no_partition;
-mod one_by_one;
-pub(crate) mod parking;
+pub(crate) mod one_by_one;
 mod post_commit;
 mod record_set;
 mod retry;
@@ -20,25 +23,24 @@ pub(crate) mod verdicts;
 mod worker;
 
 pub(crate) use self::database::Database;
-pub(crate) use self::parking::row_id;
+pub(crate) use self::one_by_one::{NoHooks, RecordHooks};
 pub(crate) use self::record_set::{RecordSet, TimeLimit};
 pub(crate) use self::retry::{AttemptError, HandlerKind, RetryEnd, retry_attempt};
 pub(crate) use self::rust_handler::RustHandler;
 pub(crate) use self::worker::Worker;
 
+use self::one_by_one::process_one_by_one;
 use crate::batch::{Batch, Engine};
-use crate::deadline::Deadline;
-use crate::error::{EventError, InboxError, Outage};
-use crate::record::{Delivery, Record};
-use crate::settings::Settings;
+use crate::error::Outage;
+use crate::record::Record;
 use futures_util::future::BoxFuture;
-use lambda_inbox_store::Layout;
 use std::sync::Arc;
 
+/// The engine that processes each message in a Postgres transaction of its own.
+#[derive(Clone)]
 pub(crate) struct PostgresEngine {
     pub(crate) database: Arc<Database>,
-    pub(crate) handler: Box<dyn HandlerKind>,
-    pub(crate) takes_many: bool,
+    pub(crate) handler: Arc<dyn HandlerKind>,
 }
 
 impl Engine for PostgresEngine {
@@ -46,59 +48,22 @@ impl Engine for PostgresEngine {
         "postgres"
     }
 
-    fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
-        match delivery {
-            Delivery::Sqs(records) | Delivery::Verify(_, records) => {
-                if self.takes_many && records.iter().any(|it| it.group.is_some()) {
-                    let consumer = settings.consumer.clone();
-                    return Err(InboxError::Fifo { consumer });
-                }
-            }
-            Delivery::Parked(_) => {}
-            Delivery::Whole(records) => {
-                let mut origins = records.iter().filter_map(|it| it.raw.origin.as_ref());
-                if settings.table.layout == Layout::TimeOrdered
-                    && !origins.all(|it| it.item.system.has_a_true_time())
-                {
-                    return Err(settings.refuse(EventError::Layout));
-                }
-            }
-        }
-        Ok(())
-    }
-
     fn rolls_back(&self) -> bool {
         true
     }
 
-    fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
-        let (store, handler) = (&self.database.store, &*self.handler);
+    fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+        let store = &self.database.store;
         Box::pin(async move {
             if batch.needs_lookup_first() {
                 Box::pin(duplicates::acknowledge_first(store, batch)).await?;
             }
-            let has_failed = |it: &Record| it.row.was_there && !it.row.is_due && !self.takes_many;
-            if batch
-                .records
-                .iter()
-                .any(|it| it.row.is_behind || has_failed(it))
-            {
-                Box::pin(duplicates::skip_duplicates_first(store, batch)).await;
-            }
-            match self.takes_many && !batch.are_due() && !batch.is_watched() {
-                true => Box::pin(crate::bulk::process_in_sets(self, batch)).await,
-                false => Box::pin(one_by_one::run(store, handler, batch, self.takes_many)).await,
-            }
+            process_one_by_one(store, &*self.handler, batch, &NoHooks).await
         })
     }
 
     fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            if batch.records.iter().any(|it| it.raw.origin.is_some()) {
-                parking::close(&self.database, &batch.records, &batch.deadline).await;
-            }
-            post_commit::run(&self.database, batch).await;
-        })
+        Box::pin(post_commit::run(&self.database, batch))
     }
 
     fn has_key<'a>(
@@ -107,39 +72,5 @@ impl Engine for PostgresEngine {
         record: &'a Record,
     ) -> BoxFuture<'a, Result<bool, Outage>> {
         Box::pin(duplicates::has_key(&self.database.store, batch, record))
-    }
-
-    fn look_up<'a>(
-        &'a self,
-        records: &'a mut [Record],
-        deadline: &'a Deadline,
-    ) -> BoxFuture<'a, Result<bool, Outage>> {
-        Box::pin(parking::look_up(
-            &self.database,
-            records,
-            deadline,
-            self.takes_many,
-        ))
-    }
-
-    fn waiting_sources<'a>(
-        &'a self,
-        deadline: &'a Deadline,
-    ) -> BoxFuture<'a, Result<Option<Vec<String>>, Outage>> {
-        Box::pin(parking::waiting_sources(&self.database, deadline))
-    }
-
-    fn take_due<'a>(
-        &'a self,
-        source: Option<&'a str>,
-        is_repeat: bool,
-        deadline: &'a Deadline,
-    ) -> BoxFuture<'a, Vec<Record>> {
-        Box::pin(parking::take_due(
-            &self.database,
-            source,
-            is_repeat,
-            deadline,
-        ))
     }
 }

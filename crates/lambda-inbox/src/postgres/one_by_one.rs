@@ -1,10 +1,8 @@
-//! Runs each message by itself: a worker for each connection, and one message after the other on it.
+//! The main loop: one worker for each connection, and one record after the other on each worker.
 
-use super::parking::crashes;
 use super::record_set::RecordSet;
 use super::retry::{HandlerKind, RetryEnd, retry_attempt};
 use super::worker::Worker;
-use super::{duplicates, parking};
 use crate::batch::{Batch, span};
 use crate::error::Outage;
 use crate::outcome::Verdict;
@@ -12,50 +10,95 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lambda_inbox_store::Store;
 
-/// A worker for each connection takes lanes until none is left or the time is up.
-pub(crate) async fn run(
+/// The points at which another module can add its own bookkeeping to the loop, on the worker's
+/// connection and outside of any message's transaction. SQS needs none, and uses [`NoHooks`].
+pub(crate) trait RecordHooks: Sync {
+    /// Runs before a record is claimed. If it returns `false`, the record is skipped.
+    fn before_record(
+        &self,
+        _worker: &mut Worker<'_>,
+        _position: usize,
+    ) -> impl Future<Output = bool> + Send {
+        async { true }
+    }
+
+    /// Runs after a record's last attempt, unless that ended in an outage.
+    fn after_record(
+        &self,
+        _worker: &mut Worker<'_>,
+        _position: usize,
+    ) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
+    /// Runs before the worker moves past these records, including those that never started.
+    fn before_moving_on(
+        &self,
+        _worker: &mut Worker<'_>,
+        _positions: &[usize],
+    ) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
+    /// Returns whether a record that has its verdict keeps the rest of its group from running.
+    fn blocks_group(&self, batch: &Batch, position: usize) -> bool {
+        batch.records[position].needs_redelivery()
+    }
+}
+
+/// The hooks for SQS, which do nothing.
+pub(crate) struct NoHooks;
+
+impl RecordHooks for NoHooks {}
+
+/// Processes a batch with as many concurrent workers as there are lanes and free connections.
+///
+/// # Errors
+/// [`Outage`] if a worker found the database unusable. The other workers still run to their end.
+pub(crate) async fn process_one_by_one(
     store: &Store,
     handler: &dyn HandlerKind,
     batch: &Batch,
-    takes_many: bool,
+    hooks: &impl RecordHooks,
 ) -> Result<(), Outage> {
-    let lanes = batch.make_lanes();
-    // A handler of many messages does not expect to run twice at once.
-    let wanted = match takes_many || batch.is_watched() {
-        true => lanes.min(1),
-        false => lanes,
-    };
-    let workers = Worker::up_to(wanted, store, batch).await;
-    // Not `join_all`, which polls every worker whenever one of them can continue.
-    let mut workers: FuturesUnordered<_> = workers
+    let lane_count = batch.make_lanes();
+    let workers = Worker::up_to(lane_count, store, batch).await;
+    // Unlike `join_all`, this polls only the workers that can make progress.
+    let mut running: FuturesUnordered<_> = workers
         .into_iter()
         .enumerate()
-        .map(|(index, worker)| run_worker(handler, worker, index == 0))
+        .map(|(index, worker)| connect_and_process(handler, worker, index == 0, hooks))
         .collect();
-    let mut ran = Ok(());
-    while let Some(ended) = workers.next().await {
-        ran = ran.and(ended);
+    let mut result = Ok(());
+    while let Some(worker_result) = running.next().await {
+        result = result.and(worker_result);
     }
-    ran
+    result
 }
 
-async fn run_worker(
+/// Connects before taking a lane, so that a worker that gets no connection leaves all lanes to the
+/// others. Only the first worker's connection is required.
+async fn connect_and_process(
     handler: &dyn HandlerKind,
     mut worker: Worker<'_>,
     is_first: bool,
+    hooks: &impl RecordHooks,
+) -> Result<(), Outage> {
+    match worker.connect(is_first).await {
+        Ok(()) => process_lanes(handler, worker, hooks).await,
+        Err(outage) if is_first => Err(outage),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Processes records on a connected worker until no lane or no time is left.
+pub(crate) async fn process_lanes(
+    handler: &dyn HandlerKind,
+    mut worker: Worker<'_>,
+    hooks: &impl RecordHooks,
 ) -> Result<(), Outage> {
     let batch = worker.batch;
-    // It connects before it takes a lane, so that a worker without a connection leaves them to the first.
-    if let Err(outage) = worker.connect(is_first).await {
-        return if is_first { Err(outage) } else { Ok(()) };
-    }
-    if batch.is_watched() {
-        duplicates::skip_duplicates(&mut worker).await;
-    }
-    let mut ran = Ok(());
-    while ran.is_ok()
-        && let Some(position) = worker.next_position()
-    {
+    while let Some(position) = worker.next_position() {
         let record = &batch.records[position];
         if let Some(rejection) = &record.rejection {
             batch.set_verdict(position, rejection.clone());
@@ -63,26 +106,42 @@ async fn run_worker(
             batch.set_verdict(position, Verdict::behind_a_failure());
         } else if !batch.turns.may_start() {
             batch.set_verdict(position, Verdict::too_late(batch));
-        } else if record.verdict.get().is_none() && crashes::begin(&mut worker, position).await {
-            ran = span::around(record, run_message(handler, &mut worker, position)).await;
-            if ran.is_ok() {
-                crashes::end(&mut worker, position).await;
+        } else if record.verdict.get().is_none() && hooks.before_record(&mut worker, position).await
+        {
+            let result = span::around(record, process_record(handler, &mut worker, position)).await;
+            if result.is_err() {
+                // The connection is not kept after an outage, but earlier commits still count.
+                worker.confirm().await;
+                return result;
             }
+            hooks.after_record(&mut worker, position).await;
         }
-        if ran.is_ok() {
-            parking::note_failures(&mut worker, &[position]).await;
-        }
-        worker.stop_group_if_failed(record);
+        move_past(&mut worker, &[position], hooks).await;
     }
-    match ran {
-        Ok(()) => worker.leave().await,
-        // After an outage the connection is not kept.
-        Err(_) => worker.confirm().await,
-    }
-    ran
+    worker.leave().await;
+    Ok(())
 }
 
-async fn run_message(
+/// Finishes with these records, and blocks the message group of each one that failed. This is what
+/// keeps the order of a FIFO queue.
+pub(crate) async fn move_past(
+    worker: &mut Worker<'_>,
+    positions: &[usize],
+    hooks: &impl RecordHooks,
+) {
+    let batch = worker.batch;
+    hooks.before_moving_on(worker, positions).await;
+    for &position in positions {
+        let record = &batch.records[position];
+        // A record that has no verdict here is waiting for a flush, which does this check itself.
+        if record.verdict.get().is_some() && hooks.blocks_group(batch, position) {
+            worker.block_group(record);
+        }
+    }
+}
+
+/// Claims, handles and settles one record, and retries if the error is transient.
+async fn process_record(
     handler: &dyn HandlerKind,
     worker: &mut Worker<'_>,
     position: usize,

@@ -256,11 +256,9 @@ impl<'a> Worker<'a> {
         group.is_some_and(|group| self.failed_groups.contains(group))
     }
 
-    /// If the record has a verdict and holds its group, the rest of that must not run.
-    pub(crate) fn stop_group_if_failed(&mut self, record: &'a Record) {
-        if record.verdict.get().is_some() && record.holds_its_group() {
-            self.failed_groups.extend(record.group.as_deref());
-        }
+    /// Keeps the later records of this record's group from running.
+    pub(crate) fn block_group(&mut self, record: &'a Record) {
+        self.failed_groups.extend(record.group.as_deref());
     }
 
     fn fill_lane(&mut self) {

@@ -3,7 +3,7 @@
 use super::Record;
 use crate::deadline::Deadline;
 use crate::envelope::{ContentError, ResolveError, Unwrapped, is_s3_test_event, unwrap};
-use crate::key::{Weak, by_message_id, of_probe, time_of_a_lasting_id};
+use crate::key::{Weak, by_message_id, time_of_a_lasting_id};
 use crate::metrics;
 use crate::outcome::Verdict;
 use crate::settings::{S3TestEvents, Settings};
@@ -57,8 +57,8 @@ impl Record {
         self.check_layout(settings).map_err(Verdict::poison)?;
         let is_ignored = settings.s3_test_events == S3TestEvents::Ignore
             && self.body().is_some_and(is_s3_test_event);
-        let (found, status) = if let Some(probe) = of_probe(&self.raw) {
-            (probe, Status::Ignored)
+        let (found, status) = if let Some(keyed) = self.key_without_handler.take() {
+            (*keyed, Status::Ignored)
         } else if is_ignored {
             // The key strategy's field is not in S3's test message. Each queue may get a copy, so we key by MessageId.
             (
@@ -103,7 +103,7 @@ impl Record {
     fn check_layout(&self, settings: &Settings) -> Result<(), &'static str> {
         if settings.table.layout != Layout::TimeOrdered {
             Ok(())
-        } else if self.group.is_some() && self.raw.origin.is_none() {
+        } else if self.group.is_some() && self.raw.is_from_sqs() {
             Err(
                 "the time-ordered layout is for standard queues; take the keyed layout for FIFO queues",
             )

@@ -1,19 +1,16 @@
 //! A record: one item of the event, with its key and its verdict.
 
 mod identify;
-pub(crate) mod parked_row;
-mod read;
-mod sqs;
+pub(crate) mod sqs;
 
 pub(crate) use self::identify::assign_keys;
-pub(crate) use self::read::{Delivery, Question, read};
 
-use self::parked_row::Row;
 use crate::deadline::Deadline;
 use crate::envelope::{Unwrapped, advice};
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
-use crate::outcome::{Verdict, VerdictDetail};
+use crate::key::Keyed;
+use crate::outcome::{Outcome, Verdict, VerdictDetail};
 use crate::settings::Settings;
 use crate::source::decode::DecodeError;
 use crate::source::raw::RawRecord;
@@ -31,6 +28,8 @@ pub(crate) struct Record {
     pub(crate) group: Option<Arc<str>>,
     /// The body without its envelopes.
     pub(crate) content: Arc<Unwrapped>,
+    /// If set, this key replaces the key strategy's, and is committed without running the handler.
+    pub(crate) key_without_handler: Option<Box<Keyed>>,
     /// Its row for the inbox, with the key. After [`assign_keys`], a record has either this or a refusal.
     pub(crate) entry: Option<Arc<Entry>>,
     /// Why it cannot run. This becomes its verdict when its turn comes.
@@ -38,8 +37,6 @@ pub(crate) struct Record {
     /// Its row, if the claim of another record has found that on disk.
     pub(crate) stored: OnceLock<RowClaim>,
     pub(crate) verdict: OnceLock<Verdict>,
-    /// Its row among the parked records.
-    pub(crate) row: Row,
 }
 
 impl Record {
@@ -49,11 +46,11 @@ impl Record {
             raw,
             group: None,
             content: Arc::default(),
+            key_without_handler: None,
             entry: None,
             rejection: None,
             stored: OnceLock::new(),
             verdict: OnceLock::new(),
-            row: Row::default(),
         }
     }
 
@@ -81,23 +78,19 @@ impl Record {
         self.rejection.is_none() && self.stored.get().is_none() && self.verdict.get().is_none()
     }
 
-    /// Whether the database is proven to hold its key and its effect.
+    /// Returns the outcome, or `None` if the record has no verdict yet.
+    pub(crate) fn outcome(&self) -> Option<Outcome> {
+        self.verdict.get().map(|verdict| verdict.outcome)
+    }
+
+    /// Returns whether the database is proven to hold the record's key and effect.
     pub(crate) fn is_committed(&self) -> bool {
-        self.verdict
-            .get()
-            .is_some_and(|it| it.outcome.is_committed())
+        self.outcome().is_some_and(Outcome::is_committed)
     }
 
-    /// Whether the source must deliver it again. It must until a verdict says otherwise, or it is parked or stored.
+    /// Returns whether SQS must deliver the record again, which is so until a verdict says no.
     pub(crate) fn needs_redelivery(&self) -> bool {
-        self.verdict.get().is_none_or(Verdict::needs_redelivery) && !self.row.is_in_the_table()
-    }
-
-    /// Whether the later records of its group must not run now. In a retry they also wait for one that is parked again.
-    pub(crate) fn holds_its_group(&self) -> bool {
-        self.needs_redelivery()
-            || self.row.is_stored()
-            || self.row.is_due && self.row.is_in_the_table()
+        self.verdict.get().is_none_or(Verdict::needs_redelivery)
     }
 
     /// The message for the handler; `None` if the handler has nothing to do.

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use std::sync::Arc;
 
 /// The records of an event as SQS writes it.
-pub(super) fn records(usual: Vec<Arc<RawRecord>>) -> Vec<Record> {
+pub(crate) fn records(usual: Vec<Arc<RawRecord>>) -> Vec<Record> {
     grouped(usual.into_iter().map(Record::new).collect())
 }
 
@@ -19,7 +19,7 @@ pub(super) fn records(usual: Vec<Arc<RawRecord>>) -> Vec<Record> {
 ///
 /// # Errors
 /// [`EventError`] if the event is not from SQS.
-pub(super) fn read_one_by_one(event: &Object<'_>) -> Result<Vec<Record>, EventError> {
+pub(crate) fn read_one_by_one(event: &Object<'_>) -> Result<Vec<Record>, EventError> {
     Ok(grouped(
         event::records(event)?.into_iter().map(read_one).collect(),
     ))

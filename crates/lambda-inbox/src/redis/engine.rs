@@ -10,10 +10,8 @@ use super::handler::Run;
 use super::keys::Keys;
 use super::server::Server;
 use crate::batch::{Batch, Engine, span};
-use crate::error::{EventError, InboxError, Outage};
+use crate::error::Outage;
 use crate::outcome::Verdict;
-use crate::record::Delivery;
-use crate::settings::Settings;
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, join};
 use futures_util::stream::FuturesUnordered;
@@ -46,19 +44,12 @@ impl Engine for RedisEngine {
         "redis"
     }
 
-    fn check(&self, delivery: &Delivery, settings: &Settings) -> Result<(), InboxError> {
-        match delivery {
-            Delivery::Sqs(_) | Delivery::Verify(..) => Ok(()),
-            Delivery::Whole(_) | Delivery::Parked(_) => Err(settings.refuse(EventError::Redis)),
-        }
-    }
-
     fn rolls_back(&self) -> bool {
         false
     }
 
     /// An outage is a verdict of each record that meets it, because the other nodes of a cluster may work.
-    fn run<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+    fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         Box::pin(async move {
             if !batch.turns.may_start() {
                 return Ok(());

@@ -36,10 +36,12 @@ pub use inspect::{KeyReader, inspect};
 use self::engine::RedisEngine;
 use self::handler::Decoding;
 use self::server::Server;
+use crate::error::EventError;
 use crate::handler::body;
 use crate::handler::body::Decode;
-use crate::service::InboxService;
+use crate::router::InboxService;
 use crate::settings::Settings;
+use crate::streams::StreamSupport;
 use aws_lambda_events::sqs::SqsMessage;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -84,7 +86,8 @@ impl RedisInbox {
             retention: self.retention,
             handler: Box::new(Decoding { decode, handler }),
         };
-        InboxService::new(self.settings, engine)
+        let streams = StreamSupport::Refused(|_| EventError::Redis);
+        InboxService::new(self.settings, engine, streams)
     }
 }
 

@@ -1,10 +1,8 @@
 //! A record of any source but SQS, in one form. A parked record is stored in this form, by the packages too.
 
 use super::system::System;
-use crate::json::object::Object;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::Value;
 
 /// The attribute with the bytes of Kafka's key, in base64.
 pub(crate) const KAFKA_KEY: &str = "KafkaKey";
@@ -42,7 +40,7 @@ pub(crate) struct Origin {
     pub(crate) bytes: Option<Vec<u8>>,
 }
 
-pub(super) fn encode(bytes: &[u8]) -> String {
+pub(crate) fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
@@ -51,7 +49,7 @@ pub(crate) fn decode(base64: &str) -> Option<Vec<u8>> {
 }
 
 impl StreamRecord {
-    pub(super) fn new(system: System, queue: String) -> Self {
+    pub(crate) fn new(system: System, queue: String) -> Self {
         Self {
             system,
             source: system.key_source(&queue),
@@ -63,61 +61,5 @@ impl StreamRecord {
     /// Whether its source gives it up after a few deliveries.
     pub(crate) fn is_given_up_soon(&self) -> bool {
         self.system.gives_up_soon(&self.headers)
-    }
-
-    /// As the table of parked records has it.
-    #[cold]
-    pub(crate) fn to_json(&self) -> String {
-        let mut headers = Value::Object(serde_json::Map::new());
-        for (name, value) in &self.headers {
-            headers[name] = value.as_str().into();
-        }
-        let mut json = Value::Null;
-        let (source, queue) = (Some(&self.source), Some(&self.queue));
-        let (id, arn, group, data) = (
-            self.id.as_ref(),
-            self.arn.as_ref(),
-            self.group.as_ref(),
-            self.data.as_ref(),
-        );
-        for (name, text) in [
-            ("source", source),
-            ("id", id),
-            ("queue", queue),
-            ("arn", arn),
-            ("group", group),
-            ("data", data),
-        ] {
-            json[name] = text.map(String::as_str).into();
-        }
-        (json["sentAt"], json["headers"]) = (self.sent_at.into(), headers);
-        for (name, value) in &self.attributes {
-            json["attributes"][name] = value.as_str().into();
-        }
-        json.to_string()
-    }
-
-    #[cold]
-    pub(crate) fn from_json(json: &str) -> Option<Self> {
-        let item = Object::read(json);
-        let texts = |field| {
-            let all = item.object(field);
-            let text = |name: &str| Some((name.to_owned(), all.text(name)?));
-            all.names().filter_map(text).collect()
-        };
-        let source = item.text("source")?;
-        Some(Self {
-            system: System::of_key(&source),
-            source,
-            id: item.text("id"),
-            queue: item.text("queue")?,
-            arn: item.text("arn"),
-            group: item.text("group"),
-            sent_at: item.time("sentAt", 1.0),
-            data: item.text("data"),
-            headers: texts("headers"),
-            attributes: texts("attributes"),
-            former_headers: Vec::new(),
-        })
     }
 }

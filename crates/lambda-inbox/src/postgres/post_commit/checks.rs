@@ -64,9 +64,8 @@ async fn ask(database: &Database, batch: &Batch) -> Option<String> {
         .records
         .first()?
         .raw
-        .origin
-        .as_ref()
-        .map(|it| it.item.source.as_str());
+        .stream()
+        .map(|stream| stream.source.as_str());
     // A self-managed Kafka has no ARN.
     let (queue, slot) = (batch.queue_arn().or(source)?, database.store.try_slot()?);
     if !batch.deadline.may_start() || batch.verdicts().any(Verdict::is_outage) {

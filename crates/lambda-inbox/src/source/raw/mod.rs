@@ -5,7 +5,7 @@
 
 mod from_stream;
 
-use super::stream_record::Origin;
+use super::stream_record::{Origin, StreamRecord};
 use super::system::System;
 use crate::json::object::Fields;
 use aws_lambda_events::sqs::{SqsMessage, SqsMessageAttribute};
@@ -27,7 +27,7 @@ pub(crate) struct RawRecord {
     pub(crate) group_id: Option<String>,
     pub(crate) trace_header: Option<String>,
     /// `None` for SQS.
-    pub(crate) origin: Option<Box<Origin>>,
+    origin: Option<Box<Origin>>,
     rest: Rest,
     whole: OnceLock<Box<SqsMessage>>,
 }
@@ -115,6 +115,11 @@ impl RawRecord {
     /// Whether the record is from SQS, rather than from a stream or a broker.
     pub(crate) fn is_from_sqs(&self) -> bool {
         self.origin.is_none()
+    }
+
+    /// Returns the record in its stream's own form, or `None` if it is from SQS.
+    pub(crate) fn stream(&self) -> Option<&StreamRecord> {
+        self.origin.as_ref().map(|origin| &origin.item)
     }
 
     /// The body, if it is no text.

@@ -2,10 +2,10 @@
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-mq.html>
 
-use super::is_nil;
-use super::stream_record::{StreamRecord, encode};
-use super::system::System;
 use crate::json::object::{Lacks, Object};
+use crate::source::is_nil;
+use crate::source::stream_record::{StreamRecord, encode};
+use crate::source::system::System;
 
 pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
     const QUEUES: &str = "rmqMessagesByQueue";

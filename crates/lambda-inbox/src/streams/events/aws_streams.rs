@@ -4,9 +4,9 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-ddb.html>
 
 use super::packed::unpack;
-use super::stream_record::{EQUAL_PARTS, StreamRecord, decode, encode};
-use super::system::System;
 use crate::json::object::{Lacks, Object};
+use crate::source::stream_record::{EQUAL_PARTS, StreamRecord, decode, encode};
+use crate::source::system::System;
 use serde_json::Value;
 use std::collections::HashMap;
 

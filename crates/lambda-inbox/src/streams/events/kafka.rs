@@ -2,9 +2,9 @@
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-msk.html>
 
-use super::stream_record::{KAFKA_KEY, StreamRecord, decode, encode};
-use super::system::System;
 use crate::json::object::{Lacks, Object};
+use crate::source::stream_record::{KAFKA_KEY, StreamRecord, decode, encode};
+use crate::source::system::System;
 
 pub(super) fn items(event: &Object<'_>, partition_order: bool) -> Result<Vec<StreamRecord>, Lacks> {
     let partitions = event.object("records");

@@ -1,0 +1,211 @@
+//! Handles the two kinds of invocation: a batch from a stream, and the manual invocation that
+//! reprocesses parked records.
+
+use super::engine::StreamEngine;
+use super::parking::{self, ParkingState, SeenShards, TrackedRecord, track};
+use crate::batch::Batch;
+use crate::deadline::Deadline;
+use crate::error::{EventError, InboxError, Outage};
+use crate::metrics;
+use crate::outcome::Outcome;
+use crate::postgres::PostgresEngine;
+use crate::record::{Record, assign_keys};
+use crate::service::process_records;
+use crate::settings::Settings;
+use crate::source::system::System;
+use aws_lambda_events::sqs::SqsBatchResponse;
+use lambda_inbox_store::Layout;
+use std::sync::Arc;
+
+/// A handler on Postgres, with what it needs to process streams.
+pub(crate) struct StreamConsumer {
+    pub(crate) postgres: PostgresEngine,
+    /// Whether the handler processes many records in one transaction.
+    pub(crate) is_bulk: bool,
+    pub(crate) seen_shards: Arc<SeenShards>,
+}
+
+impl StreamConsumer {
+    /// Processes a batch, and then the records of the same source that are due in the table.
+    ///
+    /// The response is an empty list of failures, which means success to every event source
+    /// mapping, with or without `ReportBatchItemFailures`.
+    ///
+    /// # Errors
+    /// If any record is neither committed, parked nor stored. Lambda then retries the whole batch.
+    pub(crate) async fn process_stream_batch(
+        &self,
+        mut records: Vec<Record>,
+        deadline: Deadline,
+    ) -> Result<SqsBatchResponse, InboxError> {
+        self.check_layout(&records)?;
+        let deadline = parking::reserve_time(deadline);
+        assign_keys(&mut records, self.settings(), &deadline).await;
+        let lookup = parking::look_up(
+            &self.postgres.database,
+            &self.seen_shards,
+            &mut records,
+            &deadline,
+            self.is_bulk,
+        );
+        let lookup = lookup.await.map_err(|outage| self.outage_error(outage))?;
+        let batch = self.process(records, &lookup.states, &deadline).await;
+        let tracked = track(&batch.records, &lookup.states);
+        check_complete(&batch, &tracked)?;
+        if lookup.has_waiting_records {
+            let is_repeat = is_repeat(&tracked);
+            for source in source_names(&batch.records) {
+                self.process_due(Some(&source), is_repeat, &deadline).await;
+            }
+        }
+        Ok(SqsBatchResponse::default())
+    }
+
+    /// Handles the manual invocation that processes the stored and due records. If records of
+    /// several sources are waiting, the caller must name one in `requested`.
+    pub(crate) async fn reprocess_parked(
+        &self,
+        requested: Option<String>,
+        deadline: Deadline,
+    ) -> Result<SqsBatchResponse, InboxError> {
+        let deadline = parking::reserve_time(deadline);
+        let waiting = parking::waiting_sources(&self.postgres.database, &deadline).await;
+        let source = match waiting.map_err(|outage| self.outage_error(outage))? {
+            Some(sources) if sources.is_empty() => return Ok(SqsBatchResponse::default()),
+            Some(sources) => self.choose_source(requested, sources)?,
+            None if requested.is_none() => None,
+            None => {
+                let reason =
+                    "the tables are too old to run the records of one source; run the migrations";
+                return Err(InboxError::Outage {
+                    consumer: self.settings().consumer.clone(),
+                    source: Outage(reason.to_owned()),
+                });
+            }
+        };
+        self.process_due(source.as_deref(), false, &deadline).await;
+        Ok(SqsBatchResponse::default())
+    }
+
+    /// Returns the requested source, or else the only one that has waiting records.
+    fn choose_source(
+        &self,
+        requested: Option<String>,
+        mut sources: Vec<String>,
+    ) -> Result<Option<String>, InboxError> {
+        let consumer = self.settings().consumer.clone();
+        match requested {
+            None if sources.len() <= 1 => Ok(sources.pop()),
+            Some(requested) if System::of_key(&requested) != System::Unknown => {
+                if !sources.contains(&requested) {
+                    tracing::warn!(
+                        consumer = consumer.as_str(),
+                        sources = sources.join(", "),
+                        "no record of the event's source waits, but of others"
+                    );
+                }
+                Ok(Some(requested))
+            }
+            None | Some(_) => Err(InboxError::NoSource { consumer, sources }),
+        }
+    }
+
+    /// Processes the stored records and those that an operator has retried, while time is left.
+    /// Their results do not affect the response.
+    ///
+    /// A function may have a different handler for each source, so only one `source` is processed.
+    async fn process_due(&self, source: Option<&str>, is_repeat: bool, deadline: &Deadline) {
+        let database = &self.postgres.database;
+        while deadline.may_start() {
+            let (mut records, states) =
+                parking::take_due(database, source, is_repeat, deadline).await;
+            if records.is_empty() {
+                return;
+            }
+            assign_keys(&mut records, self.settings(), deadline).await;
+            let batch = self.process(records, &states, deadline).await;
+            // Without any progress, the next round would get the same records again.
+            let is_unchanged = |tracked: &TrackedRecord<'_>| {
+                tracked.needs_redelivery() || tracked.state.is_stored()
+            };
+            if track(&batch.records, &states).iter().all(is_unchanged) {
+                return;
+            }
+        }
+    }
+
+    async fn process(
+        &self,
+        records: Vec<Record>,
+        states: &[ParkingState],
+        deadline: &Deadline,
+    ) -> Batch {
+        let engine = StreamEngine {
+            postgres: &self.postgres,
+            is_bulk: self.is_bulk,
+            states,
+        };
+        process_records(&engine, self.settings(), records, deadline).await
+    }
+
+    /// Rejects a time-ordered table for a source whose timestamps the producer can choose.
+    fn check_layout(&self, records: &[Record]) -> Result<(), InboxError> {
+        let settings = self.settings();
+        let mut streams = records.iter().filter_map(|record| record.raw.stream());
+        if settings.table.layout == Layout::TimeOrdered
+            && !streams.all(|stream| stream.system.has_a_true_time())
+        {
+            return Err(settings.refuse(EventError::Layout));
+        }
+        Ok(())
+    }
+
+    /// Counts an outage in the metrics, and returns the error that fails the invocation.
+    fn outage_error(&self, source: Outage) -> InboxError {
+        let consumer = self.settings().consumer.clone();
+        metrics::increment(metrics::OUTAGES, consumer.as_str());
+        InboxError::Outage { consumer, source }
+    }
+
+    fn settings(&self) -> &Arc<Settings> {
+        &self.postgres.database.settings
+    }
+}
+
+/// Fails the invocation if the stream must deliver any record of the batch again.
+fn check_complete(batch: &Batch, records: &[TrackedRecord<'_>]) -> Result<(), InboxError> {
+    let mut incomplete = records.iter().filter(|tracked| tracked.needs_redelivery());
+    let Some(TrackedRecord { record: first, .. }) = incomplete.next() else {
+        return Ok(());
+    };
+    batch.check_invocation()?;
+    let verdict = first.verdict.get();
+    let reason = verdict.and_then(|verdict| verdict.reason.as_deref());
+    Err(InboxError::Incomplete {
+        consumer: batch.settings.consumer.clone(),
+        count: incomplete.count() + 1,
+        message_id: first.id().unwrap_or_default().to_owned(),
+        reason: reason.unwrap_or_default().to_owned(),
+    })
+}
+
+/// Returns whether an earlier delivery had already completed every record of the batch.
+fn is_repeat(records: &[TrackedRecord<'_>]) -> bool {
+    let was_completed_now = |TrackedRecord { record, state }: &TrackedRecord<'_>| {
+        let was_moved_to_table = state.row_id.is_some() && state.is_parked_or_stored();
+        was_moved_to_table || record.outcome() == Some(Outcome::Processed)
+    };
+    !records.iter().any(was_completed_now)
+}
+
+/// Returns the sources of the records, in the format of the SQL function `source_of`.
+#[cold]
+fn source_names(records: &[Record]) -> Vec<String> {
+    let mut names: Vec<_> = records
+        .iter()
+        .filter_map(|record| record.raw.stream())
+        .map(|stream| format!("{}:{}", stream.system.name(), stream.queue))
+        .collect();
+    names.dedup();
+    names
+}

@@ -1,0 +1,115 @@
+//! Runs the Postgres engine's loops on a stream's batch, with parking attached through their hooks.
+
+use super::parking::{self, ParkingState, TrackedRecord, crashes};
+use crate::batch::turns::RANDOM_FROM;
+use crate::batch::{Batch, Engine};
+use crate::bulk::process_in_sets;
+use crate::error::Outage;
+use crate::postgres::one_by_one::{process_lanes, process_one_by_one};
+use crate::postgres::{PostgresEngine, RecordHooks, Worker, duplicates};
+use futures_util::future::BoxFuture;
+
+/// The engine for one batch of a stream.
+pub(super) struct StreamEngine<'a> {
+    pub(super) postgres: &'a PostgresEngine,
+    pub(super) is_bulk: bool,
+    /// The parking state of each record, by its position in the batch.
+    pub(super) states: &'a [ParkingState],
+}
+
+impl Engine for StreamEngine<'_> {
+    fn name(&self) -> &'static str {
+        self.postgres.name()
+    }
+
+    fn rolls_back(&self) -> bool {
+        self.postgres.rolls_back()
+    }
+
+    fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
+        let store = &self.postgres.database.store;
+        let handler = &*self.postgres.handler;
+        Box::pin(async move {
+            if self.needs_duplicates_first()
+                && let Some(mut worker) = Worker::single(store, batch).await
+            {
+                duplicates::skip_duplicates(&mut worker).await;
+                worker.leave().await;
+            }
+            // Due records never share a set, because a single failure parks a due record again.
+            // They also get only one worker, since a bulk handler never runs concurrently.
+            let is_due = self.states.iter().any(|state| state.is_due);
+            if self.is_isolated() || (self.is_bulk && is_due) {
+                Box::pin(self.process_on_one_worker(batch)).await
+            } else if self.is_bulk {
+                Box::pin(process_in_sets(store, handler, batch, self)).await
+            } else {
+                Box::pin(process_one_by_one(store, handler, batch, self)).await
+            }
+        })
+    }
+
+    fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            parking::finish_batch(&self.postgres.database, batch, self.states).await;
+            self.postgres.finish(batch).await;
+        })
+    }
+}
+
+impl StreamEngine<'_> {
+    /// Returns whether duplicates must be identified before any record runs. Otherwise a duplicate
+    /// could be stored behind a later record of its group, and a recorded failure would not say
+    /// that other records of the batch have committed.
+    fn needs_duplicates_first(&self) -> bool {
+        self.states.iter().any(|state| {
+            let has_failed_before = state.had_row && !state.is_due;
+            state.is_held_back || (has_failed_before && !self.is_bulk)
+        })
+    }
+
+    /// Returns whether the records run one at a time, because one of them may crash the process.
+    fn is_isolated(&self) -> bool {
+        self.states.iter().any(|state| state.crash.is_isolated)
+    }
+
+    async fn process_on_one_worker(&self, batch: &Batch) -> Result<(), Outage> {
+        // Records that are suspected of crashing the process run last, in random order.
+        let lane_count = batch.make_lanes_by(|position| {
+            if self.states[position].crash.is_suspect() {
+                RANDOM_FROM
+            } else {
+                batch.records[position].receive_count
+            }
+        });
+        if lane_count == 0 {
+            return Ok(());
+        }
+        let Some(mut worker) = Worker::single(&self.postgres.database.store, batch).await else {
+            return Ok(());
+        };
+        worker.connect(true).await?;
+        if self.is_isolated() {
+            duplicates::skip_duplicates(&mut worker).await;
+        }
+        process_lanes(&*self.postgres.handler, worker, self).await
+    }
+}
+
+impl RecordHooks for StreamEngine<'_> {
+    async fn before_record(&self, worker: &mut Worker<'_>, position: usize) -> bool {
+        crashes::record_start(worker, position, &self.states[position]).await
+    }
+
+    async fn after_record(&self, worker: &mut Worker<'_>, position: usize) {
+        crashes::record_end(worker, &self.states[position]).await;
+    }
+
+    async fn before_moving_on(&self, worker: &mut Worker<'_>, positions: &[usize]) {
+        parking::record_failures(worker, positions, self.states).await;
+    }
+
+    fn blocks_group(&self, batch: &Batch, position: usize) -> bool {
+        TrackedRecord::at(position, batch, self.states).blocks_group()
+    }
+}

@@ -1,0 +1,193 @@
+//! Writes the failures of records to the table, and applies the table's decisions.
+
+use super::state::{ParkingState, TrackedRecord};
+use super::stored_record;
+use super::table::query_on_worker;
+use crate::batch::Batch;
+use crate::deadline::Deadline;
+use crate::error::Outage;
+use crate::outcome::{Outcome, VerdictDetail};
+use crate::postgres::Worker;
+use crate::record::Record;
+use crate::settings::Settings;
+use crate::{metrics, process};
+use lambda_inbox_store::{Cause, FailedRecord, Neighbours, ParkedRow, Parking};
+use std::time::Duration;
+
+pub(super) const BEHIND: &str = "it waits behind an earlier record of its group, and runs after it";
+
+/// The age from which a record counts as expiring. Kinesis and DynamoDB may discard a record after
+/// 24 hours, and the template's event source mapping discards it after 23.
+const EXPIRING_AGE: Duration = Duration::from_secs(20 * 60 * 60);
+
+/// A record that must be written to the table, and why.
+pub(super) type Failure<'a> = (TrackedRecord<'a>, Cause);
+
+/// Writes the failures among these records to the table, before their groups continue. If that
+/// does not work, the records keep blocking their groups and the batch is redelivered.
+pub(crate) async fn record_failures(
+    worker: &mut Worker<'_>,
+    positions: &[usize],
+    states: &[ParkingState],
+) {
+    let batch = worker.batch;
+    let mut failures: Vec<Failure<'_>> = positions
+        .iter()
+        .map(|&position| TrackedRecord::at(position, batch, states))
+        .filter(|tracked| tracked.state.row_id.is_some())
+        .filter_map(|tracked| Some((tracked, failure_cause(tracked, &batch.deadline)?)))
+        .collect();
+    if !failures.is_empty() {
+        // Earlier records of the same groups may still be waiting for their verdicts.
+        worker.confirm().await;
+        failures.retain(|(tracked, _)| !worker.is_behind_a_failure(tracked.record));
+    }
+    if failures.is_empty() {
+        return;
+    }
+    let (records, rows) = failure_rows(&failures, batch);
+    let result = query_on_worker(worker, &Parking::Note(&rows)).await;
+    apply_decisions(&records, result, &batch.settings);
+}
+
+/// Returns how a record's verdict counts toward parking it. The result is `None` if it does not
+/// count: an outage or a concurrent delivery says nothing about the record itself.
+pub(super) fn failure_cause(tracked: TrackedRecord<'_>, deadline: &Deadline) -> Option<Cause> {
+    let TrackedRecord { record, state } = tracked;
+    let verdict = record.verdict.get()?;
+    if !verdict.needs_redelivery() || state.is_recorded() {
+        return None;
+    }
+    match verdict.detail {
+        // The record may not be at fault. A due record is released, and is the first of its group
+        // next time. For a delivered record, counting the attempt makes the next sets smaller.
+        VerdictDetail::FailedInSet
+        | VerdictDetail::Stopped {
+            is_excused: true, ..
+        } => {
+            return (!state.is_due).then_some(Cause::NotRun);
+        }
+        // A due record is not parked again for a timeout unless it had most of the handlers' time.
+        VerdictDetail::Stopped { ran, .. } if state.is_due => {
+            if ran < deadline.for_handlers() / 3 {
+                return None;
+            }
+            if ran < deadline.for_handlers() * 4 / 5 {
+                return Some(Cause::CutShort);
+            }
+        }
+        _ => {}
+    }
+    match verdict.outcome {
+        Outcome::Poison | Outcome::Mismatch => Some(Cause::Hopeless),
+        Outcome::Failed | Outcome::Unknown => Some(Cause::Failed),
+        Outcome::Processed
+        | Outcome::Ignored
+        | Outcome::Duplicate
+        | Outcome::Busy
+        | Outcome::NotStarted => None,
+    }
+}
+
+/// Returns whether the record's source is about to discard it. A timestamp that the producer has
+/// chosen says nothing about that.
+pub(super) fn is_expiring(record: &Record, settings: &Settings) -> bool {
+    let now = settings.timing.clock.now();
+    let sent_at = record.raw.sent_at;
+    let age = sent_at.and_then(|sent_at| now.duration_since(sent_at).ok());
+    let is_old = age.is_some_and(|age| age > EXPIRING_AGE);
+    record.raw.stream().is_some_and(|stream| {
+        stream.is_given_up_soon() || (stream.system.has_a_true_time() && is_old)
+    })
+}
+
+/// Returns whether other records of the batch have committed, now or in an earlier delivery.
+pub(super) fn committed_neighbours(records: &[Record]) -> Option<Neighbours> {
+    let has_outcome = |outcome| {
+        records
+            .iter()
+            .any(|record| record.outcome() == Some(outcome))
+    };
+    if has_outcome(Outcome::Processed) {
+        Some(Neighbours::Processed)
+    } else if has_outcome(Outcome::Duplicate) {
+        Some(Neighbours::Duplicate)
+    } else {
+        None
+    }
+}
+
+/// Builds the row that reports a record to the table.
+pub(super) fn failure_row<'a>(
+    tracked: TrackedRecord<'a>,
+    cause: Cause,
+    neighbours: Option<Neighbours>,
+    settings: &Settings,
+) -> Option<FailedRecord<'a>> {
+    let TrackedRecord { record, state } = tracked;
+    let stream = record.raw.stream()?;
+    let verdict = record.verdict.get();
+    let reason = if cause == Cause::Behind && !state.is_held_back {
+        Some(BEHIND)
+    } else {
+        verdict.and_then(|verdict| verdict.reason.as_deref())
+    };
+    Some(FailedRecord {
+        id: state.row_id,
+        source: &stream.source,
+        message_id: stream.id.as_deref(),
+        key: record.entry.as_ref().map(|entry| entry.key.id()),
+        group: record.group.as_deref(),
+        reason: reason.unwrap_or_default(),
+        record: stored_record::to_json(stream).into_bytes(),
+        cause,
+        sqlstate: verdict.and_then(|verdict| verdict.sqlstate.as_deref()),
+        neighbours,
+        is_expiring: is_expiring(record, settings),
+        patience: settings.patience,
+    })
+}
+
+/// Builds the rows for several failures, and returns them with their records in the same order.
+pub(super) fn failure_rows<'a>(
+    failures: &[Failure<'a>],
+    batch: &Batch,
+) -> (Vec<TrackedRecord<'a>>, Vec<FailedRecord<'a>>) {
+    let neighbours = committed_neighbours(&batch.records);
+    let with_row = |&(tracked, cause): &Failure<'a>| {
+        let row = failure_row(tracked, cause, neighbours, &batch.settings)?;
+        Some((tracked, row))
+    };
+    failures.iter().filter_map(with_row).unzip()
+}
+
+/// Updates the records' states from the rows that the table returned, and logs each parked record.
+pub(super) fn apply_decisions(
+    records: &[TrackedRecord<'_>],
+    result: Result<Vec<ParkedRow>, Outage>,
+    settings: &Settings,
+) {
+    let consumer = settings.consumer.as_str();
+    let rows = result.unwrap_or_else(|Outage(reason)| {
+        tracing::warn!(
+            consumer,
+            reason,
+            "a failure could not be noted, so its record is not parked yet"
+        );
+        Vec::new()
+    });
+    for (TrackedRecord { record, state }, row) in records.iter().zip(rows) {
+        state.update(&row);
+        let is_parked = row.is_in_the_table && !row.is_stored;
+        if !is_parked {
+            continue;
+        }
+        metrics::increment(metrics::PARKED, consumer);
+        let message_id = record.id().unwrap_or_default();
+        if process::runs_a_file() {
+            println!("{message_id}: parked: see `inboxctl parked`");
+        } else {
+            tracing::error!(consumer, message_id, "record parked: see `inboxctl parked`");
+        }
+    }
+}

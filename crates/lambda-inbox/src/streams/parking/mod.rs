@@ -1,0 +1,237 @@
+//! The table of parked records, which takes the place of a dead-letter queue for streams.
+//!
+//! Each failure of a record is written to the table. The SQL function `judge_record` then decides
+//! whether the batch is redelivered, or whether the record moves to the table: a *stored* record
+//! runs again automatically, and a *parked* record waits until an operator retries it, which makes
+//! it *due*. `docs/guide/parking.md` has the rule.
+//!
+//! Later records of a group overtake a parked record only after its row is on disk.
+
+mod close;
+pub(super) mod crashes;
+mod failures;
+mod state;
+pub(crate) mod stored_record;
+mod table;
+
+pub(super) use self::close::finish_batch;
+pub(crate) use self::crashes::SeenShards;
+pub(super) use self::failures::record_failures;
+pub(super) use self::state::{ParkingState, TrackedRecord, track};
+pub(super) use self::table::reserve_time;
+
+use self::failures::BEHIND;
+use self::state::CrashState;
+use self::table::{query, query_deadline};
+use super::events::to_record;
+use crate::deadline::Deadline;
+use crate::error::Outage;
+use crate::outcome::{Verdict, VerdictDetail};
+use crate::postgres::Database;
+use crate::record::Record;
+use crate::settings::Settings;
+use lambda_inbox_connect::facts::{MANAGED_TIMEOUT_MAX, TIMEOUT_MAX};
+use lambda_inbox_store::{ParkedRow, Parking};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+/// How far the local clock may be behind before the remaining time is considered implausible.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
+
+/// The UUID namespace of row ids. The Node and Python packages use the same one.
+const ROW_NAMESPACE: Uuid = Uuid::from_u128(0x6c61_6d62_6461_5d69_8e62_6f78_0000_0002);
+
+/// What the table says about a batch before it runs.
+pub(super) struct Lookup {
+    /// The state of each record, by its position.
+    pub(super) states: Vec<ParkingState>,
+    /// Whether the consumer has any stored or due records.
+    pub(super) has_waiting_records: bool,
+}
+
+/// Reads the history of a batch's records. Records that are already in the table, or that must
+/// wait behind one that is, get a rejection so that they do not run.
+pub(super) async fn look_up(
+    database: &Database,
+    seen_shards: &SeenShards,
+    records: &mut [Record],
+    deadline: &Deadline,
+    is_bulk: bool,
+) -> Result<Lookup, Outage> {
+    let settings = &*database.settings;
+    let mut states = Vec::with_capacity(records.len());
+    let mut ids = Vec::new();
+    for record in records.iter() {
+        let mut state = ParkingState::default();
+        state.row_id = row_id(record, settings);
+        if let Some(id) = state.row_id {
+            ids.extend([id, crashes::start_row_id(id)]);
+        }
+        states.push(state);
+    }
+    let request = Parking::FailedBefore(&ids);
+    let rows = query(database, &request, deadline.before_handler()).await?;
+    for (record, state) in records.iter_mut().zip(&mut states) {
+        apply_history(record, state, &rows);
+    }
+    // A row without an id is the query's way to say that records are stored or due.
+    let has_waiting_records = rows.iter().any(|row| row.id.is_none());
+    if has_waiting_records {
+        hold_back_groups(database, records, &mut states, deadline).await?;
+    }
+    let start = crashes::plan_batch(settings, seen_shards, records, &mut states, is_bulk);
+    if let Some((row, count)) = start {
+        let request = Parking::Start(&row, count);
+        let result = query(database, &request, deadline.before_handler()).await;
+        crashes::rows_or_warn(result, settings);
+    }
+    Ok(Lookup {
+        states,
+        has_waiting_records,
+    })
+}
+
+/// Updates a record and its state from its two rows, if it has any.
+fn apply_history(record: &mut Record, state: &mut ParkingState, rows: &[ParkedRow]) {
+    let find_row = |id: Uuid| rows.iter().find(|row| row.id == Some(id));
+    let failure_row = state.row_id.and_then(find_row);
+    let start_row = state.row_id.map(crashes::start_row_id).and_then(find_row);
+    state.crash = CrashState::new(start_row);
+    if let Some(row) = failure_row {
+        state.had_row = true;
+        record.receive_count = row.failures.saturating_add(1);
+    }
+    let mut own_rows = failure_row.into_iter().chain(start_row);
+    if own_rows.any(|row| row.is_in_the_table) {
+        record.entry = None;
+        let verdict = Verdict::not_started(
+            "an earlier delivery has parked it, or stored it: see `inboxctl parked`",
+        );
+        record.rejection = Some(verdict.with_detail(VerdictDetail::Skipped));
+    }
+}
+
+/// Keeps a record from running if its group has stored or due records. [`finish_batch`] then stores
+/// it behind them.
+async fn hold_back_groups(
+    database: &Database,
+    records: &mut [Record],
+    states: &mut [ParkingState],
+    deadline: &Deadline,
+) -> Result<(), Outage> {
+    fn source_and_group(record: &Record) -> Option<(&str, &str)> {
+        Some((&record.raw.stream()?.source, record.group.as_deref()?))
+    }
+    let groups: BTreeSet<_> = records.iter().filter_map(source_and_group).collect();
+    let groups = Vec::from_iter(groups);
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let request = Parking::GroupsWaiting(&groups);
+    let rows = query(database, &request, deadline.before_handler()).await?;
+    let waiting_groups: BTreeSet<_> = groups
+        .into_iter()
+        .zip(rows)
+        .filter(|(_, row)| row.is_stored)
+        .map(|(group, _)| group)
+        .collect();
+    for (record, state) in records.iter().zip(states.iter_mut()) {
+        let is_waiting = source_and_group(record).is_some_and(|id| waiting_groups.contains(&id));
+        let rejection = record.rejection.as_ref();
+        state.is_held_back = is_waiting && rejection.is_none_or(Verdict::needs_redelivery);
+    }
+    for (record, state) in records.iter_mut().zip(states) {
+        if state.is_held_back {
+            record.rejection = Some(Verdict::not_started(BEHIND));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the sources that have stored or due records, or `None` if the tables are older than
+/// version 22 and cannot tell.
+pub(super) async fn waiting_sources(
+    database: &Database,
+    deadline: &Deadline,
+) -> Result<Option<Vec<String>>, Outage> {
+    let rows = query(database, &Parking::Sources, deadline.before_handler()).await?;
+    let source_name = |row: ParkedRow| {
+        let name = String::from_utf8(row.record).ok();
+        name.filter(|name| !name.is_empty())
+    };
+    Ok(rows.into_iter().map(source_name).collect())
+}
+
+/// Reserves and returns the next stored or due records of one source, or of all sources. The
+/// result is empty if there are none, or if the table cannot be read.
+pub(super) async fn take_due(
+    database: &Database,
+    source: Option<&str>,
+    is_repeat: bool,
+    deadline: &Deadline,
+) -> (Vec<Record>, Vec<ParkingState>) {
+    let mut time_left = query_deadline(deadline).saturating_duration_since(Instant::now());
+    // More time than any function can have means that the clock is behind. After a crash, the
+    // records would stay reserved for all of that time.
+    if time_left > MANAGED_TIMEOUT_MAX + CLOCK_TOLERANCE {
+        time_left = TIMEOUT_MAX;
+    }
+    let request = Parking::Take {
+        source,
+        time: time_left + Duration::from_secs(1),
+        is_repeat,
+        patience: database.settings.patience,
+    };
+    let result = query(database, &request, deadline.before_handler()).await;
+    let rows = result.unwrap_or_else(|Outage(reason)| {
+        let consumer = database.settings.consumer.as_str();
+        tracing::warn!(
+            consumer,
+            reason,
+            "parked records are due, and could not be read"
+        );
+        Vec::new()
+    });
+    rows.into_iter()
+        .enumerate()
+        .map(|(position, row)| due_record(&row, position))
+        .unzip()
+}
+
+fn due_record(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
+    let json = str::from_utf8(&row.record).ok();
+    let stream = json.and_then(stored_record::from_json);
+    let is_readable = stream.is_some();
+    let mut record = to_record(stream.unwrap_or_default(), position);
+    if !is_readable {
+        record.rejection = Some(Verdict::poison("its stored record cannot be read"));
+    }
+    let mut state = ParkingState::default();
+    state.row_id = row.id;
+    state.had_row = true;
+    state.is_due = true;
+    (record, state)
+}
+
+/// Returns the id of a record's row, which is derived from values that are the same in each
+/// delivery. If the source's own id may be missing or repeated, the inbox key is used instead.
+pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
+    let stream = record.raw.stream()?;
+    let key = record.entry.as_ref().map(|entry| &entry.key);
+    // A key that includes the content distinguishes records that have the same id.
+    let is_source_key = key.is_some_and(|key| key.source() == stream.source);
+    let prefers_key = is_source_key && stream.system.may_repeat_keys();
+    let id = if stream.system.has_true_ids() && !prefers_key {
+        stream.id.as_deref()?
+    } else {
+        key?.id()
+    };
+    let data = match stream.data.as_deref() {
+        Some(data) if stream.system.has_fixed_bodies() => data,
+        Some(_) | None => "",
+    };
+    let name = format!("{}\n{}\n{id}\n{data}", settings.consumer, stream.source);
+    Some(Uuid::new_v5(&ROW_NAMESPACE, name.as_bytes()))
+}

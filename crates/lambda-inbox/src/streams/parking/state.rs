@@ -1,0 +1,122 @@
+//! What an invocation knows about each record's rows in the table of parked records.
+
+use crate::batch::Batch;
+use crate::record::Record;
+use lambda_inbox_store::ParkedRow;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use uuid::Uuid;
+
+/// The state of the row that counts a record's failures.
+#[derive(Default)]
+pub(crate) struct ParkingState {
+    /// The id of the row. `None` if nothing distinguishes the record from another with its body.
+    pub(crate) row_id: Option<Uuid>,
+    /// Whether the row existed before this batch.
+    pub(crate) had_row: bool,
+    /// Whether the record was read from the table, rather than delivered by its source.
+    pub(crate) is_due: bool,
+    /// Whether the record is stored without running, because earlier records of its group are
+    /// waiting in the table or because its batch keeps crashing the process.
+    pub(crate) is_held_back: bool,
+    pub(crate) crash: CrashState,
+    is_recorded: AtomicBool,
+    is_parked_or_stored: AtomicBool,
+    is_stored: AtomicBool,
+}
+
+impl ParkingState {
+    /// Returns whether this invocation has written the record's result to the table.
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.is_recorded.load(Relaxed)
+    }
+
+    /// Returns whether this invocation has moved the record to the table, so that its source does
+    /// not need to deliver it again.
+    pub(crate) fn is_parked_or_stored(&self) -> bool {
+        self.is_parked_or_stored.load(Relaxed)
+    }
+
+    /// Returns whether this invocation has stored the record, which means that it runs again
+    /// automatically. A parked record waits for an operator instead.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.is_stored.load(Relaxed)
+    }
+
+    /// Applies the row that the table returned after the record's result was written.
+    pub(super) fn update(&self, row: &ParkedRow) {
+        self.is_recorded.store(true, Relaxed);
+        self.is_parked_or_stored.store(row.is_in_the_table, Relaxed);
+        self.is_stored.store(row.is_stored, Relaxed);
+    }
+}
+
+/// The state of the row that counts how often a record has started without finishing.
+#[derive(Default)]
+pub(crate) struct CrashState {
+    /// The count before this batch, or `None` if there was no such row.
+    pub(super) unfinished_starts: Option<u32>,
+    /// Whether the record was parked or stored before this batch, because of those starts.
+    pub(super) was_parked_or_stored: bool,
+    /// Whether the batch runs one record at a time, because an earlier delivery never finished.
+    pub(crate) is_isolated: bool,
+    /// Whether this start is counted, which it is in a process's first batch of a shard.
+    pub(super) is_start_counted: bool,
+    /// Whether this invocation has written a start row that it has not deleted yet.
+    pub(super) has_open_row: AtomicBool,
+}
+
+impl CrashState {
+    pub(super) fn new(row: Option<&ParkedRow>) -> Self {
+        Self {
+            unfinished_starts: row.map(|row| row.failures),
+            was_parked_or_stored: row.is_some_and(|row| row.is_in_the_table),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether a process has crashed while only this record was running.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.unfinished_starts.is_some_and(|starts| starts > 0)
+    }
+}
+
+/// A record together with its parking state.
+#[derive(Clone, Copy)]
+pub(crate) struct TrackedRecord<'a> {
+    pub(crate) record: &'a Record,
+    pub(crate) state: &'a ParkingState,
+}
+
+impl<'a> TrackedRecord<'a> {
+    pub(crate) fn at(position: usize, batch: &'a Batch, states: &'a [ParkingState]) -> Self {
+        Self {
+            record: &batch.records[position],
+            state: &states[position],
+        }
+    }
+
+    /// Returns whether the stream must deliver the record again. Use this instead of
+    /// [`Record::needs_redelivery`], which is also true for a record that is now in the table.
+    pub(crate) fn needs_redelivery(self) -> bool {
+        self.record.needs_redelivery() && !self.state.is_parked_or_stored()
+    }
+
+    /// Returns whether the later records of its group must not run now. They may overtake a parked
+    /// record, unless an operator has retried that record and it has just been parked again.
+    pub(crate) fn blocks_group(self) -> bool {
+        let is_parked_again = self.state.is_due && self.state.is_parked_or_stored();
+        self.needs_redelivery() || self.state.is_stored() || is_parked_again
+    }
+}
+
+/// Pairs each record with the state at the same position.
+pub(crate) fn track<'a>(
+    records: &'a [Record],
+    states: &'a [ParkingState],
+) -> Vec<TrackedRecord<'a>> {
+    records
+        .iter()
+        .zip(states)
+        .map(|(record, state)| TrackedRecord { record, state })
+        .collect()
+}

@@ -1,0 +1,84 @@
+//! The function's side of `inboxctl verify`, which tests a deployment with a probe message.
+//!
+//! The probe arrives through the real queue, and commits a key without running the handler. The
+//! command also invokes the function directly, to ask whether that key has committed and to
+//! deliver the probe a second time. `tests/conformance/README.md` describes those invocations.
+
+mod probe;
+
+pub(crate) use self::probe::{PROBE, recognize_probe};
+
+use crate::batch::{Batch, Engine, partial_batch_response};
+use crate::deadline::Deadline;
+use crate::error::InboxError;
+use crate::outcome::{Outcome, Verdict};
+use crate::record::{Record, assign_keys};
+use crate::service::process_records;
+use crate::settings::Settings;
+use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse};
+use serde_json::json;
+use std::sync::Arc;
+
+/// What a direct invocation asks the function to do with the probe.
+#[derive(Clone, Copy)]
+pub(crate) enum Command {
+    /// Report whether its key has committed.
+    LookUp,
+    /// Process it as if SQS had delivered it.
+    Probe,
+}
+
+/// Handles a direct invocation. Without a record, the response only identifies the consumer.
+pub(crate) async fn respond(
+    command: Command,
+    engine: &dyn Engine,
+    settings: &Arc<Settings>,
+    mut records: Vec<Record>,
+    deadline: Deadline,
+) -> Result<SqsBatchResponse, InboxError> {
+    engine.check_supported(&records, settings)?;
+    assign_keys(&mut records, settings, &deadline).await;
+    let batch = match command {
+        Command::Probe => process_records(engine, settings, records, &deadline).await,
+        Command::LookUp => {
+            let batch = Batch::new(Arc::clone(settings), deadline, records, true);
+            look_up_probe(engine, &batch).await?;
+            batch
+        }
+    };
+    Ok(response_with_result(&batch, engine.name()))
+}
+
+/// Marks the probe as a duplicate if its key has committed. The verdict is neither logged nor
+/// counted, because the command repeats the look-up until the probe has come through the queue.
+async fn look_up_probe(engine: &dyn Engine, batch: &Batch) -> Result<(), InboxError> {
+    let Some(probe) = batch.records.first().filter(|probe| probe.entry.is_some()) else {
+        return Ok(());
+    };
+    let consumer = batch.settings.consumer.clone();
+    let has_key = engine.has_key(batch, probe).await;
+    if has_key.map_err(|source| InboxError::Outage { consumer, source })? {
+        probe.verdict.get_or_init(Verdict::duplicate);
+    }
+    Ok(())
+}
+
+/// Appends the result to the list of failures, because the response type has no field for it. The
+/// result is also printed, since a wrapper around the service may replace the response.
+#[cold]
+fn response_with_result(batch: &Batch, engine: &str) -> SqsBatchResponse {
+    let verdict = batch.records.first().and_then(|probe| probe.verdict.get());
+    let outcome = verdict.map_or(Outcome::NotStarted, |verdict| verdict.outcome);
+    let result = json!({ "lambdaInbox": {
+        "consumer": batch.settings.consumer.as_str(),
+        "engine": engine,
+        "outcome": outcome.as_str(),
+        "reason": verdict.and_then(|verdict| verdict.reason.as_deref()),
+    }});
+    println!("{result}");
+    let mut item = BatchItemFailure::default();
+    item.item_identifier = result.to_string();
+    let mut response = partial_batch_response(&batch.records);
+    response.batch_item_failures.push(item);
+    response
+}

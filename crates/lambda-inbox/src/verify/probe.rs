@@ -1,0 +1,33 @@
+//! Recognizes the probe message of `inboxctl verify`.
+
+use crate::key::Keyed;
+use crate::record::Record;
+use crate::source::raw::RawRecord;
+use std::time::{Duration, SystemTime};
+
+/// The name of the message attribute that holds a probe's id. It is also the source of its key.
+pub(crate) const PROBE: &str = "inbox-probe";
+
+/// If the record is a probe, makes it commit the probe's key without running the handler.
+pub(crate) fn recognize_probe(record: &mut Record) {
+    record.key_without_handler = probe_key(&record.raw).map(Box::new);
+}
+
+/// Returns the key of a probe. The attribute determines a probe's entire body, so a message with
+/// any content of its own is never mistaken for one.
+fn probe_key(record: &RawRecord) -> Option<Keyed> {
+    let body = record.body.as_deref()?;
+    let id = body.strip_prefix("lambda-inbox probe ")?;
+    let attribute = record.message_attributes.get(PROBE)?;
+    let (millis, random) = id.split_once('-')?;
+    let is_probe = attribute.string_value.as_deref() == Some(id)
+        && millis.len() == 13
+        && millis.bytes().all(|byte| byte.is_ascii_digit())
+        && random.len() == 32
+        && random.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_probe.then_some(Keyed {
+        // The time-ordered layout needs the same send time for each copy.
+        sent_at: SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis.parse().ok()?)),
+        ..Keyed::new(PROBE, id, || PROBE.to_owned()).ok()?
+    })
+}
