@@ -35,6 +35,20 @@ NO_CIRCLES = {
     "Python": {"p/__init__.py": "from .a import A", "p/a.py": "from .b import B", "p/b.py": "import json"},
 }
 
+MAIN_CRATE = {
+    "lib.rs": "mod batch;\nmod bulk;\nmod router;\nmod streams;\nmod verify;\npub use bulk::BulkHandler;",
+    "batch.rs": "",
+    "bulk.rs": "",
+    "router.rs": "use crate::{batch::Batch, bulk::BulkEngine, streams::parking::Row, verify};",
+    "streams/mod.rs": "mod parking;\nuse crate::bulk::BulkEngine;",
+    "streams/parking.rs": "",
+    "verify.rs": "",
+}
+
+
+def main_crate(batch):
+    return {f"crates/lambda-inbox/src/{name}": text for name, text in {**MAIN_CRATE, "batch.rs": batch}.items()}
+
 
 def check(files):
     with tempfile.TemporaryDirectory() as folder:
@@ -58,6 +72,23 @@ class Circles(unittest.TestCase):
             with self.subTest(name):
                 result = check(files)
                 self.assertEqual((result.returncode, result.stderr), (0, ""))
+
+
+class Border(unittest.TestCase):
+    def test_the_core_must_not_import_an_extra(self):
+        for code, imported in [
+            ("use crate::streams::parking::Row;", "streams/parking.rs"),
+            ("use crate::BulkHandler;", "bulk.rs"),
+            ("fn f() { crate::verify::respond() }", "verify.rs"),
+        ]:
+            with self.subTest(code):
+                result = check(main_crate(batch=code))
+                self.assertEqual(result.returncode, 1)
+                self.assertRegex(result.stderr, rf"^the core imports an extra: \S+/batch.rs imports \S+/{imported}\nAttach ")
+
+    def test_the_router_and_other_extras_may_import_an_extra(self):
+        result = check(main_crate(batch=""))
+        self.assertEqual((result.returncode, result.stderr), (0, ""))
 
 
 if __name__ == "__main__":
