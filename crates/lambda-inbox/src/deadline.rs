@@ -115,7 +115,7 @@ impl Deadline {
     }
 
     /// Why a handler was stopped, as the end of a sentence.
-    pub(crate) fn why_stopped(&self) -> &'static str {
+    pub(crate) fn stop_reason(&self) -> &'static str {
         match self.lambda {
             None => "its time limit (LAMBDA_INBOX_TIME_LIMIT_S)",
             Some(_) if self.handler_until() <= Instant::now() => {
@@ -129,7 +129,7 @@ impl Deadline {
     }
 
     /// When to begin the response, however little else depends on what is still to be done.
-    pub(crate) fn answer_until(&self) -> Instant {
+    pub(crate) fn response_until(&self) -> Instant {
         let settle_until = self.settle_until();
         let kept = self.timing.settle_margin / 2;
         let until = self.lambda.and_then(|lambda| lambda.checked_sub(kept));

@@ -150,7 +150,7 @@ impl Verdict {
         Self::new(Outcome::NotStarted, reason)
     }
 
-    pub(crate) fn behind_a_failure() -> Self {
+    pub(crate) fn group_blocked() -> Self {
         Self::not_started("an earlier message of its group did not finish, and order is kept")
     }
 

@@ -55,7 +55,7 @@ impl InboxService {
         let settings = &self.settings;
         let deadline = Deadline::new(event.context.deadline, settings.timing.clone());
         let request = read_event(event.payload, settings.partition_order)
-            .map_err(|error| settings.refuse(error))?;
+            .map_err(|error| settings.event_error(error))?;
         // The other futures are boxed, so that they do not enlarge the future of an SQS event.
         match request {
             Request::Sqs(records) => process_sqs_batch(engine, settings, records, &deadline).await,
@@ -145,7 +145,7 @@ pub(crate) fn read_event(event: InboxEvent, partition_order: bool) -> Result<Req
 
 /// Parses any event other than a well-formed SQS event.
 fn read_uncommon_event(event: &Object<'_>, partition_order: bool) -> Result<Request, EventError> {
-    let verify = |command| Ok(Request::Verify(command, sqs::read_one_by_one(event)?));
+    let verify = |command| Ok(Request::Verify(command, sqs::decode_individually(event)?));
     match event.text("lambdaInbox").as_deref() {
         Some("look-up") => return verify(verify::Command::LookUp),
         Some("probe") => return verify(verify::Command::Probe),
@@ -159,6 +159,6 @@ fn read_uncommon_event(event: &Object<'_>, partition_order: bool) -> Result<Requ
     match streams::read_records(event, partition_order)? {
         Some(records) if records.is_empty() => Ok(Request::Parked { source: None }),
         Some(records) => Ok(Request::Stream(records)),
-        None => sqs::read_one_by_one(event).map(Request::Sqs),
+        None => sqs::decode_individually(event).map(Request::Sqs),
     }
 }

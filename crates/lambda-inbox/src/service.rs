@@ -83,6 +83,6 @@ pub(crate) async fn process_records(
 async fn run_follow_up(engine: &dyn Engine, batch: &Batch) {
     let follow_up = engine.finish(batch);
     #[cfg(feature = "sqs")]
-    let follow_up = futures_util::future::join(follow_up, crate::backoff::postpone(batch));
+    let follow_up = futures_util::future::join(follow_up, crate::backoff::apply_backoff(batch));
     follow_up.await;
 }

@@ -106,7 +106,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// The error for an event that this consumer cannot take.
-    pub(crate) fn refuse(&self, source: EventError) -> InboxError {
+    pub(crate) fn event_error(&self, source: EventError) -> InboxError {
         let consumer = self.consumer.clone();
         InboxError::Event { consumer, source }
     }

@@ -248,7 +248,7 @@ mod tests {
             .claim(&[entry(id)], Hints::default(), &limits())
             .await
             .unwrap();
-        let ClaimOrConnection::Claim(claim) = claimed.held else {
+        let ClaimOrConnection::Claim(claim) = claimed.claim_or_connection else {
             panic!("{claimed:?}");
         };
         let settled = claim.settle(Instant::now() + MINUTE, None).await;

@@ -3,22 +3,20 @@
 //! if that delivery rolls back.
 
 mod begin;
-mod citus;
+mod bulk;
 mod failure;
 mod legacy;
-mod many;
 mod nested;
 mod roll_back;
 mod rows;
 mod settle;
 mod stored;
-mod with_effect;
 
 pub use begin::Limits;
+pub use bulk::{FreshRow, Statement, StatementError};
 pub use failure::{BoundaryViolation, Failure};
 pub use nested::{nested, nested_noting_type_lookups};
 pub use settle::{CarriedOver, Next, Settled};
-pub use with_effect::{FreshRow, Statement, StatementError};
 
 use crate::connection::{Connection, has_mark};
 use crate::error::{Stage, StoreError};
@@ -71,7 +69,7 @@ pub struct Claimed {
     /// One result for each entry, in the same order; then one for each of [`Hints::upcoming`], if they were read.
     pub rows: Vec<RowClaim>,
     /// The claim, if a row was won.
-    pub held: ClaimOrConnection,
+    pub claim_or_connection: ClaimOrConnection,
 }
 
 /// What we hold after a claim.
@@ -154,13 +152,16 @@ impl Transaction {
         let Some(row) = rows.first() else {
             let entries = [std::slice::from_ref(entry), upcoming].concat();
             let (rows, connection) = self.read_and_end(&entries, limits).await?;
-            let held = ClaimOrConnection::Connection(Some(connection));
-            return Ok(Claimed { rows, held });
+            let claim_or_connection = ClaimOrConnection::Connection(Some(connection));
+            return Ok(Claimed {
+                rows,
+                claim_or_connection,
+            });
         };
         match transaction_id(row) {
             Ok(id) => Ok(Claimed {
                 rows: vec![RowClaim::Won],
-                held: ClaimOrConnection::Claim(Claim::new(self.connection, id)),
+                claim_or_connection: ClaimOrConnection::Claim(Claim::new(self.connection, id)),
             }),
             Err(error) => {
                 let error = StoreError::new(Stage::Claim, error);
@@ -188,7 +189,7 @@ impl Claim {
 
     /// Whether an earlier handler may have left something in the session that a roll-back does not remove, such as a
     /// prepared statement.
-    pub fn has_a_used_session(&self) -> bool {
+    pub fn has_reused_session(&self) -> bool {
         self.connection.session.handlers > 1
     }
 

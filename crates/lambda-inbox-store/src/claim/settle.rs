@@ -33,7 +33,7 @@ pub struct Next {
     pub limits: Limits,
     /// Whether the COMMIT in front of it may leave the flush to a later one. It does only if both rows are
     /// [marked](crate::Fingerprint::for_one_flush).
-    pub takes_the_flush: bool,
+    pub may_defer_flush: bool,
 }
 
 /// How a claim's transaction ended.
@@ -83,14 +83,14 @@ impl Claim {
         let task = async move {
             let next = next.and_then(|mut next| {
                 next.limits.claim_wait = NEXT_WAIT;
-                next.takes_the_flush &= next.entry.fingerprint.needs_flush();
+                next.may_defer_flush &= next.entry.fingerprint.needs_flush();
                 let sql = self.connection.behind_commit(&next.entry, &next.limits)?;
                 Some((next, sql))
             });
             let (id, proof, mark) = (self.transaction_id.0, self.proof(), self.mark());
             let sql = match &next {
                 // The trigger reads the comment: see `migrations/0009_one_flush.sql`.
-                Some((next, sql)) if next.takes_the_flush => {
+                Some((next, sql)) if next.may_defer_flush => {
                     format!("/*flush later {id}*/ {proof}; {sql}")
                 }
                 Some((_, sql)) => format!("{proof}; {sql}"),
@@ -207,7 +207,7 @@ async fn carry_over(
     next: Next,
     result: sqlx::Result<Vec<PgRow>>,
 ) -> Settled {
-    let settled = match next.takes_the_flush {
+    let settled = match next.may_defer_flush {
         true => Settled::Unflushed,
         false => Settled::Committed,
     };
@@ -220,7 +220,7 @@ async fn carry_over(
         .read_claim(&next.entry, &[], rows, &next.limits)
         .await
     {
-        Ok(claimed) => match claimed.held {
+        Ok(claimed) => match claimed.claim_or_connection {
             ClaimOrConnection::Claim(_) => settled(CarriedOver::Claimed(next.entry, claimed)),
             // The next message is a duplicate. If it is marked for one flush, its transaction has ended with a flush.
             ClaimOrConnection::Connection(_) => {

@@ -55,7 +55,7 @@ pub(super) fn pauses(records: &[Record], queue: Rules, max: Duration) -> Vec<(St
     let mut of_groups = HashMap::new();
     let failed = records.iter().filter(|record| record.needs_redelivery());
     let pauses = failed.filter_map(|message| {
-        let receipt = message.raw.whole().receipt_handle.clone()?;
+        let receipt = message.raw.sqs_message().receipt_handle.clone()?;
         let own = || Some(pause(message, queue.timeout, max)?.min(longest(message, queue)));
         let pause = match &message.group {
             Some(group) => *of_groups.entry(group).or_insert_with(own),
@@ -88,7 +88,7 @@ fn pause(message: &Record, timeout: Duration, max: Duration) -> Option<Duration>
         Wish::After(asked) => Some(asked.min(PAUSE_MAX)),
         Wish::Later if earlier > 0 => {
             let mut hasher = DefaultHasher::new();
-            message.raw.whole().receipt_handle.hash(&mut hasher);
+            message.raw.sqs_message().receipt_handle.hash(&mut hasher);
             let percent =
                 u32::try_from(hasher.finish() % u64::from(SPREAD + 1)).unwrap_or_default();
             let pause = timeout.saturating_mul(FACTOR.saturating_pow(earlier));

@@ -21,13 +21,13 @@ use tokio::time::{Instant, timeout_at};
 const POSTPONE_MAX: Duration = Duration::from_secs(2);
 
 /// Hides failed messages for as long as each should wait.
-pub(crate) async fn postpone(batch: &Batch) {
+pub(crate) async fn apply_backoff(batch: &Batch) {
     if !batch.is_from_sqs() {
         return;
     }
     let records = batch.records.iter();
     let mut failed =
-        records.filter(|it| it.needs_redelivery() && it.raw.whole().receipt_handle.is_some());
+        records.filter(|it| it.needs_redelivery() && it.raw.sqs_message().receipt_handle.is_some());
     let Some(redelivery) = &batch.settings.redelivery else {
         if failed.any(|record| Wish::of(record) != Wish::AsTheQueueSays) {
             say_once_that_it_is_off();
@@ -44,7 +44,7 @@ pub(crate) async fn postpone(batch: &Batch) {
         return;
     };
     let latest = Instant::now() + POSTPONE_MAX;
-    let until = batch.deadline.answer_until().min(latest);
+    let until = batch.deadline.response_until().min(latest);
     let work = async {
         let queue = redelivery.queues.queue(&arn.into())?;
         let pauses = pauses(&batch.records, queue.rules().await?, redelivery.pause_max);

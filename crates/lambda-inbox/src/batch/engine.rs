@@ -32,7 +32,7 @@ pub(crate) trait Engine: Send + Sync {
     /// - call [`Batch::acknowledge_first`] if the batch [needs it](Batch::needs_lookup_first);
     /// - start a record only if [`Batch::turns`] allows it;
     /// - run each handler under [`supervise`](super::supervise::supervise) until its turn ends,
-    ///   inside of [`span::around`](super::span::around).
+    ///   inside of [`span::in_message_span`](super::span::around).
     ///
     /// # Errors
     /// [`Outage`] if the database is unusable. The verdicts that were already set remain valid.

@@ -46,7 +46,7 @@ pub(crate) struct Batch {
     /// What its handlers have put into the outbox.
     pub(crate) published: Arc<Published>,
     /// Whether other invocations held connections that this one needed.
-    pub(crate) lacked_connections: AtomicBool,
+    pub(crate) was_short_of_connections: AtomicBool,
     /// The lanes that no worker has taken.
     lanes: Mutex<VecDeque<VecDeque<usize>>>,
     /// The records in these lanes whose handler may have to run.
@@ -71,7 +71,7 @@ impl Batch {
             settings,
             deadline,
             records,
-            lacked_connections: AtomicBool::new(false),
+            was_short_of_connections: AtomicBool::new(false),
             lanes: Mutex::default(),
             waiting: Mutex::default(),
         }
@@ -185,7 +185,7 @@ impl Batch {
     }
 
     /// Who wants to run now, as seen by a record whose lane a worker has taken.
-    pub(crate) fn demand(&self, receives: u32) -> Contention {
+    pub(crate) fn contention(&self, receives: u32) -> Contention {
         Contention {
             receives,
             waiting: lock(&self.waiting).len(),
@@ -205,7 +205,7 @@ impl Batch {
 
     /// Gives a verdict to the records that did not run, because there was no connection or no time. Counts all outcomes.
     pub(crate) fn complete_verdicts(&self, outage: Option<Outage>) {
-        let untouched = outage.map_or_else(|| Verdict::too_late(self), Verdict::outage);
+        let untouched = outage.map_or_else(|| Verdict::could_not_start(self), Verdict::outage);
         let records = self.records.iter().enumerate();
         for (position, record) in records.filter(|(_, it)| it.verdict.get().is_none()) {
             self.set_verdict(

@@ -16,7 +16,7 @@ impl Batch {
         work: impl Future<Output = Result<(), HandlerError>>,
     ) -> Result<(), Verdict> {
         supervise(ends, work).await.map_err(|fault| match fault {
-            Fault::Failed(error) => Verdict::returned(&error),
+            Fault::Failed(error) => Verdict::for_handler_error(&error),
             Fault::Panicked(text) => Verdict::panicked(&text),
             Fault::Stopped => {
                 self.turns.stopped();

@@ -1,6 +1,6 @@
 //! Tells people about a verdict: the log, and the outcome hook.
 
-use crate::key::time_of_a_lasting_id;
+use crate::key::lasting_id_time;
 use crate::outcome::{Outcome, Report, Verdict, VerdictDetail};
 use crate::process;
 use crate::record::Record;
@@ -9,7 +9,7 @@ use lambda_inbox_store::Consumer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub(super) fn report(settings: &Settings, position: usize, record: &Record, verdict: &Verdict) {
-    match process::runs_a_file() {
+    match process::runs_event_file() {
         true => print(record, verdict),
         false => log(&settings.consumer, record, verdict),
     }
@@ -38,7 +38,7 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
     let is_sqs = record.raw.is_from_sqs();
     let has_a_lasting_id = || {
         let entry = record.entry.as_ref();
-        entry.is_some_and(|entry| time_of_a_lasting_id(&entry.key).is_some())
+        entry.is_some_and(|entry| lasting_id_time(&entry.key).is_some())
     };
     macro_rules! line {
         ($level:ident, $text:literal) => {

@@ -19,18 +19,18 @@ pub(crate) fn batch(consumer: &Consumer, records: &[Record]) -> Span {
 }
 
 /// Runs one message in its span, and measures how long it takes.
-pub(crate) async fn around<T>(record: &Record, run: impl Future<Output = T>) -> T {
+pub(crate) async fn in_message_span<T>(record: &Record, run: impl Future<Output = T>) -> T {
     let entry = record.entry();
     let span = message(&entry.consumer, &entry.key, record);
     let started = Instant::now();
     let ended = run.instrument(span.clone()).await;
     metrics::duration(entry.consumer.as_str(), started.elapsed());
-    note_outcome(&span, record);
+    record_outcome(&span, record);
     ended
 }
 
 /// Adds the record's outcome to its span, if it has one yet.
-pub(crate) fn note_outcome(span: &Span, record: &Record) {
+pub(crate) fn record_outcome(span: &Span, record: &Record) {
     if let Some(verdict) = record.verdict.get() {
         span.record("lambda_inbox.outcome", verdict.outcome.as_str());
         if !record.is_committed() {

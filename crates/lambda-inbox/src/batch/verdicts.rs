@@ -18,13 +18,13 @@ impl Verdict {
             ran,
             is_excused: batch.turns.excuses_stops(),
         };
-        let (ran, why) = (ran.as_secs_f64(), deadline.why_stopped());
+        let (ran, why) = (ran.as_secs_f64(), deadline.stop_reason());
         Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).with_detail(detail)
     }
 
     /// The time was up before the record could start.
-    pub(crate) fn too_late(batch: &Batch) -> Self {
-        match batch.lacked_connections.load(Relaxed) {
+    pub(crate) fn could_not_start(batch: &Batch) -> Self {
+        match batch.was_short_of_connections.load(Relaxed) {
             true => Self::not_started(
                 "other invocations of this environment held its connections, so it is delivered again; raise \
                  LAMBDA_INBOX_CONNECTIONS, or lower the function's PerExecutionEnvironmentMaxConcurrency",
@@ -38,7 +38,7 @@ impl Verdict {
     }
 
     /// The key was already committed.
-    pub(crate) fn existing(
+    pub(crate) fn for_existing_key(
         other_body: Option<StoredFingerprint>,
         entry: &Entry,
         policy: MismatchPolicy,
@@ -68,13 +68,13 @@ impl Verdict {
     }
 
     /// What a handler's error says by itself.
-    pub(crate) fn returned(error: &HandlerError) -> Self {
+    pub(crate) fn for_handler_error(error: &HandlerError) -> Self {
         let outcome = match error.is_permanent() {
             true => Outcome::Poison,
             false => Outcome::Failed,
         };
         Self {
-            retry_delay: error.retry_pause(),
+            retry_delay: error.retry_delay(),
             ..Self::new(outcome, chain(error.error()))
         }
     }

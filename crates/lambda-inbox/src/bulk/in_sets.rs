@@ -51,7 +51,7 @@ pub(crate) async fn process_in_sets(
             // about the next one's, and a set that was stopped must get the chance to be halved.
             if !batch.deadline.may_start() {
                 let verdict = set.last_verdict.take();
-                let verdict = verdict.unwrap_or_else(|| Verdict::too_late(batch));
+                let verdict = verdict.unwrap_or_else(|| Verdict::could_not_start(batch));
                 give_up(batch, set, &verdict);
                 continue;
             }
@@ -67,7 +67,7 @@ pub(crate) async fn process_in_sets(
         }
         move_past(&mut worker, &wave, hooks).await;
     }
-    worker.leave().await;
+    worker.finish().await;
     Ok(())
 }
 
@@ -206,8 +206,8 @@ fn initial_parts(worker: &Worker<'_>, wave: &[usize]) -> VecDeque<Part> {
         let record = &batch.records[position];
         if let Some(rejection) = &record.rejection {
             batch.set_verdict(position, rejection.clone());
-        } else if worker.is_behind_a_failure(record) {
-            batch.set_verdict(position, Verdict::behind_a_failure());
+        } else if worker.is_group_blocked(record) {
+            batch.set_verdict(position, Verdict::group_blocked());
         } else {
             candidates.push(Candidate {
                 position,

@@ -16,7 +16,7 @@ pub(crate) fn for_jsonb<'a>(
     if content.offloaded.is_some() {
         return Err(DecodeError::Offloaded);
     }
-    if record.binary().is_some() {
+    if record.binary_body().is_some() {
         return Err(DecodeError::NoText);
     }
     let body = without_bom(content.body(record).ok_or(DecodeError::NoBody)?);

@@ -46,17 +46,17 @@ async fn run(
     let rows: Vec<FreshRow<'_>> = set.records(batch).map(row).collect();
     let sent = async {
         let sent = connection?.run_statement(statement, &rows, &limits).await;
-        sent.map_err(|failure| worker.recover(*failure))
+        sent.map_err(|failure| worker.recover_connection(*failure))
     };
     match sent.await {
         Ok((claims, connection)) => {
-            worker.put_back(connection);
+            worker.return_connection(connection);
             if claims.contains(&RowClaim::Won) {
                 batch.turns.succeeded(turn);
             }
             for (&position, claim) in set.positions.iter().zip(claims) {
                 let committed = || verdicts::committed(&batch.records[position]);
-                let verdict = verdicts::not_won(batch, set, position, claim);
+                let verdict = verdicts::unless_claimed(batch, set, position, claim);
                 batch.set_verdict(position, verdict.unwrap_or_else(committed));
             }
             Ok(())
@@ -89,14 +89,18 @@ fn may_be_of_one_record(error: &StoreError) -> bool {
 /// The claim and the user's statement can end with the same error. Only a failure of the statement can park a record. So we claim
 /// once more, without the statement: if that works, the statement has failed.
 async fn whose_fault(worker: &mut Worker<'_>, set: &RecordSet, error: StoreError) -> AttemptError {
-    match worker.claim(set).await.map(|claimed| claimed.held) {
+    match worker
+        .claim(set)
+        .await
+        .map(|claimed| claimed.claim_or_connection)
+    {
         Ok(ClaimOrConnection::Claim(claim)) => {
             let until = worker.batch.deadline.settle_until();
-            worker.put_back(claim.roll_back(until).await);
+            worker.return_connection(claim.roll_back(until).await);
             AttemptError::Failed(Verdict::failed(chain(&error)).with_sqlstate(error.sqlstate()))
         }
         Ok(ClaimOrConnection::Connection(connection)) => {
-            worker.put_back(connection);
+            worker.return_connection(connection);
             AttemptError::Database(error)
         }
         Err(error) => AttemptError::Database(error),

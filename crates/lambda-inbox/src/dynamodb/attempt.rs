@@ -113,7 +113,7 @@ impl<'a> Attempt<'a> {
     }
 
     fn ends(&self) -> Instant {
-        let demand = self.batch.demand(self.record.receive_count);
+        let demand = self.batch.contention(self.record.receive_count);
         self.batch.turns.stop_at(self.turn, demand)
     }
 }

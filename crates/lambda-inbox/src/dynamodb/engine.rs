@@ -93,14 +93,14 @@ impl<T: Send + Sync + 'static, H: Handler<T>> DynamoDbEngine<T, H> {
                 match id_of(record) {
                     Err(verdict) => decide(verdict),
                     Ok(_) if group.is_some_and(|it| failed_groups.contains(it)) => {
-                        decide(Verdict::behind_a_failure())
+                        decide(Verdict::group_blocked())
                     }
                     Ok(id) => match known.get(&id).or(learnt.get(&id)) {
                         Some(item) => decide(existing(item, record, batch)),
                         None if !batch.turns.may_start() => decide(Verdict::no_time()),
                         None => {
                             let run = self.run_message(batch, record, &mut learnt);
-                            span::around(record, run.map(decide)).await;
+                            span::in_message_span(record, run.map(decide)).await;
                         }
                     },
                 }
@@ -176,7 +176,7 @@ fn find(record: &Record, known: &Known) -> KeyStatus {
 
 fn existing(item: &Item, record: &Record, batch: &Batch) -> Verdict {
     let entry = record.entry();
-    Verdict::existing(
+    Verdict::for_existing_key(
         item::other_body(item, entry),
         entry,
         batch.settings.mismatch,

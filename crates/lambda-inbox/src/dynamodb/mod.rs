@@ -82,7 +82,7 @@ impl DynamoDbInbox {
 
     /// Takes a handler of whole records; the body may be absent.
     pub fn record_handler<H: Handler<SqsMessage>>(self, handler: H) -> InboxService {
-        self.serve(|record, _| Ok(record.whole().clone()), handler)
+        self.serve(|record, _| Ok(record.sqs_message().clone()), handler)
     }
 
     fn serve<T: Send + Sync + 'static>(

@@ -33,8 +33,8 @@ pub(crate) fn bytes(record: &RawRecord, body: Option<&str>) -> Result<Vec<u8>, D
 }
 
 pub(crate) fn innermost<'a>(record: &'a RawRecord, body: Option<&'a str>) -> Option<&'a [u8]> {
-    let text = body.filter(|_| !record.is_a_tombstone());
-    record.binary().or(text.map(str::as_bytes))
+    let text = body.filter(|_| !record.is_tombstone());
+    record.binary_body().or(text.map(str::as_bytes))
 }
 
 #[cfg(test)]

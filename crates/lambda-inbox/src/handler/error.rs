@@ -57,7 +57,7 @@ impl HandlerError {
     }
 
     /// When to try again, if the handler has said so.
-    pub(crate) fn retry_pause(&self) -> Option<Duration> {
+    pub(crate) fn retry_delay(&self) -> Option<Duration> {
         match self.advice()? {
             Advice::Never | Advice::AtOnce => None,
             #[cfg(feature = "sqs")]
@@ -78,22 +78,22 @@ impl HandlerError {
 
     /// Whether a second run within the same invocation may succeed: after a serialisation failure, a deadlock, a
     /// message group that was in use, a savepoint that sqlx has lost (after a nested `begin()` that was cancelled), or [a problem of the
-    /// session](Self::is_of_the_session).
-    pub(crate) fn is_worth_another_run(&self) -> bool {
+    /// session](Self::is_caused_by_session).
+    pub(crate) fn is_transient(&self) -> bool {
         self.has_sqlstate(&["40001", "40P01", "3B001"])
             || self.advice() == Some(Advice::AtOnce)
-            || self.is_of_the_session()
+            || self.is_caused_by_session()
     }
 
     /// Whether the session's prepared statements are the problem: it has one that it should not have, has lost one, or
     /// a migration has changed the result of one. A new session solves all three.
-    pub(crate) fn is_of_the_session(&self) -> bool {
+    pub(crate) fn is_caused_by_session(&self) -> bool {
         self.has_sqlstate(&["26000", "42P05"]) || self.answers().any(is_outdated_plan)
     }
 
     /// Whether the cause may be a type that a migration has replaced. sqlx remembers a type's OID for the life of its
     /// connection. If the old type is gone, the server reports an internal error, and otherwise a mismatch of types.
-    pub(crate) fn may_come_from_a_replaced_type(&self) -> bool {
+    pub(crate) fn may_be_caused_by_replaced_type(&self) -> bool {
         self.has_sqlstate(&["XX000", "42704", "42804", "42846", "42883"])
     }
 
@@ -103,12 +103,12 @@ impl HandlerError {
     }
 
     /// Whether a query failed only because sqlx has looked a type up: see [`is_lost_statement`].
-    pub(crate) fn is_of_a_new_type(&self) -> bool {
+    pub(crate) fn is_caused_by_type_lookup(&self) -> bool {
         self.source.is::<NewType>() || is_lost_statement(&*self.source)
     }
 
     /// Whether an earlier error had aborted the transaction, and the handler went on.
-    pub(crate) fn is_after_an_ignored_error(&self) -> bool {
+    pub(crate) fn is_in_aborted_transaction(&self) -> bool {
         self.has_sqlstate(&["25P02"])
     }
 
@@ -118,7 +118,7 @@ impl HandlerError {
     }
 
     /// Whether the handler tried to commit. The server's text says what to do.
-    pub(crate) fn is_a_refused_commit(&self) -> bool {
+    pub(crate) fn is_rejected_commit(&self) -> bool {
         let constraint = Some("only_the_inbox_commits");
         self.answers()
             .any(|answer| answer.constraint() == constraint)
@@ -268,10 +268,10 @@ mod tests {
             wrapped.unwrap_err().into(),
             anyhow::Error::from(asked()).into(),
         ] {
-            assert_eq!(error.retry_pause(), Some(minute), "{error:?}");
+            assert_eq!(error.retry_delay(), Some(minute), "{error:?}");
             assert!(!error.is_permanent(), "{error:?}");
         }
-        assert_eq!(HandlerError::retry("down").retry_pause(), None);
-        assert_eq!(HandlerError::permanent("down").retry_pause(), None);
+        assert_eq!(HandlerError::retry("down").retry_delay(), None);
+        assert_eq!(HandlerError::permanent("down").retry_delay(), None);
     }
 }

@@ -192,7 +192,7 @@ impl<T> Message<T> {
 
     /// The whole record as it came, including envelopes. One of another source is put into SQS's words.
     pub fn record(&self) -> &SqsMessage {
-        self.record.whole()
+        self.record.sqs_message()
     }
 }
 

@@ -91,7 +91,7 @@ impl NestedCalls {
 
     /// Returns an error if the handler must run again, regardless of its result, because sqlx's cache of types has made a
     /// call fail. `is_used` is true if an earlier handler has used this session.
-    pub(crate) fn reason_to_run_again(&self, is_used: bool) -> Option<HandlerError> {
+    pub(crate) fn reason_to_retry(&self, is_used: bool) -> Option<HandlerError> {
         if self.has_met_new_type.get() {
             return Some(NewType.into());
         }

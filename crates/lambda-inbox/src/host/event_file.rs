@@ -18,7 +18,7 @@ where
     S::Error: Debug,
 {
     let event = LambdaEvent::new(read(path).map_err(NotDone)?, Context::default());
-    process::begin_a_file();
+    process::begin_event_file();
     match service.oneshot(event).await {
         Ok(response) if response.batch_item_failures.is_empty() => Ok(()),
         Ok(response) => {

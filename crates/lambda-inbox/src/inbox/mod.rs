@@ -72,7 +72,7 @@ impl Inbox {
     /// Takes a handler of whole records; the body may be absent.
     pub fn record_handler<H: Handler<SqsMessage>>(self, handler: H) -> InboxService {
         let handler =
-            RustHandler::for_single_messages(|record, _| Ok(record.whole().clone()), handler);
+            RustHandler::for_single_messages(|record, _| Ok(record.sqs_message().clone()), handler);
         self.serve(handler)
     }
 

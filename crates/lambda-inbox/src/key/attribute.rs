@@ -60,7 +60,7 @@ impl Attribute {
         };
         let mut keyed = Keyed::new(self.scope.clone(), &value, field)?;
         let streams = message.record.stream().into_iter();
-        let mut respelled = streams.flat_map(|stream| &stream.former_headers);
+        let mut respelled = streams.flat_map(|stream| &stream.legacy_headers);
         if let Some((_, spelling)) = respelled.find(|(name, _)| *name == self.name) {
             keyed.legacy = legacy_key(&keyed.key, spelling);
         }

@@ -47,7 +47,7 @@ impl Custom {
 
     pub(super) fn find(&self, message: &Subject<'_>) -> Result<Keyed, KeyProblem> {
         let content = Content {
-            record: message.record.whole(),
+            record: message.record.sqs_message(),
             body: message
                 .content
                 .body(message.record)

@@ -127,7 +127,7 @@ pub(super) fn by_outbox_id(id: &str) -> Result<Keyed, KeyProblem> {
 }
 
 /// The time in the key, if the key is a [lasting id](crate::OutboxIds::Lasting) of an outbox. It is not when anything was sent.
-pub(crate) fn time_of_a_lasting_id(key: &Key) -> Option<SystemTime> {
+pub(crate) fn lasting_id_time(key: &Key) -> Option<SystemTime> {
     let id = (key.source() == OUTBOX).then(|| key.id())?;
     let time = time_in(id).filter(|time| *time >= YEAR_10000)?;
     SystemTime::UNIX_EPOCH.checked_add(time)

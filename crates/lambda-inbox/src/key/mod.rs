@@ -60,7 +60,7 @@ pub use json_pointer::JsonPointer;
 pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
-pub(crate) use message_id::{OUTBOX, OUTBOX_ID, by_message_id, time_of_a_lasting_id};
+pub(crate) use message_id::{OUTBOX, OUTBOX_ID, by_message_id, lasting_id_time};
 pub(crate) use weak::Weak;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};
@@ -172,9 +172,9 @@ impl KeyStrategy {
 
     pub(crate) fn key(&self, record: &RawRecord, content: &Unwrapped) -> Result<Keyed, KeyFailure> {
         let subject = Subject { record, content };
-        let is_a_tombstone = record.is_a_tombstone() && record.is_from(System::Kafka);
+        let is_tombstone = record.is_tombstone() && record.is_from(System::Kafka);
         self.find(&subject)
-            .or_else(|problem| match is_a_tombstone {
+            .or_else(|problem| match is_tombstone {
                 true => by_message_id(record),
                 false => Err(problem),
             })

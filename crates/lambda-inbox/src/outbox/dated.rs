@@ -5,7 +5,7 @@
 //! publication. The rule for lasting ids is the SQL function `outbox_id`.
 
 use crate::handler::message::idempotency_key;
-use crate::key::time_of_a_lasting_id;
+use crate::key::lasting_id_time;
 use crate::source::raw::RawRecord;
 use lambda_inbox_store::Entry;
 use std::time::SystemTime;
@@ -59,7 +59,7 @@ impl Cause {
 /// The time in the ids, which must be the same in each run.
 fn time(now: u64, entry: &Entry, is_fifo: bool) -> u64 {
     // Each copy of a message has another send time, and the same id.
-    let first = time_of_a_lasting_id(&entry.key).or(entry.sent_at);
+    let first = lasting_id_time(&entry.key).or(entry.sent_at);
     let first = first.map_or(now, milliseconds);
     let time = match entry.key.source() {
         "outbox" => first,

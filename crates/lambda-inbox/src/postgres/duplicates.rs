@@ -17,7 +17,7 @@ pub(crate) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<()
     };
     worker.connect(true).await?;
     batch.acknowledge_first(&look_up(&mut worker).await);
-    worker.leave().await;
+    worker.finish().await;
     Ok(())
 }
 
@@ -37,8 +37,10 @@ pub(super) async fn has_key(store: &Store, batch: &Batch, record: &Record) -> Re
     };
     worker.connect(true).await?;
     let entries = vec![Arc::clone(record.entry())];
-    let rows = worker.read(entries, batch.deadline.before_handler()).await;
-    worker.leave().await;
+    let rows = worker
+        .read_keys(entries, batch.deadline.before_handler())
+        .await;
+    worker.finish().await;
     let rows = rows.map_err(|error| Outage(chain(&error)))?;
     Ok(matches!(rows[..], [RowClaim::Existing { .. }]))
 }
@@ -50,7 +52,9 @@ async fn look_up(worker: &mut Worker<'_>) -> Vec<KeyStatus> {
     let (positions, entries): (Vec<_>, Vec<_>) = keyed
         .filter_map(|(at, it)| Some((at, it.entry.clone()?)))
         .unzip();
-    let rows = worker.read(entries, batch.deadline.before_handler()).await;
+    let rows = worker
+        .read_keys(entries, batch.deadline.before_handler())
+        .await;
     let mut found = vec![KeyStatus::Absent; batch.records.len()];
     for (position, row) in positions.into_iter().zip(rows.unwrap_or_default()) {
         if let RowClaim::Existing { other_body, .. } = row {

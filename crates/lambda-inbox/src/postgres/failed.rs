@@ -30,37 +30,37 @@ pub(super) async fn roll_back(
     turn: Turn,
 ) -> AttemptError {
     let batch = worker.batch;
-    let is_used = claim.has_a_used_session();
+    let is_used = claim.has_reused_session();
     let until = batch.deadline.settle_until();
     if claim.pooler() == Pooler::Plain
         && let Some(reason) = new_type(&fault)
     {
         // We keep the connection, because it knows the type now.
-        worker.put_back(claim.roll_back(until).await);
+        worker.return_connection(claim.roll_back(until).await);
         return AttemptError::NewType(reason);
     }
     let needs_new_session = |error: &HandlerError| {
-        error.is_of_the_session() || is_used && error.may_come_from_a_replaced_type()
+        error.is_caused_by_session() || is_used && error.may_be_caused_by_replaced_type()
     };
     match fault {
         Fault::Failed(BulkError::Whole(error)) => {
             let connection = claim.roll_back(until).await;
-            worker.put_back(connection.filter(|_| !needs_new_session(&error)));
+            worker.return_connection(connection.filter(|_| !needs_new_session(&error)));
             whole(batch, &error, is_used)
         }
         Fault::Failed(BulkError::Messages(failed)) => {
             // If the session may be the cause, we close it. Otherwise each later delivery would fail in it too.
             let is_suspect = failed.iter().any(|(_, error)| {
-                needs_new_session(error) || is_used && error.is_after_an_ignored_error()
+                needs_new_session(error) || is_used && error.is_in_aborted_transaction()
             });
-            worker.put_back(claim.roll_back(until).await.filter(|_| !is_suspect));
+            worker.return_connection(claim.roll_back(until).await.filter(|_| !is_suspect));
             named(batch, set, &failed.into_iter().collect())
         }
         Fault::Panicked(text) => {
             // If the handler has panicked on a new type, we keep the connection: it knows the type now, and a new one would fail
             // again. A panic has no SQLSTATE, so we match its text.
             let knows_new_type = claim.pooler() == Pooler::Plain && text.contains(LOST_STATEMENT);
-            worker.put_back(claim.roll_back(until).await.filter(|_| knows_new_type));
+            worker.return_connection(claim.roll_back(until).await.filter(|_| knows_new_type));
             AttemptError::Failed(Verdict::panicked(&text))
         }
         Fault::Stopped => {
@@ -70,7 +70,7 @@ pub(super) async fn roll_back(
             // If its statement still runs, no answer comes, and waiting for one takes the time of the other messages.
             // So we soon close the connection, and the server rolls back.
             let soon = Instant::now() + (ran / ROLL_BACK_PART).max(ROLL_BACK_MIN);
-            worker.put_back(claim.roll_back(soon.min(until)).await);
+            worker.return_connection(claim.roll_back(soon.min(until)).await);
             AttemptError::Failed(verdict)
         }
     }
@@ -78,7 +78,11 @@ pub(super) async fn roll_back(
 
 /// The reason, if a query has failed only because sqlx had to look a type up.
 fn new_type(fault: &Fault<BulkError>) -> Option<String> {
-    let reason = |error: &HandlerError| error.is_of_a_new_type().then(|| chain(error.error()));
+    let reason = |error: &HandlerError| {
+        error
+            .is_caused_by_type_lookup()
+            .then(|| chain(error.error()))
+    };
     match fault {
         Fault::Failed(BulkError::Whole(error)) => reason(error),
         Fault::Failed(BulkError::Messages(failed)) => failed.iter().find_map(|it| reason(&it.1)),
@@ -100,9 +104,9 @@ fn whole(batch: &Batch, error: &HandlerError, is_used: bool) -> AttemptError {
     let verdict = verdicts::failed(error, &batch.settings.consumer);
     if error.is_permanent() {
         AttemptError::Failed(verdict)
-    } else if error.is_worth_another_run() {
+    } else if error.is_transient() {
         AttemptError::Conflict(chain(error.error()))
-    } else if is_used && error.is_after_an_ignored_error() || error.is_replaced_type_in_nested() {
+    } else if is_used && error.is_in_aborted_transaction() || error.is_replaced_type_in_nested() {
         AttemptError::DirtySession(verdict)
     } else {
         AttemptError::Failed(verdict)

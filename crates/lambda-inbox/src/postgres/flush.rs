@@ -17,14 +17,14 @@ const TAKEN_BACK: &str = "it had committed, but its key is gone, as after a cras
 
 impl Worker<'_> {
     /// A COMMIT has waited for the disk, so the verdicts that waited hold.
-    pub(super) fn flushed(&mut self) {
+    pub(super) fn complete_unflushed(&mut self) {
         for it in std::mem::take(&mut self.unflushed) {
             self.give(it);
         }
     }
 
     /// Asks the server about the verdicts that wait, and gives them. A message whose row is not found goes back.
-    pub(crate) async fn confirm(&mut self) {
+    pub(crate) async fn confirm_unflushed(&mut self) {
         if self.unflushed.is_empty() {
             return;
         }
@@ -32,7 +32,7 @@ impl Worker<'_> {
         let entry = |it: &Unflushed| Arc::clone(batch.records[it.position].entry());
         let entries = self.unflushed.iter().map(entry).collect();
         // This is the last part of a COMMIT, so it may use the time that is kept for one.
-        let rows = self.read(entries, batch.deadline.settle_until()).await;
+        let rows = self.read_keys(entries, batch.deadline.settle_until()).await;
         for (index, mut it) in std::mem::take(&mut self.unflushed).into_iter().enumerate() {
             let is_mismatch = it.verdict.outcome == Outcome::Mismatch;
             it.verdict = match rows.as_ref().map(|rows| rows.get(index)) {
@@ -49,14 +49,14 @@ impl Worker<'_> {
     }
 
     /// Reads the rows of `entries`, and waits until those that are there are on disk. If the connection fails, we try a new one.
-    pub(super) async fn read(
+    pub(super) async fn read_keys(
         &mut self,
         entries: Vec<Arc<Entry>>,
         until: Instant,
     ) -> Result<Vec<RowClaim>, StoreError> {
         match Box::pin(self.read_once(entries.clone(), until)).await {
             Err(error) if error.kind() == ErrorKind::Connection => {
-                self.renew();
+                self.require_new_connection();
                 Box::pin(self.read_once(entries, until)).await
             }
             rows => rows,
@@ -68,7 +68,7 @@ impl Worker<'_> {
         entries: Vec<Arc<Entry>>,
         until: Instant,
     ) -> Result<Vec<RowClaim>, StoreError> {
-        let connection = self.connection_by(until).await?;
+        let connection = self.connection_until(until).await?;
         let statement = until.saturating_duration_since(Instant::now());
         let limits = Limits {
             statement,
@@ -76,8 +76,8 @@ impl Worker<'_> {
             ..self.batch.deadline.limits()
         };
         let confirmed = connection.confirm(entries, &limits).await;
-        let (rows, connection) = confirmed.map_err(|failure| self.recover(*failure))?;
-        self.put_back(Some(connection));
+        let (rows, connection) = confirmed.map_err(|failure| self.recover_connection(*failure))?;
+        self.return_connection(Some(connection));
         Ok(rows)
     }
 
@@ -85,7 +85,7 @@ impl Worker<'_> {
         let record = &self.batch.records[it.position];
         it.span
             .in_scope(|| self.batch.set_verdict(it.position, it.verdict));
-        span::note_outcome(&it.span, record);
+        span::record_outcome(&it.span, record);
         if record.needs_redelivery() {
             self.block_group(record);
         }

@@ -63,7 +63,7 @@ impl Engine for PostgresEngine {
     }
 
     fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
-        Box::pin(post_commit::run(&self.database, batch))
+        Box::pin(post_commit::run_post_commit(&self.database, batch))
     }
 
     fn has_key<'a>(

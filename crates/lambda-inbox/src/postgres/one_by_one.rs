@@ -62,7 +62,7 @@ pub(crate) async fn process_one_by_one(
     hooks: &impl RecordHooks,
 ) -> Result<(), Outage> {
     let lane_count = batch.make_lanes();
-    let workers = Worker::up_to(lane_count, store, batch).await;
+    let workers = Worker::create_up_to(lane_count, store, batch).await;
     // Unlike `join_all`, this polls only the workers that can make progress.
     let mut running: FuturesUnordered<_> = workers
         .into_iter()
@@ -102,23 +102,24 @@ pub(crate) async fn process_lanes(
         let record = &batch.records[position];
         if let Some(rejection) = &record.rejection {
             batch.set_verdict(position, rejection.clone());
-        } else if worker.is_behind_a_failure(record) {
-            batch.set_verdict(position, Verdict::behind_a_failure());
+        } else if worker.is_group_blocked(record) {
+            batch.set_verdict(position, Verdict::group_blocked());
         } else if !batch.turns.may_start() {
-            batch.set_verdict(position, Verdict::too_late(batch));
+            batch.set_verdict(position, Verdict::could_not_start(batch));
         } else if record.verdict.get().is_none() && hooks.before_record(&mut worker, position).await
         {
-            let result = span::around(record, process_record(handler, &mut worker, position)).await;
+            let result =
+                span::in_message_span(record, process_record(handler, &mut worker, position)).await;
             if result.is_err() {
                 // The connection is not kept after an outage, but earlier commits still count.
-                worker.confirm().await;
+                worker.confirm_unflushed().await;
                 return result;
             }
             hooks.after_record(&mut worker, position).await;
         }
         move_past(&mut worker, &[position], hooks).await;
     }
-    worker.leave().await;
+    worker.finish().await;
     Ok(())
 }
 

@@ -143,7 +143,7 @@ pub(crate) async fn retry_attempt(
         // A conflict shows that the connection worked, so it allows one more reconnect later.
         has_just_reconnected = needs_new_connection;
         if needs_new_connection {
-            worker.renew();
+            worker.require_new_connection();
         }
         match handler.attempt(worker, set).await {
             Ok(()) => return Ok(RetryEnd::Decided),

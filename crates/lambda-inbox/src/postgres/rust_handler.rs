@@ -46,7 +46,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let batch = worker.batch;
         // How long the handler may run depends on when it began, and on who waits.
         let turn = batch.turns.begin();
-        let is_used = claim.has_a_used_session();
+        let is_used = claim.has_reused_session();
         let rule = batch.settings.outbox_ids;
         let alone = set
             .records(batch)
@@ -70,7 +70,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         match worker.settle(claim, set).await {
             Settled::Committed(carried_over) => {
                 worker.carried_over = carried_over;
-                worker.flushed();
+                worker.complete_unflushed();
                 set.set_verdicts(batch, |record| Some(verdicts::committed(record)));
                 Ok(())
             }
@@ -85,7 +85,9 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
                     }));
                 Ok(())
             }
-            Settled::Refused(failure) => Err(AttemptError::Database(worker.recover(*failure))),
+            Settled::Refused(failure) => {
+                Err(AttemptError::Database(worker.recover_connection(*failure)))
+            }
             Settled::Unknown(error) => Err(AttemptError::Database(error)),
             Settled::Violated(violation) => Err(failed::violated(batch, violation, is_used)),
         }
@@ -97,7 +99,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let work = (self.call)(&self.handler, messages, claim.connection());
         let work = other_connections::watch(work, |command| self.warn_of_other_connection(command));
         let (result, nested_calls) = NestedCalls::track(work, pooler).await;
-        if let Some(error) = nested_calls.reason_to_run_again(claim.has_a_used_session()) {
+        if let Some(error) = nested_calls.reason_to_retry(claim.has_reused_session()) {
             return Err(BulkError::Whole(error));
         }
         if !nested_calls.has_failed_or_cancelled() {
@@ -141,14 +143,14 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
     ) -> Result<Option<(Claim, Vec<Message<T>>)>, AttemptError> {
         let batch = worker.batch;
         if !worker.has_claimed(set) {
-            worker.confirm().await;
+            worker.confirm_unflushed().await;
         }
         let mut decoded = Vec::with_capacity(set.positions.len());
         let in_doubt = verdicts::in_doubt(set);
         set.set_verdicts(batch, |record| {
             // An earlier message of its group could not be confirmed.
-            if worker.is_behind_a_failure(record) {
-                return Some(in_doubt.clone().unwrap_or_else(Verdict::behind_a_failure));
+            if worker.is_group_blocked(record) {
+                return Some(in_doubt.clone().unwrap_or_else(Verdict::group_blocked));
             }
             let message = record.message(self.decode, &batch.settings, &batch.deadline);
             message.map(|message| decoded.push(message)).err()
@@ -156,13 +158,17 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         if set.positions.is_empty() {
             return Ok(None);
         }
-        let Claimed { rows, held } = worker.claim(set).await.map_err(AttemptError::Database)?;
+        let Claimed {
+            rows,
+            claim_or_connection,
+        } = worker.claim(set).await.map_err(AttemptError::Database)?;
         // A key that was there makes its record a duplicate, or a mismatch if it was committed for another body.
         let mut messages = Vec::with_capacity(decoded.len());
         let claimed = std::mem::take(&mut set.positions).into_iter().zip(rows);
         for ((position, row), message) in claimed.zip(decoded) {
-            let waits = row.needs_flush() && matches!(held, ClaimOrConnection::Claim(_));
-            match verdicts::not_won(batch, set, position, row) {
+            let waits =
+                row.needs_flush() && matches!(claim_or_connection, ClaimOrConnection::Claim(_));
+            match verdicts::unless_claimed(batch, set, position, row) {
                 Some(verdict) if waits => {
                     let span = Span::none();
                     worker.unflushed.push(Unflushed {
@@ -178,14 +184,14 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
                 }
             }
         }
-        match held {
+        match claim_or_connection {
             ClaimOrConnection::Claim(claim) => {
                 // We hold the claim, so an earlier attempt whose answer was lost did not commit.
                 set.last_verdict = None;
                 Ok(Some((claim, messages)))
             }
             ClaimOrConnection::Connection(connection) => {
-                worker.put_back(connection);
+                worker.return_connection(connection);
                 Ok(None)
             }
         }

@@ -20,7 +20,7 @@ pub(crate) fn committed(record: &Record) -> Verdict {
 }
 
 /// The verdict if we did not claim the record.
-pub(crate) fn not_won(
+pub(crate) fn unless_claimed(
     batch: &Batch,
     set: &RecordSet,
     position: usize,
@@ -34,7 +34,7 @@ pub(crate) fn not_won(
             other_body: None, ..
         } if in_doubt(set).is_some() => committed(record),
         RowClaim::Existing { other_body, .. } => {
-            Verdict::existing(other_body, record.entry(), batch.settings.mismatch)
+            Verdict::for_existing_key(other_body, record.entry(), batch.settings.mismatch)
         }
         RowClaim::Busy => busy(set),
     })
@@ -61,17 +61,17 @@ pub(super) fn unknown(error: &StoreError) -> Verdict {
 /// The handler returned an error.
 pub(super) fn failed(error: &HandlerError, consumer: &Consumer) -> Verdict {
     let sqlstate = error.sqlstates().next();
-    if error.is_a_refused_commit() {
+    if error.is_rejected_commit() {
         return violated(&chain(error.error()), consumer).with_sqlstate(sqlstate);
     }
-    if error.is_after_an_ignored_error() {
+    if error.is_in_aborted_transaction() {
         let reason = "an earlier SQL statement failed, and the handler went on; return its error, or if it may fail use ON \
                       CONFLICT DO NOTHING, or run it in connection.begin() and roll that back";
         return Verdict::failed(reason)
             .with_sqlstate(sqlstate)
             .with_detail(VerdictDetail::HandlerBug);
     }
-    let mut verdict = Verdict::returned(error).with_sqlstate(sqlstate);
+    let mut verdict = Verdict::for_handler_error(error).with_sqlstate(sqlstate);
     if let Some(reason) = verdict.reason.as_mut().filter(|_| error.is_read_only()) {
         *reason += "; if this was the inbox's connection, the handler had ended the inbox's transaction: remove its COMMIT \
                    or ROLLBACK";

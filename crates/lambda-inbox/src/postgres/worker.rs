@@ -52,13 +52,13 @@ impl<'a> Worker<'a> {
     /// Makes a worker for each free connection, at most `wanted`. Waits for the first
     /// connection only, and holds none while it waits, so that two invocations in one environment cannot block each
     /// other. Empty if there is nothing to do or no time for it.
-    pub(crate) async fn up_to(wanted: usize, store: &Store, batch: &'a Batch) -> Vec<Self> {
+    pub(crate) async fn create_up_to(wanted: usize, store: &Store, batch: &'a Batch) -> Vec<Self> {
         let wanted = wanted.min(batch.workers);
         if wanted == 0 || !batch.deadline.may_start() {
             return Vec::new();
         }
         if store.free_slots() < wanted {
-            batch.lacked_connections.store(true, Relaxed);
+            batch.was_short_of_connections.store(true, Relaxed);
         }
         let Ok(first) = timeout_at(batch.deadline.before_handler(), store.slot()).await else {
             return Vec::new();
@@ -78,7 +78,7 @@ impl<'a> Worker<'a> {
 
     /// Creates the only worker of a batch, or returns `None` if there is no time for one.
     pub(crate) async fn single(store: &Store, batch: &'a Batch) -> Option<Self> {
-        Self::up_to(1, store, batch).await.pop()
+        Self::create_up_to(1, store, batch).await.pop()
     }
 
     /// Gets a connection before any record is taken. Only the `first` worker of an invocation must have one; the others
@@ -92,23 +92,26 @@ impl<'a> Worker<'a> {
             Err(error)
                 if first && error.kind() != ErrorKind::Setup && began.elapsed() < AGAIN_WITHIN =>
             {
-                self.renew();
+                self.require_new_connection();
                 self.connection().await
             }
             connection => connection,
         };
         let connection = connection.map_err(|error| Outage(chain(&error)))?;
-        self.put_back(Some(connection));
+        self.return_connection(Some(connection));
         Ok(())
     }
 
     /// The connection of the previous set, a kept one, or a new one.
     pub(crate) async fn connection(&mut self) -> Result<Connection, StoreError> {
-        self.connection_by(self.batch.deadline.before_handler())
+        self.connection_until(self.batch.deadline.before_handler())
             .await
     }
 
-    pub(crate) async fn connection_by(&mut self, until: Instant) -> Result<Connection, StoreError> {
+    pub(crate) async fn connection_until(
+        &mut self,
+        until: Instant,
+    ) -> Result<Connection, StoreError> {
         if std::mem::take(&mut self.needs_new_connection) {
             return self.slot.fresh_connection(until).await;
         }
@@ -119,25 +122,25 @@ impl<'a> Worker<'a> {
     }
 
     /// Takes a connection back for the next set. With `None`, the next set gets another.
-    pub(crate) fn put_back(&mut self, connection: Option<Connection>) {
+    pub(crate) fn return_connection(&mut self, connection: Option<Connection>) {
         self.carried_over = CarriedOver::Connection(connection);
     }
 
     /// Takes the connection back after a statement has failed.
-    pub(crate) fn recover(&mut self, failure: Failure) -> StoreError {
-        self.put_back(failure.connection);
+    pub(crate) fn recover_connection(&mut self, failure: Failure) -> StoreError {
+        self.return_connection(failure.connection);
         failure.error
     }
 
     /// The next set gets a new connection, even if one is kept.
-    pub(super) fn renew(&mut self) {
-        self.put_back(None);
+    pub(super) fn require_new_connection(&mut self) {
+        self.return_connection(None);
         self.needs_new_connection = true;
     }
 
     /// Gives the last verdicts, and keeps the connection for the next invocation.
-    pub(crate) async fn leave(mut self) {
-        self.confirm().await;
+    pub(crate) async fn finish(mut self) {
+        self.confirm_unflushed().await;
         if let Some(connection) = self.idle_connection().await {
             connection.keep();
         }
@@ -161,8 +164,11 @@ impl<'a> Worker<'a> {
             .map(|it| it.stored.get().cloned())
             .collect()
         {
-            let held = ClaimOrConnection::Connection(self.idle_connection().await);
-            return Ok(Claimed { rows, held });
+            let claim_or_connection = ClaimOrConnection::Connection(self.idle_connection().await);
+            return Ok(Claimed {
+                rows,
+                claim_or_connection,
+            });
         }
         let entries: Vec<_> = set
             .records(self.batch)
@@ -182,7 +188,7 @@ impl<'a> Worker<'a> {
         let started = Instant::now();
         let claimed = connection.claim(&entries, hints, &limits).await;
         metrics::claim_duration(&self.batch.settings.consumer, started.elapsed());
-        let claimed = claimed.map_err(|failure| self.recover(*failure))?;
+        let claimed = claimed.map_err(|failure| self.recover_connection(*failure))?;
         for (position, row) in later
             .into_iter()
             .zip(claimed.rows.iter().skip(entries.len()))
@@ -215,7 +221,7 @@ impl<'a> Worker<'a> {
     pub(crate) fn stop_at(&self, set: &RecordSet, turn: Turn) -> Instant {
         let batch = self.batch;
         let receives = set.records(batch).map(|it| it.receive_count).min();
-        let mut demand = batch.demand(receives.unwrap_or_default());
+        let mut demand = batch.contention(receives.unwrap_or_default());
         if let Some(TimeLimit { latest, waiting }) = set.time_limit {
             (demand.waiting, demand.workers) = (waiting, 1);
             return batch.turns.stop_at(turn, demand).min(latest);
@@ -235,7 +241,7 @@ impl<'a> Worker<'a> {
         let next = self.next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),
             limits,
-            takes_the_flush: is_young(next) && set.records(self.batch).all(is_young),
+            may_defer_flush: is_young(next) && set.records(self.batch).all(is_young),
         });
         let settled = claim.settle(self.batch.deadline.settle_until(), next).await;
         if is_new_lane && !matches!(settled, Settled::Committed(_) | Settled::Unflushed(_)) {
@@ -251,7 +257,7 @@ impl<'a> Worker<'a> {
         self.lane.pop_front()
     }
 
-    pub(crate) fn is_behind_a_failure(&self, record: &Record) -> bool {
+    pub(crate) fn is_group_blocked(&self, record: &Record) -> bool {
         let group = record.group.as_deref();
         group.is_some_and(|group| self.failed_groups.contains(group))
     }
@@ -271,7 +277,7 @@ impl<'a> Worker<'a> {
     fn next_record(&mut self) -> Option<&'a Record> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
-        let runs = self.batch.turns.may_start() && !self.is_behind_a_failure(next);
+        let runs = self.batch.turns.may_start() && !self.is_group_blocked(next);
         (runs && next.is_pending()).then_some(next)
     }
 
@@ -279,7 +285,7 @@ impl<'a> Worker<'a> {
     async fn idle_connection(&mut self) -> Option<Connection> {
         match self.take_carried_over() {
             CarriedOver::Connection(connection) => connection,
-            CarriedOver::Claimed(_, claimed) => match claimed.held {
+            CarriedOver::Claimed(_, claimed) => match claimed.claim_or_connection {
                 ClaimOrConnection::Claim(claim) => {
                     claim.roll_back(self.batch.deadline.settle_until()).await
                 }

@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 static RUNS_A_FILE: AtomicBool = AtomicBool::new(false);
 
 /// Whether the event is from a file. Outcomes are then printed for a person, instead of logged.
-pub(crate) fn runs_a_file() -> bool {
+pub(crate) fn runs_event_file() -> bool {
     RUNS_A_FILE.load(Relaxed)
 }
 
-pub(crate) fn begin_a_file() {
+pub(crate) fn begin_event_file() {
     RUNS_A_FILE.store(true, Relaxed);
 }
 

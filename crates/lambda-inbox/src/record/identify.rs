@@ -3,7 +3,7 @@
 use super::Record;
 use crate::deadline::Deadline;
 use crate::envelope::{ContentError, ResolveError, Unwrapped, is_s3_test_event, unwrap};
-use crate::key::{Weak, by_message_id, time_of_a_lasting_id};
+use crate::key::{Weak, by_message_id, lasting_id_time};
 use crate::metrics;
 use crate::outcome::Verdict;
 use crate::settings::{S3TestEvents, Settings};
@@ -71,13 +71,11 @@ impl Record {
             let found = found.map_err(|error| self.unexpected(&error.to_string(), settings))?;
             (found, Status::Processed)
         };
-        if settings.table.layout == Layout::TimeOrdered
-            && time_of_a_lasting_id(&found.key).is_some()
-        {
+        if settings.table.layout == Layout::TimeOrdered && lasting_id_time(&found.key).is_some() {
             return Err(Verdict::poison(NO_TIME_IN_THE_ID));
         }
         let body = self.body().unwrap_or_default();
-        let of_body = || match self.raw.binary() {
+        let of_body = || match self.raw.binary_body() {
             Some(bytes) => Fingerprint::of_bytes(bytes),
             None => Fingerprint::of_body_without(body, &settings.may_differ),
         };

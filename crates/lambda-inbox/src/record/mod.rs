@@ -124,12 +124,12 @@ impl Record {
 
     /// The verdict if the body is not what the key strategy or the handler reads.
     fn unexpected(&self, reason: &str, settings: &Settings) -> Verdict {
-        if self.raw.binary().is_some() {
+        if self.raw.binary_body().is_some() {
             return Verdict::poison(
                 "the body is not UTF-8 text; take Inbox::bytes_handler, and a key that is not in the body",
             );
         }
-        if self.raw.is_a_tombstone() {
+        if self.raw.is_tombstone() {
             return Verdict::poison(format!(
                 "the record has no body, as a tombstone has none; let the handler take a Message<Option<T>> ({reason})"
             ));

@@ -19,7 +19,7 @@ pub(crate) fn records(usual: Vec<Arc<RawRecord>>) -> Vec<Record> {
 ///
 /// # Errors
 /// [`EventError`] if the event is not from SQS.
-pub(crate) fn read_one_by_one(event: &Object<'_>) -> Result<Vec<Record>, EventError> {
+pub(crate) fn decode_individually(event: &Object<'_>) -> Result<Vec<Record>, EventError> {
     Ok(grouped(
         event::records(event)?.into_iter().map(read_one).collect(),
     ))
@@ -63,7 +63,9 @@ mod tests {
 
     fn one(json: &str) -> Record {
         let event = format!(r#"{{"Records":[{json}]}}"#);
-        read_one_by_one(&Object::read(&event)).unwrap().remove(0)
+        decode_individually(&Object::read(&event))
+            .unwrap()
+            .remove(0)
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl<'a> Invocation<'a> {
                 let claim = match record.verdict.get().or(record.rejection.as_ref()) {
                     Some(verdict) => Err(verdict.clone()),
                     None if group.is_some_and(|it| failed_groups.contains(it)) => {
-                        Err(Verdict::behind_a_failure())
+                        Err(Verdict::group_blocked())
                     }
                     None => self.claim_with_a_place(&lane[index..], &mut place).await,
                 };
@@ -148,13 +148,13 @@ impl<'a> Invocation<'a> {
 
     async fn run_and_settle(&self, position: usize, latest: Instant) {
         let (batch, record) = (self.batch, &self.batch.records[position]);
-        let run = span::around(record, async {
+        let run = span::in_message_span(record, async {
             let verdict = self.handler.run(batch, record, latest).await;
             (verdict, Span::current())
         });
         let ((verdict, span), pause) = self.floor.run(run).await;
         let (verdict, ()) = join(self.keys.settle(position, verdict), pause).await;
         span.in_scope(|| batch.set_verdict(position, verdict));
-        span::note_outcome(&span, record);
+        span::record_outcome(&span, record);
     }
 }

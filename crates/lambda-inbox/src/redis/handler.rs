@@ -117,7 +117,7 @@ async fn take_turn(
     let turn_ends = || {
         batch
             .turns
-            .stop_at(turn, batch.demand(record.receive_count))
+            .stop_at(turn, batch.contention(record.receive_count))
     };
     match batch
         .take_turn(turn, || turn_ends().min(latest), work)

@@ -30,7 +30,7 @@ pub(crate) struct StreamRecord {
     /// What only its source has. The handler gets them as system attributes. A stored record may lack the field.
     pub(crate) attributes: Vec<(String, String)>,
     /// The headers that an earlier release spelled otherwise, as text. They are not stored.
-    pub(crate) former_headers: Vec<(String, String)>,
+    pub(crate) legacy_headers: Vec<(String, String)>,
 }
 
 /// What a [`RawRecord`](super::raw::Raw) has of a source other than SQS.

@@ -64,7 +64,7 @@ impl System {
     }
 
     /// Whether a record's time is AWS's, and not the producer's.
-    pub(crate) fn has_a_true_time(self) -> bool {
+    pub(crate) fn has_aws_timestamp(self) -> bool {
         match self {
             Self::Kinesis | Self::DynamoDb => true,
             Self::Kafka | Self::RabbitMq | Self::ActiveMq | Self::Unknown => false,
@@ -72,7 +72,7 @@ impl System {
     }
 
     /// Whether each record has an id of its own. If the producer sets it, two records may have the same, or none.
-    pub(crate) fn has_true_ids(self) -> bool {
+    pub(crate) fn has_unique_ids(self) -> bool {
         match self {
             Self::Kinesis | Self::DynamoDb | Self::Kafka | Self::ActiveMq | Self::Unknown => true,
             Self::RabbitMq => false,

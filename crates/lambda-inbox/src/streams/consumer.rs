@@ -153,9 +153,9 @@ impl StreamConsumer {
         let settings = self.settings();
         let mut streams = records.iter().filter_map(|record| record.raw.stream());
         if settings.table.layout == Layout::TimeOrdered
-            && !streams.all(|stream| stream.system.has_a_true_time())
+            && !streams.all(|stream| stream.system.has_aws_timestamp())
         {
-            return Err(settings.refuse(EventError::Layout));
+            return Err(settings.event_error(EventError::Layout));
         }
         Ok(())
     }

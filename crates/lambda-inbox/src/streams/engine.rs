@@ -34,7 +34,7 @@ impl Engine for StreamEngine<'_> {
                 && let Some(mut worker) = Worker::single(store, batch).await
             {
                 duplicates::skip_duplicates(&mut worker).await;
-                worker.leave().await;
+                worker.finish().await;
             }
             // Due records never share a set, because a single failure parks a due record again.
             // They also get only one worker, since a bulk handler never runs concurrently.

@@ -41,7 +41,7 @@ impl StreamSupport {
             Self::Refused(error_for) => {
                 let first = records.first().and_then(|record| record.raw.stream());
                 let system = first.map(|stream| stream.system).unwrap_or_default();
-                Err(settings.refuse(error_for(system)))
+                Err(settings.event_error(error_for(system)))
             }
         }
     }

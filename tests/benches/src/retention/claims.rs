@@ -89,7 +89,10 @@ async fn commit(connection: Connection, entries: &[Arc<Entry>]) -> Result<Connec
         ..Hints::default()
     };
     let claimed = connection.claim(entries, hints, &limits).await;
-    let ClaimOrConnection::Claim(claim) = claimed.map_err(|failure| failure.error)?.held else {
+    let ClaimOrConnection::Claim(claim) = claimed
+        .map_err(|failure| failure.error)?
+        .claim_or_connection
+    else {
         bail!("fresh keys were not claimed");
     };
     let settled = claim.settle(Instant::now() + LONG, None).await;

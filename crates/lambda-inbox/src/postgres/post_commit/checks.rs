@@ -86,7 +86,10 @@ async fn ask(database: &Database, batch: &Batch) -> Option<String> {
         queue,
         own_names: &own_names(),
     };
-    let until = batch.deadline.answer_until().min(Instant::now() + ASK_MAX);
+    let until = batch
+        .deadline
+        .response_until()
+        .min(Instant::now() + ASK_MAX);
     let connection = slot.connection(until).await.ok()?;
     connection.check_consumer(&reader, until).await
 }

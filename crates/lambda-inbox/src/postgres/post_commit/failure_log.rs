@@ -23,7 +23,7 @@ pub(super) async fn write(store: &Store, batch: &Batch) {
     let settings = &batch.settings;
     let until = batch
         .deadline
-        .answer_until()
+        .response_until()
         .min(Instant::now() + WRITE_MAX);
     let Some(slot) = store.try_slot() else {
         return skipped(batch, failed.len(), "no connection was free");

@@ -45,7 +45,7 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
         return;
     };
     let latest = Instant::now() + SEND_MAX + NOTE_MAX;
-    let until = batch.deadline.answer_until().min(latest);
+    let until = batch.deadline.response_until().min(latest);
     let send_until = until.checked_sub(NOTE_MAX).unwrap_or(until);
     let work = async {
         let connection = slot.connection(send_until).await;

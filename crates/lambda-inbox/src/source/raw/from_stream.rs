@@ -50,7 +50,8 @@ fn without_nul(text: &str) -> String {
 fn system_attributes(item: &StreamRecord) -> Vec<(String, String)> {
     let group = item.group.as_deref().map(without_nul);
     let latest = UNIX_EPOCH.elapsed().unwrap_or_default() + AHEAD_MAX;
-    let is_a_time = |it: &u64| item.system.has_a_true_time() || Duration::from_millis(*it) < latest;
+    let is_a_time =
+        |it: &u64| item.system.has_aws_timestamp() || Duration::from_millis(*it) < latest;
     let sent_at = item.sent_at.filter(is_a_time);
     let group = group.map(|it| ("MessageGroupId".to_owned(), it));
     let sent_at = sent_at.map(|it| ("SentTimestamp".to_owned(), it.to_string()));

@@ -123,12 +123,12 @@ impl RawRecord {
     }
 
     /// The body, if it is no text.
-    pub(crate) fn binary(&self) -> Option<&[u8]> {
+    pub(crate) fn binary_body(&self) -> Option<&[u8]> {
         self.origin.as_ref()?.bytes.as_deref()
     }
 
     /// Whether the source has sent no body, which reads as JSON's `null`.
-    pub(crate) fn is_a_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         self.origin
             .as_ref()
             .is_some_and(|it| it.item.data.is_none())
@@ -141,16 +141,16 @@ impl RawRecord {
     }
 
     /// Why a record of another source cannot be read, if so.
-    pub(crate) fn undecoded(&self) -> Option<&'static str> {
+    pub(crate) fn decode_error(&self) -> Option<&'static str> {
         let reason = match self.is_from(System::Kafka) {
             true => "the record's value is not base64",
             false => "the record's data is not base64",
         };
-        (self.body.is_none() && self.binary().is_none()).then_some(reason)
+        (self.body.is_none() && self.binary_body().is_none()).then_some(reason)
     }
 
     /// All of the record. The first call copies the body.
-    pub(crate) fn whole(&self) -> &SqsMessage {
+    pub(crate) fn sqs_message(&self) -> &SqsMessage {
         self.whole.get_or_init(|| {
             let mut whole = match &self.rest {
                 Rest::Lines(lines) => Box::new(unpack(lines)),
@@ -235,7 +235,7 @@ impl From<SqsMessage> for RawRecord {
 
 impl fmt::Debug for RawRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.whole().fmt(f)
+        self.sqs_message().fmt(f)
     }
 }
 
@@ -264,14 +264,14 @@ mod tests {
         ] {
             let message: SqsMessage = serde_json::from_str(&json).unwrap();
             let packed: RawRecord = serde_json::from_str(&json).unwrap();
-            assert_eq!(packed.whole(), &message);
+            assert_eq!(packed.sqs_message(), &message);
             for name in ["SenderId", "New", "g", ""] {
                 assert_eq!(
                     packed.system_attribute(name),
                     message.attributes.get(name).map(String::as_str)
                 );
             }
-            assert_eq!(RawRecord::from(message.clone()).whole(), &message);
+            assert_eq!(RawRecord::from(message.clone()).sqs_message(), &message);
         }
     }
 

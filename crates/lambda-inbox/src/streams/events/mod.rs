@@ -62,7 +62,7 @@ pub(crate) fn read_records(
 pub(super) fn to_record(stream: StreamRecord, position: usize) -> Record {
     let raw = RawRecord::from_stream(stream, position);
     Record {
-        rejection: raw.undecoded().map(Verdict::poison),
+        rejection: raw.decode_error().map(Verdict::poison),
         group: raw.group_id.as_deref().map(Arc::from),
         ..Record::new(Arc::new(raw))
     }
@@ -85,7 +85,7 @@ impl KeyStrategy {
         };
         let mut keys = Vec::new();
         for record in records {
-            keys.push(match record.raw.undecoded() {
+            keys.push(match record.raw.decode_error() {
                 Some(reason) => Err(reason.into()),
                 None => self.key_as_a_consumer(&record.raw, envelopes).await,
             });

@@ -68,7 +68,7 @@ fn with_headers(mut item: StreamRecord, properties: &Object<'_>, own: &str) -> S
         let json = object.raw(field).unwrap_or_default();
         let float = float(json).filter(|it| it != json);
         if float.is_some() {
-            item.former_headers.push((name.to_owned(), json.to_owned()));
+            item.legacy_headers.push((name.to_owned(), json.to_owned()));
         }
         let text = || Some(float.or_else(|| object.text(field))?.into_bytes());
         if let Some(value) = object.object(field).bytes("bytes").or_else(text) {

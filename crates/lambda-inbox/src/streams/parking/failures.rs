@@ -39,8 +39,8 @@ pub(crate) async fn record_failures(
         .collect();
     if !failures.is_empty() {
         // Earlier records of the same groups may still be waiting for their verdicts.
-        worker.confirm().await;
-        failures.retain(|(tracked, _)| !worker.is_behind_a_failure(tracked.record));
+        worker.confirm_unflushed().await;
+        failures.retain(|(tracked, _)| !worker.is_group_blocked(tracked.record));
     }
     if failures.is_empty() {
         return;
@@ -97,7 +97,7 @@ pub(super) fn is_expiring(record: &Record, settings: &Settings) -> bool {
     let age = sent_at.and_then(|sent_at| now.duration_since(sent_at).ok());
     let is_old = age.is_some_and(|age| age > EXPIRING_AGE);
     record.raw.stream().is_some_and(|stream| {
-        stream.is_given_up_soon() || (stream.system.has_a_true_time() && is_old)
+        stream.is_given_up_soon() || (stream.system.has_aws_timestamp() && is_old)
     })
 }
 
@@ -184,7 +184,7 @@ pub(super) fn apply_decisions(
         }
         metrics::increment(metrics::PARKED, consumer);
         let message_id = record.id().unwrap_or_default();
-        if process::runs_a_file() {
+        if process::runs_event_file() {
             println!("{message_id}: parked: see `inboxctl parked`");
         } else {
             tracing::error!(consumer, message_id, "record parked: see `inboxctl parked`");

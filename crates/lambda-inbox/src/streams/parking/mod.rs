@@ -223,7 +223,7 @@ pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     // A key that includes the content distinguishes records that have the same id.
     let is_source_key = key.is_some_and(|key| key.source() == stream.source);
     let prefers_key = is_source_key && stream.system.may_repeat_keys();
-    let id = if stream.system.has_true_ids() && !prefers_key {
+    let id = if stream.system.has_unique_ids() && !prefers_key {
         stream.id.as_deref()?
     } else {
         key?.id()

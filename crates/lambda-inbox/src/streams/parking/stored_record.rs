@@ -52,6 +52,6 @@ pub(super) fn from_json(json: &str) -> Option<StreamRecord> {
         data: stored.text("data"),
         headers: name_value_pairs("headers"),
         attributes: name_value_pairs("attributes"),
-        former_headers: Vec::new(),
+        legacy_headers: Vec::new(),
     })
 }

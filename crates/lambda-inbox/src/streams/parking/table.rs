@@ -71,12 +71,12 @@ pub(super) async fn query_on_worker(
     request: &Parking<'_>,
 ) -> Result<Vec<ParkedRow>, Outage> {
     let batch = worker.batch;
-    worker.confirm().await;
+    worker.confirm_unflushed().await;
     let until = query_deadline(&batch.deadline);
-    let connected = worker.connection_by(until).await;
+    let connected = worker.connection_until(until).await;
     let connection = connected.map_err(|error| Outage(chain(&error)))?;
     let consumer = &batch.settings.consumer;
     let (connection, result) = connection.parking(consumer, request, until).await;
-    worker.put_back(connection.filter(|_| result.is_ok()));
+    worker.return_connection(connection.filter(|_| result.is_ok()));
     result.map_err(|error| Outage(chain(&error)))
 }

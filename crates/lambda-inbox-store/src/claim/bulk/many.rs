@@ -1,9 +1,9 @@
 //! One statement claims a whole set. It inserts the keys in sorted order, so that two overlapping sets wait for
 //! each other and never deadlock.
 
-use super::begin::Limits;
-use super::rows::{Part, arguments, sorted};
-use super::{Claim, ClaimOrConnection, Claimed, Failure, RowClaim};
+use crate::claim::begin::Limits;
+use crate::claim::rows::{Part, arguments, sorted};
+use crate::claim::{Claim, ClaimOrConnection, Claimed, Failure, RowClaim};
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
 use crate::key::Entry;
@@ -18,7 +18,7 @@ use tokio::time::timeout_at;
 const ROW_MAX: Duration = Duration::from_millis(1);
 
 impl Connection {
-    pub(super) async fn claim_many(
+    pub(in crate::claim) async fn claim_many(
         mut self,
         entries: &[Arc<Entry>],
         are_new: bool,
@@ -61,7 +61,7 @@ impl Connection {
             .shared
             .caution
             .note(are_new, were_all_won);
-        let held = match part.transaction_id {
+        let claim_or_connection = match part.transaction_id {
             Some(id) => ClaimOrConnection::Claim(Claim::new(transaction.connection, id)),
             None if rows.iter().any(RowClaim::needs_flush) => {
                 ClaimOrConnection::Connection(Some(transaction.end("", &[], true, limits).await?.1))
@@ -70,11 +70,14 @@ impl Connection {
                 ClaimOrConnection::Connection(transaction.connection.roll_back(limits.until).await)
             }
         };
-        Ok(Claimed { rows, held })
+        Ok(Claimed {
+            rows,
+            claim_or_connection,
+        })
     }
 
     /// The result for each entry. One more round trip if another delivery committed keys while our claim waited.
-    pub(super) async fn read_all(
+    pub(in crate::claim) async fn read_all(
         &mut self,
         part: &Part,
         entries: &[Arc<Entry>],

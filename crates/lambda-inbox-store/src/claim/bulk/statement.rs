@@ -1,10 +1,12 @@
 //! For consumers that are one SQL statement over the fresh messages. We send claim and effect as one statement, which
 //! is its own transaction. So a batch takes one round trip, and there is nothing to settle.
 
-use super::begin::{CLEAN_UP, Limits};
 use super::citus::HAS_CITUS;
-use super::rows::{Columns, Part, sorted};
-use super::{CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, Hints, RowClaim, Settled};
+use crate::claim::begin::{CLEAN_UP, Limits};
+use crate::claim::rows::{Columns, Part, sorted};
+use crate::claim::{
+    CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, Hints, RowClaim, Settled,
+};
 use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
 use crate::key::{Entry, Status, without_bom};
@@ -229,11 +231,14 @@ impl Connection {
         error: StoreError,
     ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
         let entries: Vec<Arc<Entry>> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
-        let Claimed { rows, held } = self.claim_keys(&entries, Hints::default(), limits).await?;
+        let Claimed {
+            rows,
+            claim_or_connection,
+        } = self.claim_keys(&entries, Hints::default(), limits).await?;
         let has_work = |(entry, row): (&Arc<Entry>, &RowClaim)| {
             *row == RowClaim::Won && entry.status == Status::Processed
         };
-        match held {
+        match claim_or_connection {
             ClaimOrConnection::Connection(connection) => Ok((rows, connection)),
             // A row has disappeared meanwhile, or the user's statement itself failed with this SQLSTATE.
             ClaimOrConnection::Claim(claim) if entries.iter().zip(&rows).any(has_work) => {

@@ -1,0 +1,7 @@
+//! Claims many messages in one transaction, for bulk handlers and SQL statements.
+
+mod citus;
+mod many;
+mod statement;
+
+pub use statement::{FreshRow, Statement, StatementError};
