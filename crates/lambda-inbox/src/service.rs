@@ -8,7 +8,8 @@
 //!    transaction**. Key and effect therefore commit together or not at all. If the key already
 //!    exists, the message is a duplicate and the handler does not run.
 //! 3. The **partial batch response** lists every message that is not proven to have committed.
-//!    SQS redelivers those, and Lambda deletes the others.
+//!    SQS redelivers those, and Lambda deletes the others. The only exception is one that a user
+//!    must choose: [`MismatchPolicy::Skip`](crate::MismatchPolicy::Skip).
 //!
 //! A crash at any point is safe. Before the COMMIT, Postgres rolls back both key and effect, and
 //! the redelivery processes the message. After the COMMIT, the redelivery finds the key and is
@@ -26,8 +27,9 @@ use tracing::Instrument;
 /// Processes the records of an SQS event, and returns the partial batch response.
 ///
 /// # Errors
-/// Fails the whole invocation if the engine does not support the queue, if a record has no id to
-/// report, or if the database was unusable and nothing committed. SQS then redelivers all messages.
+/// Fails the whole invocation if the engine does not support the queue or a record has no id to
+/// report, and by default also if the database was unusable and nothing committed. SQS then
+/// redelivers all messages.
 pub(crate) async fn process_sqs_batch(
     engine: &dyn Engine,
     settings: &Arc<Settings>,
@@ -36,7 +38,7 @@ pub(crate) async fn process_sqs_batch(
 ) -> Result<SqsBatchResponse, InboxError> {
     engine.check_supported(&records, settings)?;
 
-    // Step 1. A record for which no key can be found is rejected, and affects no other record.
+    // Step 1. A record for which no key can be found is rejected, and is reported as failed.
     assign_keys(&mut records, settings, deadline).await;
 
     // Step 2.
@@ -52,7 +54,8 @@ pub(crate) async fn process_sqs_batch(
 /// On Postgres, the engine does the following for each record (see `postgres/rust_handler.rs`):
 ///
 /// - **Claim**: begin a transaction and insert the key. If another delivery has inserted the same
-///   key but not committed yet, the unique index makes this one wait for the result.
+///   key but not committed yet, the unique index makes this one wait for the result. If that
+///   takes too long, the record is *busy* and is redelivered.
 /// - **Handle**: call the handler with the transaction's connection. If it fails, panics or runs
 ///   out of time, roll back.
 /// - **Settle**: verify that the handler has not ended or aborted the transaction, and commit.

@@ -10,8 +10,11 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lambda_inbox_store::Store;
 
-/// The points at which another module can add its own bookkeeping to the loop, on the worker's
-/// connection and outside of any message's transaction. SQS needs none, and uses [`NoHooks`].
+/// The points at which another module can add its own bookkeeping to the loop. SQS needs none, and
+/// uses [`NoHooks`].
+///
+/// A hook that takes the worker's connection gets it outside of any transaction: if the next record
+/// was already claimed on it, that claim is rolled back.
 pub(crate) trait RecordHooks: Sync {
     /// Runs before a record is claimed. If it returns `false`, the record is skipped.
     fn before_record(
@@ -134,7 +137,7 @@ pub(crate) async fn move_past(
     hooks.before_moving_on(worker, positions).await;
     for &position in positions {
         let record = &batch.records[position];
-        // A record that has no verdict here is waiting for a flush, which does this check itself.
+        // A record without a verdict is waiting for a flush. If that fails, it blocks the group.
         if record.verdict.get().is_some() && hooks.blocks_group(batch, position) {
             worker.block_group(record);
         }

@@ -17,7 +17,7 @@ pub(crate) struct RecordSet {
     pub(crate) last_verdict: Option<Verdict>,
     /// Whether this is the first delivery and the first set of all its records.
     pub(crate) is_new: bool,
-    /// Overrides the batch's rule for how long the handler may run.
+    /// An additional limit on how long the handler may run.
     pub(crate) time_limit: Option<TimeLimit>,
 }
 

@@ -57,11 +57,11 @@ pub(crate) enum AttemptError {
 /// How the retries ended. Unless they are [`Decided`](Self::Decided), the caller must give the
 /// remaining records a verdict, or run them in smaller sets.
 pub(crate) enum RetryEnd {
-    /// No record is left without a verdict.
+    /// Every record has a verdict, or will get one when its commit is flushed to disk.
     Decided,
     /// The set failed as a whole.
     Failed(Verdict),
-    /// Another delivery holds at least one of the keys.
+    /// Another delivery holds at least one of the keys, or the inbox table is locked.
     Busy(Verdict),
     /// The connection was lost, and no further reconnect is allowed.
     Abandoned(Verdict),

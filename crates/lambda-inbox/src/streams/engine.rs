@@ -36,10 +36,10 @@ impl Engine for StreamEngine<'_> {
                 duplicates::skip_duplicates(&mut worker).await;
                 worker.finish().await;
             }
-            // Due records never share a set, because a single failure parks a due record again.
-            // They also get only one worker, since a bulk handler never runs concurrently.
-            let is_due = self.states.iter().any(|state| state.is_due);
-            if self.is_isolated() || (self.is_bulk && is_due) {
+            // Records from the table never share a set, because one failure can park them again. A
+            // bulk handler then gets them on one worker, since it never runs concurrently.
+            let is_from_table = self.states.iter().any(|state| state.is_from_table);
+            if self.is_isolated() || (self.is_bulk && is_from_table) {
                 Box::pin(self.process_on_one_worker(batch)).await
             } else if self.is_bulk {
                 Box::pin(process_in_sets(store, handler, batch, self)).await
@@ -63,7 +63,7 @@ impl StreamEngine<'_> {
     /// that other records of the batch have committed.
     fn needs_duplicates_first(&self) -> bool {
         self.states.iter().any(|state| {
-            let has_failed_before = state.had_row && !state.is_due;
+            let has_failed_before = state.had_row && !state.is_from_table;
             state.is_held_back || (has_failed_before && !self.is_bulk)
         })
     }

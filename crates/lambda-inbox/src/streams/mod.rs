@@ -2,8 +2,8 @@
 //! them streams.
 //!
 //! Their records are processed like SQS messages, but a single record cannot be redelivered, and
-//! there is no dead-letter queue. An invocation therefore fails unless every record has committed
-//! or has been moved to the table of [parked records](parking).
+//! there is no dead-letter queue. An invocation therefore fails unless every record is done or has
+//! been moved to the table of [parked records](parking).
 
 mod consumer;
 mod engine;

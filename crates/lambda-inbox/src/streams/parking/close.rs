@@ -23,7 +23,7 @@ pub(crate) async fn finish_batch(database: &Database, batch: &Batch, states: &[P
     let settings = &*database.settings;
     let records = track(&batch.records, states);
     let until = query_deadline(&batch.deadline);
-    if !states.iter().any(|state| state.is_due) {
+    if !states.iter().any(|state| state.is_from_table) {
         write_failures(database, batch, &expiring(&records, settings), until).await;
         for chunk in waiting_behind(&records).chunks(STORE_CHUNK_SIZE) {
             write_failures(database, batch, chunk, until).await;
@@ -115,7 +115,8 @@ fn failed_without_row_id<'a>(
     failures
 }
 
-/// Deletes the rows of records that are complete, and releases the due records that did not run.
+/// Deletes the rows of records that are complete, and releases the records that were taken from
+/// the table but did not run.
 async fn release_rows(database: &Database, records: &[TrackedRecord<'_>], until: Instant) {
     let is_skipped_mismatch =
         |verdict: &Verdict| verdict.outcome == Outcome::Mismatch && !verdict.needs_redelivery();
@@ -124,7 +125,7 @@ async fn release_rows(database: &Database, records: &[TrackedRecord<'_>], until:
     for TrackedRecord { record, state } in records.iter().filter(|tracked| tracked.state.had_row) {
         if record.is_committed() || record.verdict.get().is_some_and(is_skipped_mismatch) {
             committed.extend(state.row_id);
-        } else if state.is_due && !state.is_recorded() {
+        } else if state.is_from_table && !state.is_recorded() {
             not_run.extend(state.row_id);
         }
     }

@@ -59,16 +59,16 @@ pub(super) fn failure_cause(tracked: TrackedRecord<'_>, deadline: &Deadline) -> 
         return None;
     }
     match verdict.detail {
-        // The record may not be at fault. A due record is released, and is the first of its group
-        // next time. For a delivered record, counting the attempt makes the next sets smaller.
+        // The record may not be at fault. A record from the table is released, and runs first in
+        // its group next time. For any other, counting the attempt makes the next sets smaller.
         VerdictDetail::FailedInSet
         | VerdictDetail::Stopped {
             is_excused: true, ..
         } => {
-            return (!state.is_due).then_some(Cause::NotRun);
+            return (!state.is_from_table).then_some(Cause::NotRun);
         }
-        // A due record is not parked again for a timeout unless it had most of the handlers' time.
-        VerdictDetail::Stopped { ran, .. } if state.is_due => {
+        // For a record from the table, a timeout counts fully only if it had most of the time.
+        VerdictDetail::Stopped { ran, .. } if state.is_from_table => {
             if ran < deadline.for_handlers() / 3 {
                 return None;
             }

@@ -211,7 +211,7 @@ fn due_record(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
     let mut state = ParkingState::default();
     state.row_id = row.id;
     state.had_row = true;
-    state.is_due = true;
+    state.is_from_table = true;
     (record, state)
 }
 

@@ -13,8 +13,8 @@ pub(crate) struct ParkingState {
     pub(crate) row_id: Option<Uuid>,
     /// Whether the row existed before this batch.
     pub(crate) had_row: bool,
-    /// Whether the record was read from the table, rather than delivered by its source.
-    pub(crate) is_due: bool,
+    /// Whether the record was stored or due, rather than delivered by its source.
+    pub(crate) is_from_table: bool,
     /// Whether the record is stored without running, because earlier records of its group are
     /// waiting in the table or because its batch keeps crashing the process.
     pub(crate) is_held_back: bool,
@@ -104,7 +104,7 @@ impl<'a> TrackedRecord<'a> {
     /// Returns whether the later records of its group must not run now. They may overtake a parked
     /// record, unless an operator has retried that record and it has just been parked again.
     pub(crate) fn blocks_group(self) -> bool {
-        let is_parked_again = self.state.is_due && self.state.is_parked_or_stored();
+        let is_parked_again = self.state.is_from_table && self.state.is_parked_or_stored();
         self.needs_redelivery() || self.state.is_stored() || is_parked_again
     }
 }
