@@ -1,8 +1,10 @@
-//! One invocation: its records, which of them may run at once, and their verdicts.
+//! The state of one invocation: its records, which of them may run at once, and their verdicts.
 //!
-//! A lane is a list of records that run one after the other on one connection, in the order of arrival. Records with the
-//! same key share a lane, so that the second copy of a message waits for the first. So do records of the same group.
-//! We do not drop a copy up front, because it may succeed after the first has failed.
+//! A **lane** is a list of records that must run one after the other, in the order of arrival. A
+//! **worker** processes one lane at a time, so only records of different lanes run concurrently.
+//! Records share a lane if they belong to the same FIFO message group, or if they have the same
+//! key, so that the second copy of a message waits for the first. That copy is not dropped in
+//! advance, because it may succeed after the first has failed.
 
 mod engine;
 #[cfg(any(feature = "dynamodb", feature = "redis"))]
@@ -18,9 +20,9 @@ mod verdicts;
 pub(crate) use self::engine::Engine;
 pub(crate) use self::response::partial_batch_response;
 
-use self::report::report;
+use self::report::report_verdict;
 use self::timekeeper::Timekeeper;
-use self::turns::{Contention, KeyStatus, Seen};
+use self::turns::{Contention, KeyStatus, LookedUp};
 use crate::deadline::Deadline;
 use crate::error::{InboxError, Outage};
 use crate::metrics;
@@ -33,40 +35,45 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tracing::Span;
 
-/// The state of one invocation. Nothing of it is kept after the response.
+/// The records of one invocation and the state that its workers share. None of it outlives the
+/// invocation.
 pub(crate) struct Batch {
     pub(crate) settings: Arc<Settings>,
     pub(crate) deadline: Deadline,
-    /// In the order of arrival. A record's index is its position.
+    /// The records in the order of arrival. A record's index here is called its **position**.
     pub(crate) records: Vec<Record>,
+    /// The tracing span of the batch, which is the parent of each message's span.
     pub(crate) span: Span,
+    /// Decides whether a handler may start, and when it is stopped.
     pub(crate) turns: Timekeeper,
-    /// How many of its messages may run at once.
+    /// The maximum number of messages that run at once.
     pub(crate) workers: usize,
-    /// What its handlers have put into the outbox.
+    /// What the handlers have written to the outbox.
     pub(crate) published: Arc<Published>,
     /// Whether other invocations held connections that this one needed.
     pub(crate) was_short_of_connections: AtomicBool,
-    /// The lanes that no worker has taken.
+    /// The lanes that no worker has taken yet, each as a list of positions.
     lanes: Mutex<VecDeque<VecDeque<usize>>>,
-    /// The records in these lanes whose handler may have to run.
+    /// The positions of the pending records that wait to start. Time is held back for each of
+    /// them, which shortens the turns of the running handlers.
     waiting: Mutex<HashSet<usize>>,
 }
 
 impl Batch {
+    /// Creates a batch without lanes. `rolls_back` is the result of [`Engine::rolls_back`].
     pub(crate) fn new(
         settings: Arc<Settings>,
         deadline: Deadline,
         records: Vec<Record>,
         rolls_back: bool,
     ) -> Self {
-        let receives: Vec<_> = records.iter().map(|it| it.receive_count).collect();
-        let is_sqs = records.iter().all(|it| it.raw.is_from_sqs());
-        let is_patient = turns::is_patient(rolls_back, is_sqs, &receives);
+        let receive_counts: Vec<_> = records.iter().map(|record| record.receive_count).collect();
+        let is_sqs = records.iter().all(|record| record.raw.is_from_sqs());
+        let allows_long_turns = turns::allows_long_turns(rolls_back, is_sqs, &receive_counts);
         Self {
-            workers: turns::at_once(is_sqs, &receives, settings.connections.get()),
-            turns: Timekeeper::new(deadline.clone(), is_patient),
-            span: span::batch(&settings.consumer, &records),
+            workers: turns::worker_count(is_sqs, &receive_counts, settings.connections.get()),
+            turns: Timekeeper::new(deadline.clone(), allows_long_turns),
+            span: span::batch_span(&settings.consumer, &records),
             published: Published::new(settings.table.schema.clone()),
             settings,
             deadline,
@@ -77,52 +84,62 @@ impl Batch {
         }
     }
 
-    /// Whether the batch is from SQS, rather than from a stream or a broker.
+    /// Returns whether the batch is from SQS, rather than from a stream.
     pub(crate) fn is_from_sqs(&self) -> bool {
         self.records.iter().all(|record| record.raw.is_from_sqs())
     }
 
-    /// It is the same in all records.
+    /// Returns the ARN of the source queue, which is the same for all records.
     pub(crate) fn queue_arn(&self) -> Option<&str> {
         self.records
             .iter()
-            .find_map(|it| it.raw.event_source_arn.as_deref())
+            .find_map(|record| record.raw.event_source_arn.as_deref())
     }
 
-    /// Whether the engine must look up all keys and call [`acknowledge_first`](Self::acknowledge_first).
+    /// Returns whether the engine must look up all keys before it runs any handler, and pass the
+    /// results to [`acknowledge_first`](Self::acknowledge_first).
     pub(crate) fn needs_lookup_first(&self) -> bool {
         turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
     }
 
-    /// Gives their verdicts to the finished records, and to those that are held for them. `found` has an item for each record.
+    /// Marks the records that an earlier delivery has finished as duplicates, and defers the other
+    /// redelivered records if [the rule](turns::deferred_positions) says so. `statuses` has one
+    /// item for each record.
     ///
-    /// Only a response acknowledges. If one handler ends each invocation, finished records would follow it to the dead-letter queue.
-    pub(crate) fn acknowledge_first(&self, found: &[KeyStatus]) {
-        let seen = self.records.iter().zip(found).map(|(record, &found)| Seen {
-            receives: record.receive_count,
-            group: record.group.as_deref(),
-            found,
-        });
-        let seen: Vec<_> = seen.collect();
-        for position in turns::finished(&seen) {
+    /// Only a response can acknowledge a message. If one handler crashed or blocked every
+    /// invocation, the finished messages of its batch would follow it to the dead-letter queue.
+    pub(crate) fn acknowledge_first(&self, statuses: &[KeyStatus]) {
+        let messages: Vec<_> = self
+            .records
+            .iter()
+            .zip(statuses)
+            .map(|(record, &status)| LookedUp {
+                receive_count: record.receive_count,
+                group: record.group.as_deref(),
+                status,
+            })
+            .collect();
+        for position in turns::finished_positions(&messages) {
             self.set_verdict(position, Verdict::duplicate());
         }
-        let mut held = turns::held(&seen);
-        held.retain(|&it| self.records[it].is_pending());
-        if !held.is_empty() {
+        let mut deferred = turns::deferred_positions(&messages);
+        deferred.retain(|&position| self.records[position].is_pending());
+        if !deferred.is_empty() {
             tracing::warn!(
                 consumer = self.settings.consumer.as_str(),
-                held = held.len(),
-                "finished messages have come back twice, so an earlier invocation has probably timed out or crashed; they \
-                 are acknowledged first, and the other messages that have come back run at their next delivery"
+                held = deferred.len(),
+                "finished messages have come back twice, so an earlier invocation has probably \
+                 timed out or crashed; they are acknowledged first, and the other messages that \
+                 have come back run at their next delivery"
             );
         }
-        for position in held {
+        for position in deferred {
             self.set_verdict(position, Verdict::deferred());
         }
     }
 
-    /// Sorts the records into lanes, and returns how many there are. A lane whose records all have a verdict is left out.
+    /// Sorts the records into lanes, queues the lanes in [the order](turns::order) in which they
+    /// run, and returns their number. A lane is left out if all of its records have a verdict.
     pub(crate) fn make_lanes(&self) -> usize {
         self.make_lanes_by(|position| self.records[position].receive_count)
     }
@@ -130,27 +147,30 @@ impl Batch {
     /// Like [`make_lanes`](Self::make_lanes), but orders the lanes as if each record had the
     /// receive count that `receive_count` returns for its position.
     pub(crate) fn make_lanes_by(&self, receive_count: impl Fn(usize) -> u32) -> usize {
-        let mut lanes = lanes(&self.records);
+        let mut lanes = split_into_lanes(&self.records);
         lanes.retain(|lane| {
             lane.iter()
-                .any(|&it| self.records[it].verdict.get().is_none())
+                .any(|&position| self.records[position].verdict.get().is_none())
         });
-        let describe = |lane: &VecDeque<usize>| {
-            let receives = lane
+        let count_and_id = |lane: &VecDeque<usize>| {
+            let receive_counts = lane
                 .iter()
                 .filter(|&&position| self.records[position].rejection.is_none())
                 .map(|&position| receive_count(position));
-            let id = lane.back().and_then(|&last| self.records[last].id());
-            (receives.max().unwrap_or_default(), id.unwrap_or_default())
+            let last_id = lane.back().and_then(|&last| self.records[last].id());
+            let highest_count = receive_counts.max().unwrap_or_default();
+            (highest_count, last_id.unwrap_or_default())
         };
-        let described: Vec<_> = lanes.iter().map(describe).collect();
-        for index in turns::order(&described).into_iter().rev() {
+        let counts_and_ids: Vec<_> = lanes.iter().map(count_and_id).collect();
+        // The order is reversed because `put_lane` adds to the front of the queue.
+        for index in turns::order(&counts_and_ids).into_iter().rev() {
             self.put_lane(std::mem::take(&mut lanes[index]));
         }
         lanes.len()
     }
 
-    /// The next lane; empty if none is left.
+    /// Removes the next lane from the queue and returns it, or an empty lane if none is left. Its
+    /// records no longer count as waiting.
     pub(crate) fn take_lane(&self) -> VecDeque<usize> {
         let lane = lock(&self.lanes).pop_front().unwrap_or_default();
         for &position in &lane {
@@ -159,7 +179,7 @@ impl Batch {
         lane
     }
 
-    /// Gives a lane back that was not begun.
+    /// Puts a lane that has not started at the front of the queue.
     pub(crate) fn put_lane(&self, lane: VecDeque<usize>) {
         if !lane.is_empty() {
             self.start_waiting(lane.iter().copied());
@@ -167,62 +187,73 @@ impl Batch {
         }
     }
 
-    /// The first `count` records that wait for a worker, without the lanes that the other workers take next.
+    /// Returns the positions of the first `count` queued records, skipping the lanes that the other
+    /// workers will take next.
     pub(crate) fn next_waiting(&self, count: usize) -> Vec<usize> {
         let lanes = lock(&self.lanes);
-        let later = lanes.iter().skip(self.workers - 1);
-        later.flatten().copied().take(count).collect()
+        let later_lanes = lanes.iter().skip(self.workers - 1);
+        later_lanes.flatten().copied().take(count).collect()
     }
 
-    /// Those of these records that are open wait for a worker from now on.
+    /// Counts the pending records among `positions` as waiting, so that time is held back for them.
     pub(crate) fn start_waiting(&self, positions: impl Iterator<Item = usize>) {
-        lock(&self.waiting).extend(positions.filter(|&it| self.records[it].is_pending()));
+        let pending = positions.filter(|&position| self.records[position].is_pending());
+        lock(&self.waiting).extend(pending);
     }
 
-    /// No handler is stopped for this record from now on, for example because it is known to be a duplicate.
+    /// Stops holding back time for a record, for example because it is known to be a duplicate.
     pub(crate) fn stop_waiting(&self, position: usize) {
         lock(&self.waiting).remove(&position);
     }
 
-    /// Who wants to run now, as seen by a record whose lane a worker has taken.
-    pub(crate) fn contention(&self, receives: u32) -> Contention {
+    /// Returns the current competition for time, as seen by a record with this receive count whose
+    /// lane a worker has taken.
+    pub(crate) fn contention(&self, receive_count: u32) -> Contention {
         Contention {
-            receives,
+            receive_count,
             waiting: lock(&self.waiting).len(),
             workers: self.workers,
         }
     }
 
-    /// Gives a record its verdict, unless it has one. Logs it and calls the outcome hook.
+    /// Sets a record's verdict, logs it, and calls the outcome hook. The first verdict is final, so
+    /// a later one for the same record is ignored.
     pub(crate) fn set_verdict(&self, position: usize, verdict: Verdict) {
         let record = &self.records[position];
         self.stop_waiting(position);
         record.verdict.get_or_init(|| {
-            report(&self.settings, position, record, &verdict);
+            report_verdict(&self.settings, position, record, &verdict);
             verdict
         });
     }
 
-    /// Gives a verdict to the records that did not run, because there was no connection or no time. Counts all outcomes.
+    /// Sets a verdict for each record that has none, and adds all outcomes to the metrics.
+    ///
+    /// A rejected record gets its rejection. Any other did not start, either because of `outage` or
+    /// for lack of time or of a connection.
     pub(crate) fn complete_verdicts(&self, outage: Option<Outage>) {
-        let untouched = outage.map_or_else(|| Verdict::could_not_start(self), Verdict::outage);
-        let records = self.records.iter().enumerate();
-        for (position, record) in records.filter(|(_, it)| it.verdict.get().is_none()) {
-            self.set_verdict(
-                position,
-                record.rejection.as_ref().unwrap_or(&untouched).clone(),
-            );
+        let not_started = outage.map_or_else(|| Verdict::could_not_start(self), Verdict::outage);
+        for (position, record) in self.records.iter().enumerate() {
+            if record.verdict.get().is_none() {
+                let verdict = record.rejection.as_ref().unwrap_or(&not_started);
+                self.set_verdict(position, verdict.clone());
+            }
         }
-        metrics::count(
-            &self.settings.consumer,
-            self.verdicts().map(|it| it.outcome),
-        );
+        let outcomes = self.verdicts().map(|verdict| verdict.outcome);
+        metrics::count_outcomes(&self.settings.consumer, outcomes);
     }
 
-    /// Why the invocation must fail as a whole, if it must.
+    /// Checks whether the invocation may return a partial batch response, or must fail as a whole.
+    ///
+    /// # Errors
+    /// - [`InboxError::Unidentified`] if a record has no message id. The response could not list
+    ///   that record, so Lambda would delete it.
+    /// - [`InboxError::Outage`] if the database was unusable, no record committed, and the policy
+    ///   is [`OutagePolicy::FailInvocation`].
     pub(crate) fn check_invocation(&self) -> Result<(), InboxError> {
         let consumer = self.settings.consumer.clone();
-        let count = self.records.iter().filter(|it| it.id().is_none()).count();
+        let without_id = self.records.iter().filter(|record| record.id().is_none());
+        let count = without_id.count();
         if count > 0 {
             return Err(InboxError::Unidentified { consumer, count });
         }
@@ -237,33 +268,41 @@ impl Batch {
         Ok(())
     }
 
+    /// Returns the verdicts that have been set so far.
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = &Verdict> {
-        self.records.iter().filter_map(|it| it.verdict.get())
+        self.records
+            .iter()
+            .filter_map(|record| record.verdict.get())
     }
 }
 
+/// Locks a mutex, even if a panic has poisoned it.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Puts records with the same key or the same group into one lane.
-fn lanes(records: &[Record]) -> Vec<VecDeque<usize>> {
-    // A lane is named by the position of its first record.
+/// Splits the records into lanes, so that records with the same key or the same group share one.
+fn split_into_lanes(records: &[Record]) -> Vec<VecDeque<usize>> {
+    // A lane is identified by the position of its first record. Each record starts in its own.
     let mut lane_of: Vec<usize> = (0..records.len()).collect();
-    let (mut first_of_key, mut first_of_group) = (HashMap::new(), HashMap::new());
+    let mut first_with_key = HashMap::new();
+    let mut first_in_group = HashMap::new();
     for (position, record) in records.iter().enumerate() {
-        let (entry, group) = (record.entry.as_ref(), record.group.as_deref());
-        let same_key = entry.map(|it| *first_of_key.entry(&it.key).or_insert(position));
-        let same_group = group.map(|it| *first_of_group.entry(it).or_insert(position));
-        // It joins the lanes of both. If these differ, they become one.
-        for earlier in same_key.into_iter().chain(same_group) {
-            let (a, b) = (lane_of[earlier], lane_of[position]);
-            let (into, from) = (a.min(b), a.max(b));
-            if into != from {
-                let moved = lane_of[from..=position]
-                    .iter_mut()
-                    .filter(|it| **it == from);
-                moved.for_each(|lane| *lane = into);
+        let key = record.entry.as_ref().map(|entry| &entry.key);
+        let group = record.group.as_deref();
+        let same_key = key.map(|key| *first_with_key.entry(key).or_insert(position));
+        let same_group = group.map(|group| *first_in_group.entry(group).or_insert(position));
+        // The record joins the lane of its key and the lane of its group, which merges the two.
+        for related in same_key.into_iter().chain(same_group) {
+            let earlier_lane = lane_of[related].min(lane_of[position]);
+            let later_lane = lane_of[related].max(lane_of[position]);
+            if earlier_lane == later_lane {
+                continue;
+            }
+            for lane in &mut lane_of[later_lane..=position] {
+                if *lane == later_lane {
+                    *lane = earlier_lane;
+                }
             }
         }
     }

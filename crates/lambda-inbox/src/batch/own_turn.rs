@@ -1,4 +1,5 @@
-//! The turn of a handler that holds no connection of ours, so that nothing must be cleaned up after it.
+//! Runs a handler on DynamoDB or Redis, where it holds none of the inbox's connections and so
+//! leaves nothing to clean up.
 
 use super::Batch;
 use super::supervise::{Fault, supervise};
@@ -8,16 +9,16 @@ use crate::outcome::Verdict;
 use tokio::time::Instant;
 
 impl Batch {
-    /// Runs a handler until its turn `ends`. Gives the verdict if it does not succeed.
+    /// Runs a handler until the time that `stop_at` returns. The error is the record's verdict.
     pub(crate) async fn take_turn(
         &self,
         turn: Turn,
-        ends: impl Fn() -> Instant,
+        stop_at: impl Fn() -> Instant,
         work: impl Future<Output = Result<(), HandlerError>>,
     ) -> Result<(), Verdict> {
-        supervise(ends, work).await.map_err(|fault| match fault {
+        supervise(stop_at, work).await.map_err(|fault| match fault {
             Fault::Failed(error) => Verdict::for_handler_error(&error),
-            Fault::Panicked(text) => Verdict::panicked(&text),
+            Fault::Panicked(message) => Verdict::panicked(&message),
             Fault::Stopped => {
                 self.turns.stopped();
                 Verdict::stopped(self, turn.began.elapsed())

@@ -1,4 +1,4 @@
-//! Tells people about a verdict: the log, and the outcome hook.
+//! Reports each verdict to the log and to the outcome hook.
 
 use crate::key::lasting_id_time;
 use crate::outcome::{Outcome, Report, Verdict, VerdictDetail};
@@ -8,10 +8,17 @@ use crate::settings::Settings;
 use lambda_inbox_store::Consumer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-pub(super) fn report(settings: &Settings, position: usize, record: &Record, verdict: &Verdict) {
-    match process::runs_event_file() {
-        true => print(record, verdict),
-        false => log(&settings.consumer, record, verdict),
+/// Logs or prints a verdict, and calls the outcome hook. A panic in the hook is only logged.
+pub(super) fn report_verdict(
+    settings: &Settings,
+    position: usize,
+    record: &Record,
+    verdict: &Verdict,
+) {
+    if process::runs_event_file() {
+        print_verdict(record, verdict);
+    } else {
+        log_verdict(&settings.consumer, record, verdict);
     }
     if let Some(hook) = &settings.hook {
         let report = Report {
@@ -28,15 +35,16 @@ pub(super) fn report(settings: &Settings, position: usize, record: &Record, verd
     }
 }
 
-/// One line for each record that needs someone's attention, and for each duplicate. Keys may be logged, because people
-/// search for them; the rest of a body never.
-fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
-    let (consumer, outcome) = (consumer.as_str(), verdict.outcome.as_str());
+/// Logs one line for a record, at a level that depends on how much attention it needs. The line
+/// includes the key, because operators search for it, but never the rest of the body.
+fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
+    let consumer = consumer.as_str();
+    let outcome = verdict.outcome.as_str();
     let message_id = record.id().unwrap_or("(none)");
     let key = record.entry.as_ref().map(|entry| entry.key.id());
     let reason = verdict.reason.as_deref().unwrap_or_default();
     let is_sqs = record.raw.is_from_sqs();
-    let has_a_lasting_id = || {
+    let has_lasting_id = || {
         let entry = record.entry.as_ref();
         entry.is_some_and(|entry| lasting_id_time(&entry.key).is_some())
     };
@@ -49,12 +57,13 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
         (_, VerdictDetail::HandlerBug) => line!(error, "the handler has a bug"),
         (_, VerdictDetail::Skipped) => line!(warn, "record skipped"),
         (Outcome::Processed | Outcome::Ignored, _) => line!(debug, "record done"),
-        // The sender cannot tell a new event from a second run if both have the same key and body.
-        (Outcome::Duplicate, _) if has_a_lasting_id() => line!(
+        // A lasting id is derived from the key and body that the sender handled, so the sender
+        // cannot tell a new event from a repeated one if both are the same.
+        (Outcome::Duplicate, _) if has_lasting_id() => line!(
             warn,
-            "a message from an outbox is skipped, because its id is known. That is right after a retry or a restore. If the \
-             sender is a clone, or its producer uses keys again, it may be a new event: see \"Copies and restores\" in the \
-             guide \"The outbox\""
+            "a message from an outbox is skipped, because its id is known. That is right after a \
+             retry or a restore. If the sender is a clone, or its producer uses keys again, it may \
+             be a new event: see \"Copies and restores\" in the guide \"The outbox\""
         ),
         (Outcome::Duplicate, _) => line!(info, "duplicate skipped"),
         (Outcome::Busy | Outcome::NotStarted, _) if !is_sqs => line!(info, "record waits"),
@@ -66,13 +75,15 @@ fn log(consumer: &Consumer, record: &Record, verdict: &Verdict) {
     }
 }
 
-/// The same for a person who runs an event from a file.
-fn print(record: &Record, verdict: &Verdict) {
-    let (id, outcome) = (record.id().unwrap_or("(none)"), verdict.outcome.as_str());
+/// Prints one line for a record to standard output, for a developer who runs an event from a file.
+fn print_verdict(record: &Record, verdict: &Verdict) {
+    let id = record.id().unwrap_or("(none)");
+    let outcome = verdict.outcome.as_str();
     match (verdict.outcome, &verdict.reason) {
         (Outcome::Duplicate, _) => println!("{id}: duplicate skipped"),
         (Outcome::Mismatch, _) => println!(
-            "{id}: mismatch: its key was processed with another body; for a new message, change the messageId, or your own key"
+            "{id}: mismatch: its key was processed with another body; for a new message, change \
+             the messageId, or your own key"
         ),
         (_, Some(reason)) => println!("{id}: {outcome}: {reason}"),
         (_, None) => println!("{id}: {outcome}"),

@@ -1,28 +1,38 @@
-//! The verdicts become the response to SQS.
+//! Builds the partial batch response from the verdicts.
+//!
+//! Lambda deletes every message that the response does not list. A message that is left out by
+//! mistake is therefore lost, while one that is listed by mistake is only redelivered.
 
 use crate::record::Record;
 use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse};
 use lambda_inbox_store::{Fingerprint, Key};
 use std::collections::HashSet;
 
-/// Lists each id that SQS must keep, once. Every id counts as failed until its message is proven to have committed.
+/// Returns a response that lists, once each, the ids of the messages that SQS must redeliver. A
+/// record without a verdict is listed too, because nothing proves that it committed.
 ///
-/// If a message is in the batch twice and one copy committed, its id is not listed, because SQS would deliver a
-/// finished message again.
+/// If the batch has two copies of a message and one of them committed, their id is not listed,
+/// because SQS would otherwise redeliver a finished message.
 pub(crate) fn partial_batch_response(records: &[Record]) -> SqsBatchResponse {
     let mut response = SqsBatchResponse::default();
     if !records.iter().any(Record::needs_redelivery) {
         return response;
     }
-    let committed = records.iter().filter(|record| record.is_committed());
-    let committed: HashSet<_> = committed.filter_map(copy_of).collect();
-    let mut seen = HashSet::new();
+    let committed: HashSet<_> = records
+        .iter()
+        .filter(|record| record.is_committed())
+        .filter_map(message_identity)
+        .collect();
+    let has_committed_copy = |record: &Record| {
+        message_identity(record).is_some_and(|identity| committed.contains(&identity))
+    };
+    let mut listed_ids = HashSet::new();
     response.batch_item_failures = records
         .iter()
         .filter(|record| record.needs_redelivery())
-        .filter(|record| copy_of(record).is_none_or(|it| !committed.contains(&it)))
+        .filter(|record| !has_committed_copy(record))
         .filter_map(Record::id)
-        .filter(|id| seen.insert(*id))
+        .filter(|id| listed_ids.insert(*id))
         .map(|id| {
             let mut failure = BatchItemFailure::default();
             failure.item_identifier = id.to_owned();
@@ -32,8 +42,9 @@ pub(crate) fn partial_batch_response(records: &[Record]) -> SqsBatchResponse {
     response
 }
 
-/// Records for which this is equal are copies of one message.
-fn copy_of(record: &Record) -> Option<(&str, &Key, &Fingerprint)> {
+/// Returns the message id, the key and the body's fingerprint, or `None` if the record lacks an id
+/// or a key. Two records are copies of one message only if all three are equal.
+fn message_identity(record: &Record) -> Option<(&str, &Key, &Fingerprint)> {
     let entry = record.entry.as_ref()?;
     Some((record.id()?, &entry.key, &entry.fingerprint))
 }

@@ -1,5 +1,5 @@
-//! Spans with OpenTelemetry's messaging names: one for the batch, one below it for each message.
-//! The message's span gives a handler's own log lines the MessageId and the key.
+//! Tracing spans that follow OpenTelemetry's conventions for messaging: one for the batch, and a
+//! child for each message. The child adds the MessageId and the key to a handler's own log lines.
 
 use crate::metrics;
 use crate::record::Record;
@@ -10,26 +10,29 @@ use tokio::time::Instant;
 use tracing::field::Empty;
 use tracing::{Instrument, Span};
 
-pub(crate) fn batch(consumer: &Consumer, records: &[Record]) -> Span {
-    let mut all = records.iter().map(|it| &*it.raw);
-    let named = all.find(|it| it.event_source_arn.is_some() || !it.is_from_sqs());
-    let span = process(consumer, named);
+/// Creates the span of a batch, named after the first record that identifies its source.
+pub(crate) fn batch_span(consumer: &Consumer, records: &[Record]) -> Span {
+    let with_source = records
+        .iter()
+        .map(|record| &*record.raw)
+        .find(|raw| raw.event_source_arn.is_some() || !raw.is_from_sqs());
+    let span = process_span(consumer, with_source);
     span.record("messaging.batch.message_count", records.len());
     span
 }
 
-/// Runs one message in its span, and measures how long it takes.
-pub(crate) async fn in_message_span<T>(record: &Record, run: impl Future<Output = T>) -> T {
+/// Runs `work` in a new span for `record`, and records its duration and the record's outcome.
+pub(crate) async fn in_message_span<T>(record: &Record, work: impl Future<Output = T>) -> T {
     let entry = record.entry();
-    let span = message(&entry.consumer, &entry.key, record);
+    let span = message_span(&entry.consumer, &entry.key, record);
     let started = Instant::now();
-    let ended = run.instrument(span.clone()).await;
-    metrics::duration(entry.consumer.as_str(), started.elapsed());
+    let output = work.instrument(span.clone()).await;
+    metrics::process_duration(entry.consumer.as_str(), started.elapsed());
     record_outcome(&span, record);
-    ended
+    output
 }
 
-/// Adds the record's outcome to its span, if it has one yet.
+/// Adds the record's outcome to its span, if the record already has a verdict.
 pub(crate) fn record_outcome(span: &Span, record: &Record) {
     if let Some(verdict) = record.verdict.get() {
         span.record("lambda_inbox.outcome", verdict.outcome.as_str());
@@ -39,43 +42,39 @@ pub(crate) fn record_outcome(span: &Span, record: &Record) {
     }
 }
 
-fn message(consumer: &Consumer, key: &Key, record: &Record) -> Span {
-    let span = process(consumer, Some(&record.raw));
+/// Creates the span of a message, with a link to the producer's trace if the message names one.
+fn message_span(consumer: &Consumer, key: &Key, record: &Record) -> Span {
+    let span = process_span(consumer, Some(&record.raw));
     span.record(
         "messaging.message.id",
         record.raw.message_id.as_deref().unwrap_or_default(),
     );
     span.record("lambda_inbox.key", key.id());
-    if let Some(producer) = TraceHeader::of(traceparent(record), record.raw.trace_header.as_deref())
-    {
+    let x_ray_header = record.raw.trace_header.as_deref();
+    if let Some(producer) = TraceHeader::parse(traceparent(record), x_ray_header) {
         span.record("link.trace_id", &producer.root);
-        link(&span, &producer);
+        link_to_producer(&span, &producer);
     }
     span
 }
 
-/// Through SNS it may be in the envelope.
+/// Returns the `traceparent` attribute of the message, or else that of its SNS envelope.
 fn traceparent(record: &Record) -> Option<&str> {
-    match record.raw.message_attributes.get("traceparent") {
-        Some(own) => own.string_value.as_deref(),
-        None => Some(
-            &record
-                .content
-                .sns
-                .as_ref()?
-                .attributes
-                .get("traceparent")?
-                .value,
-        ),
+    if let Some(attribute) = record.raw.message_attributes.get("traceparent") {
+        return attribute.string_value.as_deref();
     }
+    let envelope = record.content.sns.as_ref()?;
+    Some(&envelope.attributes.get("traceparent")?.value)
 }
 
-fn process(consumer: &Consumer, record: Option<&RawRecord>) -> Span {
+/// Creates a `process` span. It declares the fields of both batches and messages, because `tracing`
+/// ignores a field that is recorded later without having been declared.
+fn process_span(consumer: &Consumer, record: Option<&RawRecord>) -> Span {
     let (system, queue) = match record.and_then(RawRecord::stream) {
         Some(stream) => (stream.system.name(), stream.queue.as_str()),
         None => (
             "aws_sqs",
-            queue_name(record.and_then(|it| it.event_source_arn.as_deref())),
+            queue_name(record.and_then(|raw| raw.event_source_arn.as_deref())),
         ),
     };
     tracing::info_span!(
@@ -97,11 +96,14 @@ fn process(consumer: &Consumer, record: Option<&RawRecord>) -> Span {
     )
 }
 
-/// `Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1`
+/// The producer's trace context, with the fields of an X-Ray header such as
+/// `Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1`.
 ///
 /// Source: X-Ray Developer Guide, "Tracing header".
 struct TraceHeader {
+    /// The trace id, in X-Ray's format.
     root: String,
+    /// The id of the producer's span.
     #[cfg_attr(
         not(feature = "otel"),
         expect(dead_code, reason = "needed for a link only")
@@ -115,37 +117,48 @@ struct TraceHeader {
 }
 
 impl TraceHeader {
-    fn of(traceparent: Option<&str>, of_x_ray: Option<&str>) -> Option<Self> {
+    /// Parses the W3C header, or the X-Ray header if the former is missing or invalid.
+    fn parse(traceparent: Option<&str>, x_ray_header: Option<&str>) -> Option<Self> {
         traceparent
-            .and_then(Self::of_traceparent)
-            .or_else(|| Self::parse(of_x_ray?))
+            .and_then(Self::parse_traceparent)
+            .or_else(|| Self::parse_x_ray(x_ray_header?))
     }
 
-    /// Source: W3C Trace Context, "traceparent Header". Only a later version than 00 may have more fields.
-    fn of_traceparent(header: &str) -> Option<Self> {
+    /// Parses `version-trace_id-span_id-flags`. Only a version after 00 may have more fields.
+    ///
+    /// Source: W3C Trace Context, "traceparent Header".
+    fn parse_traceparent(header: &str) -> Option<Self> {
         let mut fields = header.split('-');
-        let is_hex = |it: &str| it.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
-        let mut next = |length: usize| fields.next().filter(|it| it.len() == length && is_hex(it));
-        let (version, trace, span, flags) = (next(2)?, next(32)?, next(16)?, next(2)?);
-        let is_known = version != "ff" && (version != "00" || fields.next().is_none());
-        let has_ids = [trace, span].iter().all(|id| id.bytes().any(|b| b != b'0'));
-        let (time, random) = trace.split_at(8);
-        (is_known && has_ids).then(|| Self {
+        let is_hex_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        let mut next_hex = |length: usize| {
+            let field = fields.next()?;
+            (field.len() == length && field.bytes().all(is_hex_digit)).then_some(field)
+        };
+        let version = next_hex(2)?;
+        let trace_id = next_hex(32)?;
+        let span_id = next_hex(16)?;
+        let flags = next_hex(2)?;
+        let fits_version = version != "ff" && (version != "00" || fields.next().is_none());
+        let is_nonzero = |id: &str| id.bytes().any(|byte| byte != b'0');
+        let is_valid = fits_version && is_nonzero(trace_id) && is_nonzero(span_id);
+        let (time, random) = trace_id.split_at(8);
+        is_valid.then(|| Self {
             root: format!("1-{time}-{random}"),
-            parent: Some(span.to_owned()),
-            sampled: u8::from_str_radix(flags, 16).is_ok_and(|it| it & 1 == 1),
+            parent: Some(span_id.to_owned()),
+            sampled: u8::from_str_radix(flags, 16).is_ok_and(|bits| bits & 1 == 1),
         })
     }
 
-    fn parse(header: &str) -> Option<Self> {
+    fn parse_x_ray(header: &str) -> Option<Self> {
         let field = |name: &str| {
             header
                 .split(';')
                 .find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
         };
         let root = field("Root")?;
-        let hex = |text: &str| text.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-        (root.len() == 35 && root.starts_with("1-") && hex(root)).then(|| Self {
+        let is_allowed = |character: char| character.is_ascii_hexdigit() || character == '-';
+        let is_valid = root.len() == 35 && root.starts_with("1-") && root.chars().all(is_allowed);
+        is_valid.then(|| Self {
             root: root.to_owned(),
             parent: field("Parent").map(str::to_owned),
             sampled: field("Sampled") == Some("1"),
@@ -154,24 +167,25 @@ impl TraceHeader {
 }
 
 #[cfg(not(feature = "otel"))]
-fn link(_span: &Span, _producer: &TraceHeader) {}
+fn link_to_producer(_span: &Span, _producer: &TraceHeader) {}
 
-/// A link, not a parent: one batch has many producers.
+/// Adds the producer's span as a link rather than a parent, because one batch has many producers.
 #[cfg(feature = "otel")]
-fn link(span: &Span, producer: &TraceHeader) {
+fn link_to_producer(span: &Span, producer: &TraceHeader) {
     use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState};
     use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
+    // OpenTelemetry's trace id is X-Ray's without the leading `1-` and without hyphens.
     let trace_id: String = producer
         .root
         .chars()
         .skip(2)
-        .filter(|c| *c != '-')
+        .filter(|&character| character != '-')
         .collect();
-    let parent = producer.parent.as_deref();
-    let (Ok(trace_id), Some(Ok(span_id))) =
-        (TraceId::from_hex(&trace_id), parent.map(SpanId::from_hex))
-    else {
+    let Ok(trace_id) = TraceId::from_hex(&trace_id) else {
+        return;
+    };
+    let Some(Ok(span_id)) = producer.parent.as_deref().map(SpanId::from_hex) else {
         return;
     };
     let flags = if producer.sampled {
@@ -202,7 +216,7 @@ mod tests {
         let cases: Vec<serde_json::Value> =
             serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
         for case in cases {
-            let found = TraceHeader::of(case["traceparent"].as_str(), case["x_ray"].as_str());
+            let found = TraceHeader::parse(case["traceparent"].as_str(), case["x_ray"].as_str());
             let link = found.and_then(|it| {
                 let trace = it.root.strip_prefix("1-")?.replace('-', "");
                 Some(format!(
@@ -218,7 +232,7 @@ mod tests {
     #[test]
     fn a_trace_header_that_is_not_one_links_nothing() {
         let good = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1";
-        assert!(TraceHeader::parse(good).is_some());
+        assert!(TraceHeader::parse_x_ray(good).is_some());
         for header in [
             "",
             "Root=",
@@ -226,7 +240,7 @@ mod tests {
             "Parent=x",
             "é",
         ] {
-            assert!(TraceHeader::parse(header).is_none(), "{header}");
+            assert!(TraceHeader::parse_x_ray(header).is_none(), "{header}");
         }
     }
 }

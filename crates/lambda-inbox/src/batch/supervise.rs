@@ -1,4 +1,4 @@
-//! Runs a handler, which may fail, panic or never return. None of these ends the batch.
+//! Runs a handler so that the batch continues even if the handler fails, panics or never returns.
 
 use futures_util::FutureExt;
 use std::any::Any;
@@ -6,42 +6,52 @@ use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use tokio::time::{Instant, timeout_at};
 
-/// Why a handler did not succeed.
+/// The reason why a handler did not succeed.
 pub(crate) enum Fault<E> {
+    /// The handler returned this error.
     Failed(E),
+    /// The handler panicked with this message.
     Panicked(String),
+    /// The handler ran out of time, and its future was dropped.
     Stopped,
 }
 
-/// Runs a handler until it ends or its time is up, and then drops it. When the time is up we call `until` again,
-/// because fewer messages may wait by then.
+/// Runs a handler until it finishes or the time that `stop_at` returns has come, and then drops it.
+///
+/// When that time comes, `stop_at` is called again, because the turn is extended if fewer messages
+/// are waiting by then.
 pub(crate) async fn supervise<E>(
-    until: impl Fn() -> Instant,
+    stop_at: impl Fn() -> Instant,
     work: impl Future<Output = Result<(), E>>,
 ) -> Result<(), Fault<E>> {
     let mut work = Box::pin(AssertUnwindSafe(work).catch_unwind());
-    let ended = loop {
-        let at = until();
-        match timeout_at(at, &mut work).await {
-            Ok(ended) => break ended,
-            Err(_) if until() > at => {}
+    let result_or_panic = loop {
+        let turn_end = stop_at();
+        match timeout_at(turn_end, &mut work).await {
+            Ok(result_or_panic) => break result_or_panic,
+            Err(_) if stop_at() > turn_end => {}
             Err(_) => match catch_unwind(AssertUnwindSafe(|| drop(work))) {
                 Ok(()) => return Err(Fault::Stopped),
-                // Something that it holds has panicked in its `Drop`.
+                // A value that the handler owned has panicked in its `Drop`.
                 Err(panic) => break Err(panic),
             },
         }
     };
-    match ended {
-        Ok(handled) => handled.map_err(Fault::Failed),
-        Err(panic) => Err(Fault::Panicked(panic_text(&*panic))),
+    match result_or_panic {
+        Ok(result) => result.map_err(Fault::Failed),
+        Err(panic) => Err(Fault::Panicked(panic_message(&*panic))),
     }
 }
 
-fn panic_text(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "(no text)".to_owned())
+/// Returns the message of a panic, whose payload is usually a `&str` or a `String`.
+fn panic_message(panic: &(dyn Any + Send)) -> String {
+    if let Some(message) = panic.downcast_ref::<&str>() {
+        (*message).to_owned()
+    } else if let Some(message) = panic.downcast_ref::<String>() {
+        message.clone()
+    } else {
+        "(no text)".to_owned()
+    }
 }
 
 #[cfg(test)]

@@ -1,94 +1,103 @@
-//! Applies [the rule for time](super::turns) to a running invocation: reads the clock, and notes how handlers end.
+//! Applies [the rule for time](super::turns) to a running invocation, by reading the clock and
+//! recording how each handler ends.
 
 use super::turns::{Budget, Contention, HandlerStats, Moment};
 use crate::deadline::Deadline;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 
-/// Gives the handlers of one batch their turns.
+/// Decides when the handlers of one batch may start, and when they are stopped.
 pub(crate) struct Timekeeper {
     deadline: Deadline,
-    is_patient: bool,
-    shown: Mutex<HandlerStats>,
+    /// See [`allows_long_turns`](super::turns::allows_long_turns).
+    allows_long_turns: bool,
+    stats: Mutex<HandlerStats>,
 }
 
-/// A handler's turn.
+/// The start of a handler's turn. [`Timekeeper::stop_at`] calculates its end.
 #[derive(Clone, Copy)]
 pub(crate) struct Turn {
     pub(crate) began: Instant,
-    /// Whether it follows a handler that was stopped. One that is stopped later does not shorten it.
+    /// Whether a handler was stopped before this turn began. A later stop does not shorten it.
     is_after_a_stop: bool,
 }
 
 impl Timekeeper {
-    pub(super) fn new(deadline: Deadline, is_patient: bool) -> Self {
+    pub(super) fn new(deadline: Deadline, allows_long_turns: bool) -> Self {
         Self {
             deadline,
-            is_patient,
-            shown: Mutex::default(),
+            allows_long_turns,
+            stats: Mutex::default(),
         }
     }
 
-    /// Whether a message may start now.
+    /// Returns whether both the deadline and the rule for time allow a message to start now.
     pub(crate) fn may_start(&self) -> bool {
-        let now = self.moment(Instant::now());
-        self.deadline.may_start() && now.is_none_or(|it| it.may_start())
+        let moment = self.moment(Instant::now());
+        self.deadline.may_start() && moment.is_none_or(|moment| moment.may_start())
     }
 
-    /// Notes that a handler starts now.
+    /// Records that a handler starts now, and returns its turn.
     pub(crate) fn begin(&self) -> Turn {
-        let mut shown = self.shown();
-        shown.has_any_started = true;
+        let mut stats = self.stats();
+        stats.has_any_started = true;
         Turn {
             began: Instant::now(),
-            is_after_a_stop: shown.was_any_stopped,
+            is_after_a_stop: stats.was_any_stopped,
         }
     }
 
-    /// When a turn ends. Without a deadline each handler has its own time limit.
-    pub(crate) fn stop_at(&self, turn: Turn, demand: Contention) -> Instant {
+    /// Returns when a turn ends. Without a deadline, each handler has its own time limit.
+    pub(crate) fn stop_at(&self, turn: Turn, contention: Contention) -> Instant {
         let Some(mut moment) = self.moment(turn.began) else {
             return turn.began + self.deadline.timing().limit;
         };
-        moment.shown.was_any_stopped = turn.is_after_a_stop;
-        turn.began + moment.turn(demand)
+        moment.stats.was_any_stopped = turn.is_after_a_stop;
+        turn.began + moment.turn(contention)
     }
 
-    /// Notes that a handler has run and succeeded. A duplicate says nothing about how long messages take.
+    /// Records how long a successful handler ran. Do not call it for a duplicate, which says
+    /// nothing about how long a message needs.
     pub(crate) fn succeeded(&self, turn: Turn) {
-        let mut shown = self.shown();
-        shown.longest_success = shown.longest_success.max(Some(turn.began.elapsed()));
+        let mut stats = self.stats();
+        stats.longest_success = stats.longest_success.max(Some(turn.began.elapsed()));
     }
 
+    /// Records that a handler was stopped, which can shorten the turns that begin afterwards.
     pub(crate) fn stopped(&self) {
-        self.shown().was_any_stopped = true;
+        self.stats().was_any_stopped = true;
     }
 
     pub(crate) fn was_any_stopped(&self) -> bool {
-        self.shown().was_any_stopped
+        self.stats().was_any_stopped
     }
 
-    /// Whether no record may be parked for a stop. It may be merely slow, and a later delivery gives it all the time.
+    /// Returns whether a stopped record must not be parked, because other handlers have used part
+    /// of the time. It may merely be slow, and a later delivery allows it all of the time.
     pub(crate) fn excuses_stops(&self) -> bool {
-        self.is_patient && self.shown().longest_success.is_some()
+        self.allows_long_turns && self.stats().longest_success.is_some()
     }
 
-    fn moment(&self, at: Instant) -> Option<Moment> {
+    /// Returns the inputs of the rule for time at `instant`, or `None` if there is no deadline.
+    fn moment(&self, instant: Instant) -> Option<Moment> {
         let timing = self.deadline.timing();
         Some(Moment {
             budget: Budget {
                 total: self.deadline.total()?,
                 for_handlers: self.deadline.for_handlers(),
                 reserve: timing.reserve,
-                closed: timing.reserve.saturating_sub(timing.settle_margin),
+                no_start_period: timing.reserve.saturating_sub(timing.settle_margin),
             },
-            left: self.deadline.handler_until().saturating_duration_since(at),
-            shown: *self.shown(),
-            is_patient: self.is_patient,
+            time_left: self
+                .deadline
+                .handler_until()
+                .saturating_duration_since(instant),
+            stats: *self.stats(),
+            allows_long_turns: self.allows_long_turns,
         })
     }
 
-    fn shown(&self) -> MutexGuard<'_, HandlerStats> {
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+    fn stats(&self) -> MutexGuard<'_, HandlerStats> {
+        self.stats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,230 +1,274 @@
-//! The rule for time: which message runs next, whether it may start, and for how long. `docs/guide/time.md` has the rule
-//! in words, and `tests/conformance/time` has its cases. Nothing here reads a clock or needs the rest of the crate.
+//! The rule for time: which message runs next, whether it may start, and for how long.
+//!
+//! A handler's **turn** is the time that it gets before it is stopped so that other messages can
+//! run. `docs/guide/time.md` has the rule in words, and `tests/conformance/time` has its cases.
+//! A test compiles this file on its own, so it must not import from the crate. It reads no clock.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-/// From this receive count on, a message is a suspect. It has failed twice or never had its turn, and its handler may
-/// never end.
+/// The receive count from which a message is a **suspect**: it has twice failed or not started, so
+/// its handler may be one that never returns.
 pub(crate) const SUSPECT_FROM: u32 = 3;
 
-/// From this receive count on, most deliveries run in random order.
+/// The receive count from which most deliveries run in random order. See [`order`].
 pub(crate) const RANDOM_FROM: u32 = 4;
 
-/// After so many receives a message of SQS is overdue, except at each multiple of it.
+/// The receive count after which an SQS message is [overdue](is_overdue).
 const OVERDUE_AFTER: u32 = 5;
 
-/// A batch of overdue messages has one worker for so many.
+/// The number of messages for each worker in a batch that is mostly overdue.
 const OVERDUE_PER_WORKER: usize = 10;
 
-/// A turn is at least the function's time divided by this. Otherwise no message of a large batch could finish.
-const TURNS_MAX: u32 = 100;
+/// A turn lasts at least the function's timeout divided by this number. Without that minimum, no
+/// message of a large batch could finish.
+const LEAST_TURN_DIVISOR: u32 = 100;
 
-/// For each waiting message we keep the function's time divided by this.
-const WAITING_SHARE: u32 = 10;
+/// The function's timeout divided by this number is held back for each waiting message.
+const HOLD_BACK_DIVISOR: u32 = 10;
 
-/// How much of its half a suspect loses at most to the reserve. A large reserve means that good messages take long.
-const FIRST_LOSS_MAX: Duration = Duration::from_millis(250);
+/// The most that the reserve can shorten a suspect's half of the time left. The loss is limited
+/// because a large reserve means that good messages are slow too.
+const SUSPECT_LOSS_MAX: Duration = Duration::from_millis(250);
 
-/// The time of one invocation.
+/// The time that one invocation has, and how it is divided.
 #[derive(Clone, Copy)]
 pub(crate) struct Budget {
-    /// How much time the invocation had when it began.
+    /// The time that the invocation had when it began, which is about the function's timeout.
     pub(crate) total: Duration,
-    /// The part of it in which handlers may run.
+    /// The handlers' time: the part of `total` in which handlers may run.
     pub(crate) for_handlers: Duration,
-    /// The least time that we keep for a waiting message.
+    /// The minimum time that is held back for each waiting message when the time is shared.
     pub(crate) reserve: Duration,
-    /// The end of the handlers' time, in which the reserve lets no message start.
-    pub(crate) closed: Duration,
+    /// The last part of the handlers' time, in which the reserve lets no message start.
+    pub(crate) no_start_period: Duration,
 }
 
-/// What the handlers of one invocation have shown so far.
+/// What has happened to the handlers of one invocation so far.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct HandlerStats {
+    /// The duration of the slowest handler that succeeded, or `None` if none has.
     pub(crate) longest_success: Option<Duration>,
     pub(crate) has_any_started: bool,
     pub(crate) was_any_stopped: bool,
 }
 
-/// Who wants to run: one message, and the open messages of other lanes that wait for a worker.
+/// The competition for time between one message and those that wait to start.
 #[derive(Clone, Copy)]
 pub(crate) struct Contention {
-    pub(crate) receives: u32,
+    /// The receive count of the message whose turn is calculated.
+    pub(crate) receive_count: u32,
+    /// The number of pending messages in other lanes that wait for a worker.
     pub(crate) waiting: usize,
+    /// The number of workers that share the waiting messages.
     pub(crate) workers: usize,
 }
 
-/// The state of an invocation at one moment.
+/// The state of an invocation at one moment, from which a turn is calculated.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment {
     pub(crate) budget: Budget,
-    /// What is left of the handlers' time.
-    pub(crate) left: Duration,
-    pub(crate) shown: HandlerStats,
-    pub(crate) is_patient: bool,
+    /// What remains of the handlers' time.
+    pub(crate) time_left: Duration,
+    pub(crate) stats: HandlerStats,
+    /// The result of [`allows_long_turns`] for the batch.
+    pub(crate) allows_long_turns: bool,
 }
 
 impl Moment {
+    /// Returns whether a message may start. The first one starts if any time is left.
     pub(crate) fn may_start(&self) -> bool {
-        !self.left.is_zero() && (!self.shown.has_any_started || self.left >= self.needed_to_start())
+        let is_first = !self.stats.has_any_started;
+        !self.time_left.is_zero() && (is_first || self.time_left >= self.needed_to_start())
     }
 
-    /// How long a handler may run if it starts at this moment.
-    pub(crate) fn turn(&self, demand: Contention) -> Duration {
-        if demand.waiting == 0 || self.is_patient && self.shown.longest_success.is_none() {
-            return self.left;
+    /// Returns how long a handler may run if it starts at this moment.
+    pub(crate) fn turn(&self, contention: Contention) -> Duration {
+        let is_duration_unknown = self.stats.longest_success.is_none();
+        if contention.waiting == 0 || (self.allows_long_turns && is_duration_unknown) {
+            return self.time_left;
         }
-        let turn = self.share(demand).max(self.least_turn());
-        let afterwards = self.left.saturating_sub(turn);
-        // A stop helps nobody if no message could start after it.
-        match afterwards < self.needed_to_start().max(self.budget.closed) {
-            true => self.left,
-            false => turn,
-        }
-    }
-
-    /// What a handler gets if we keep time for those that wait.
-    fn share(&self, demand: Contention) -> Duration {
-        let Self { budget, left, .. } = *self;
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        let ahead = count(demand.waiting.div_ceil(demand.workers));
-        let tenth = budget.total / WAITING_SHARE;
-        if self.is_patient && !self.shown.was_any_stopped {
-            let kept = self.least_turn().saturating_mul(ahead) + tenth;
-            return left.saturating_sub(kept).max(budget.for_handlers / 2);
-        }
-        let kept = tenth
-            .max(budget.reserve)
-            .saturating_mul(count(demand.waiting));
-        let all_but_kept = left.saturating_sub(kept);
-        // Suspects share only the time in which another message can still start.
-        let open = left.saturating_sub(budget.closed);
-        if demand.receives < SUSPECT_FROM {
-            all_but_kept.max(left / 2)
-        } else if self.shown.was_any_stopped {
-            open / ahead.saturating_add(1)
+        let turn = self.share(contention).max(self.least_turn());
+        let left_after_turn = self.time_left.saturating_sub(turn);
+        // Stopping the handler is pointless if no other message could start afterwards.
+        if left_after_turn < self.needed_to_start().max(self.budget.no_start_period) {
+            self.time_left
         } else {
-            let half = (open / 2).max((left / 2).saturating_sub(FIRST_LOSS_MAX));
-            all_but_kept.max(half)
+            turn
         }
     }
 
-    fn least_turn(&self) -> Duration {
-        let longest = self.shown.longest_success.unwrap_or_default();
-        (longest * 2).max(self.budget.total / TURNS_MAX)
+    /// Returns the time that remains for a handler after some is held back for waiting messages.
+    fn share(&self, contention: Contention) -> Duration {
+        let budget = self.budget;
+        let time_left = self.time_left;
+        let to_u32 = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        let waiting_per_worker = to_u32(contention.waiting.div_ceil(contention.workers));
+        let tenth = budget.total / HOLD_BACK_DIVISOR;
+        if self.allows_long_turns && !self.stats.was_any_stopped {
+            let held_back = self.least_turn().saturating_mul(waiting_per_worker) + tenth;
+            let rest = time_left.saturating_sub(held_back);
+            return rest.max(budget.for_handlers / 2);
+        }
+        let held_back_for_each = tenth.max(budget.reserve);
+        let held_back = held_back_for_each.saturating_mul(to_u32(contention.waiting));
+        let rest = time_left.saturating_sub(held_back);
+        // Suspects share only the time in which another message can still start.
+        let shareable = time_left.saturating_sub(budget.no_start_period);
+        if contention.receive_count < SUSPECT_FROM {
+            rest.max(time_left / 2)
+        } else if self.stats.was_any_stopped {
+            // Equal parts, because several messages that hang would use up the time by halves.
+            shareable / waiting_per_worker.saturating_add(1)
+        } else {
+            let half = (shareable / 2).max((time_left / 2).saturating_sub(SUSPECT_LOSS_MAX));
+            rest.max(half)
+        }
     }
 
+    /// Returns the least turn: twice the slowest success, and at least a hundredth of the timeout.
+    fn least_turn(&self) -> Duration {
+        let longest = self.stats.longest_success.unwrap_or_default();
+        (longest * 2).max(self.budget.total / LEAST_TURN_DIVISOR)
+    }
+
+    /// Returns the time that must be left to start any message but the first.
     fn needed_to_start(&self) -> Duration {
-        match (self.is_patient, self.shown.longest_success) {
-            (false, _) => self.budget.total / TURNS_MAX,
+        match (self.allows_long_turns, self.stats.longest_success) {
+            (false, _) => self.budget.total / LEAST_TURN_DIVISOR,
             (true, None) => self.budget.for_handlers / 2,
             (true, Some(_)) => self.least_turn(),
         }
     }
 }
 
-/// Whether a batch starts only the messages that can finish. It always does if a stop is not rolled back. Other sources than SQS
-/// do from the third try on, because a third stop can park a record.
-pub(crate) fn is_patient(rolls_back: bool, is_sqs: bool, receives: &[u32]) -> bool {
-    let highest = receives.iter().copied().max().unwrap_or_default();
-    match is_sqs {
-        true => !rolls_back || is_overdue(highest),
-        false => highest >= SUSPECT_FROM,
-    }
-}
-
-/// How many messages of a batch may run at once. A message never finishes beside one that blocks the thread or ends the process, so
-/// there are fewer if most are overdue.
-pub(crate) fn at_once(is_sqs: bool, receives: &[u32], concurrency: usize) -> usize {
-    let overdue = receives.iter().filter(|&&it| is_overdue(it)).count();
-    match is_sqs && 2 * overdue > receives.len() {
-        true => concurrency.min(receives.len().div_ceil(OVERDUE_PER_WORKER)),
-        false => concurrency,
-    }
-}
-
-fn is_overdue(receives: u32) -> bool {
-    receives > OVERDUE_AFTER && !receives.is_multiple_of(OVERDUE_AFTER)
-}
-
-/// The indices of the lanes in the order in which they run, from the highest receive count of each and the id of its last message.
+/// Returns whether a batch starts fewer messages and lets each run longer, instead of sharing the
+/// time among all of them. The guide calls this "being patient".
 ///
-/// SQS may shuffle a batch. So some receives go by id and the next ones backwards, which puts each lane ahead of a blocker once.
+/// An SQS batch does so if the work of a stopped handler is not rolled back, or if its highest
+/// receive count is overdue, because a slow message might otherwise never finish. A stream does so
+/// from a record's third attempt on, because a third stop can park the record.
+pub(crate) fn allows_long_turns(rolls_back: bool, is_sqs: bool, receive_counts: &[u32]) -> bool {
+    let highest = receive_counts.iter().copied().max().unwrap_or_default();
+    if is_sqs {
+        !rolls_back || is_overdue(highest)
+    } else {
+        highest >= SUSPECT_FROM
+    }
+}
+
+/// Returns how many messages of a batch may run at once.
+///
+/// The number is reduced if most messages are overdue, because a good message never finishes while
+/// it runs beside one that blocks the thread or crashes the process.
+pub(crate) fn worker_count(is_sqs: bool, receive_counts: &[u32], concurrency: usize) -> usize {
+    let overdue = receive_counts.iter().filter(|&&count| is_overdue(count));
+    let is_mostly_overdue = 2 * overdue.count() > receive_counts.len();
+    if is_sqs && is_mostly_overdue {
+        concurrency.min(receive_counts.len().div_ceil(OVERDUE_PER_WORKER))
+    } else {
+        concurrency
+    }
+}
+
+/// Returns whether a message is past its fifth receive. The receives 10, 15, 20 and so on do not
+/// count, so that the time is shared again in case many messages hang.
+fn is_overdue(receive_count: u32) -> bool {
+    receive_count > OVERDUE_AFTER && !receive_count.is_multiple_of(OVERDUE_AFTER)
+}
+
+/// Returns the indices of `lanes` in the order in which they run. Each lane is described by its
+/// highest receive count and the id of its last message.
+///
+/// The order changes with the receive count, so that a message that hangs does not block the same
+/// neighbours each time. Because SQS may shuffle a batch, some receives sort by id and the next
+/// ones in the opposite order, which puts each lane ahead of the blocking one at least once.
 pub(crate) fn order(lanes: &[(u32, &str)]) -> Vec<usize> {
     let random = RandomState::new();
     let mut order: Vec<usize> = (0..lanes.len()).collect();
     order.sort_by_cached_key(|&index| match lanes[index] {
-        (2, _) => Place::Second(Reverse(index)),
-        (0 | 1, _) => Place::First(index),
-        (SUSPECT_FROM, _) => Place::Third(Reverse(index)),
-        (6 | 7, id) => Place::ById(id),
-        (8 | 9, id) => Place::ByIdBackwards(Reverse(id)),
-        (RANDOM_FROM.., _) => Place::Random(random.hash_one(index)),
+        (2, _) => SortKey::SecondReceive(Reverse(index)),
+        (0 | 1, _) => SortKey::FirstReceive(index),
+        (SUSPECT_FROM, _) => SortKey::ThirdReceive(Reverse(index)),
+        (6 | 7, id) => SortKey::ById(id),
+        (8 | 9, id) => SortKey::ByIdReversed(Reverse(id)),
+        (RANDOM_FROM.., _) => SortKey::Random(random.hash_one(index)),
     });
     order
 }
 
+/// A lane's place in the order. The variants are declared in the order in which they run.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Place<'a> {
-    Second(Reverse<usize>),
-    First(usize),
-    Third(Reverse<usize>),
+enum SortKey<'a> {
+    SecondReceive(Reverse<usize>),
+    FirstReceive(usize),
+    ThirdReceive(Reverse<usize>),
     ById(&'a str),
-    ByIdBackwards(Reverse<&'a str>),
+    ByIdReversed(Reverse<&'a str>),
     Random(u64),
 }
 
-/// What the store says about a message's key.
+/// The result of looking up a message's key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyStatus {
-    /// The key is not known to be done.
+    /// The key is not known to have committed.
     Absent,
-    /// The key is done, and on disk.
+    /// The key has committed, and is on disk.
     Duplicate,
-    /// The key is done for another body.
+    /// The key has committed for a different body.
     Mismatch,
 }
 
-/// A message of SQS whose key we have looked up.
-pub(crate) struct Seen<'a> {
-    pub(crate) receives: u32,
+/// An SQS message whose key was looked up before any handler ran.
+pub(crate) struct LookedUp<'a> {
+    pub(crate) receive_count: u32,
     pub(crate) group: Option<&'a str>,
-    pub(crate) found: KeyStatus,
+    pub(crate) status: KeyStatus,
 }
 
-/// Whether [`held`] can name a message, whatever a look-up finds.
-pub(crate) fn needs_lookup_first(receives: impl Iterator<Item = u32> + Clone) -> bool {
-    receives.clone().any(|it| it >= SUSPECT_FROM) && receives.filter(|it| *it > 1).count() > 1
+/// Returns whether a lookup could lead to [deferred messages](deferred_positions), which requires
+/// a suspect and at least one other redelivered message.
+pub(crate) fn needs_lookup_first(receive_counts: impl Iterator<Item = u32> + Clone) -> bool {
+    let has_suspect = receive_counts.clone().any(|count| count >= SUSPECT_FROM);
+    has_suspect && receive_counts.filter(|&count| count > 1).count() > 1
 }
 
-/// The positions of the duplicates that can be acknowledged, whatever happens to the other messages.
-pub(crate) fn finished(messages: &[Seen<'_>]) -> Vec<usize> {
-    let (mut finished, mut open_groups) = (Vec::new(), HashSet::new());
+/// Returns the positions of the duplicates that can be acknowledged whatever happens to the other
+/// messages. That excludes a duplicate behind an unfinished message of its group.
+pub(crate) fn finished_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
+    let mut finished = Vec::new();
+    let mut unfinished_groups = HashSet::new();
     for (position, message) in messages.iter().enumerate() {
-        if message.found != KeyStatus::Duplicate {
-            open_groups.extend(message.group);
-        } else if message.group.is_none_or(|it| !open_groups.contains(it)) {
+        let group = message.group;
+        if message.status != KeyStatus::Duplicate {
+            unfinished_groups.extend(group);
+        } else if group.is_none_or(|group| !unfinished_groups.contains(group)) {
             finished.push(position);
         }
     }
     finished
 }
 
-/// The positions of the messages that do not start, so that the finished ones are acknowledged first. Even receives hold nobody,
-/// because a program that fails its invocation for any open message would otherwise never run them.
-pub(crate) fn held(messages: &[Seen<'_>]) -> Vec<usize> {
-    let counts = finished(messages)
+/// Returns the positions of the messages that are **deferred**: they do not start, so that the
+/// finished messages are acknowledged first.
+///
+/// Redelivered messages are deferred if the highest receive count of a finished message is 3, 5, 7
+/// and so on. An even count defers nothing, because an application that fails its invocation for
+/// any unfinished message would otherwise never run them.
+pub(crate) fn deferred_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
+    let highest = finished_positions(messages)
         .into_iter()
-        .map(|it| messages[it].receives);
-    let highest = counts.max().unwrap_or_default();
+        .map(|position| messages[position].receive_count)
+        .max()
+        .unwrap_or_default();
     if highest < SUSPECT_FROM || highest.is_multiple_of(2) {
         return Vec::new();
     }
-    let is_held = |it: &Seen<'_>| it.found == KeyStatus::Absent && it.receives > 1;
+    let is_deferred =
+        |message: &LookedUp<'_>| message.status == KeyStatus::Absent && message.receive_count > 1;
     (0..messages.len())
-        .filter(|&position| is_held(&messages[position]))
+        .filter(|&position| is_deferred(&messages[position]))
         .collect()
 }

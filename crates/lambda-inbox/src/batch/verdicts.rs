@@ -1,4 +1,4 @@
-//! The verdicts that are the same on each engine.
+//! Constructors for the verdicts that all engines share.
 
 use super::Batch;
 use crate::handler::HandlerError;
@@ -11,25 +11,29 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 impl Verdict {
-    /// The handler did not end in time.
+    /// Returns the verdict for a handler that was stopped after it had run for `ran`.
     pub(crate) fn stopped(batch: &Batch, ran: Duration) -> Self {
-        let deadline = &batch.deadline;
         let detail = VerdictDetail::Stopped {
             ran,
             is_excused: batch.turns.excuses_stops(),
         };
-        let (ran, why) = (ran.as_secs_f64(), deadline.stop_reason());
-        Self::failed(format!("the handler was stopped after {ran:.1} s, {why}")).with_detail(detail)
+        let seconds = ran.as_secs_f64();
+        let cause = batch.deadline.stop_reason();
+        let reason = format!("the handler was stopped after {seconds:.1} s, {cause}");
+        Self::failed(reason).with_detail(detail)
     }
 
-    /// The time was up before the record could start.
+    /// Returns the verdict for a record that had not started when the time ran out. If the batch
+    /// was short of connections, the reason says so.
     pub(crate) fn could_not_start(batch: &Batch) -> Self {
-        match batch.was_short_of_connections.load(Relaxed) {
-            true => Self::not_started(
-                "other invocations of this environment held its connections, so it is delivered again; raise \
-                 LAMBDA_INBOX_CONNECTIONS, or lower the function's PerExecutionEnvironmentMaxConcurrency",
-            ),
-            false => Self::no_time(),
+        if batch.was_short_of_connections.load(Relaxed) {
+            Self::not_started(
+                "other invocations of this environment held its connections, so it is delivered \
+                 again; raise LAMBDA_INBOX_CONNECTIONS, or lower the function's \
+                 PerExecutionEnvironmentMaxConcurrency",
+            )
+        } else {
+            Self::no_time()
         }
     }
 
@@ -37,13 +41,14 @@ impl Verdict {
         Self::new(Outcome::Duplicate, "committed by an earlier delivery")
     }
 
-    /// The key was already committed.
+    /// Returns the verdict for a record whose key has already committed. It is a mismatch if
+    /// `other_body` holds the fingerprint of a different body, and a duplicate otherwise.
     pub(crate) fn for_existing_key(
         other_body: Option<StoredFingerprint>,
         entry: &Entry,
         policy: MismatchPolicy,
     ) -> Self {
-        let Some(other) = other_body else {
+        let Some(stored) = other_body else {
             return Self::duplicate();
         };
         let cause = match entry.key.source() {
@@ -57,7 +62,8 @@ impl Verdict {
             }
         };
         let reason = format!(
-            "the same key was committed for another body (fingerprint {other}, this one has {}): {cause}",
+            "the same key was committed for another body (fingerprint {stored}, this one has {}): \
+             {cause}",
             entry.fingerprint
         );
         let verdict = Self::new(Outcome::Mismatch, reason);
@@ -67,11 +73,12 @@ impl Verdict {
         }
     }
 
-    /// What a handler's error says by itself.
+    /// Returns the verdict for a handler's error, regardless of the state of its transaction.
     pub(crate) fn for_handler_error(error: &HandlerError) -> Self {
-        let outcome = match error.is_permanent() {
-            true => Outcome::Poison,
-            false => Outcome::Failed,
+        let outcome = if error.is_permanent() {
+            Outcome::Poison
+        } else {
+            Outcome::Failed
         };
         Self {
             retry_delay: error.retry_delay(),
@@ -79,7 +86,8 @@ impl Verdict {
         }
     }
 
-    pub(crate) fn panicked(text: &str) -> Self {
-        Self::failed(format!("the handler panicked: {text}")).with_detail(VerdictDetail::HandlerBug)
+    pub(crate) fn panicked(message: &str) -> Self {
+        let reason = format!("the handler panicked: {message}");
+        Self::failed(reason).with_detail(VerdictDetail::HandlerBug)
     }
 }

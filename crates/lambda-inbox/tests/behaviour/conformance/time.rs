@@ -61,18 +61,18 @@ fn turns_are_as_the_cases_say() {
                 total: time(given.time),
                 for_handlers: time(given.time - margin),
                 reserve: time(margin),
-                closed: Duration::ZERO,
+                no_start_period: Duration::ZERO,
             },
-            left: time((given.time - margin).saturating_sub(given.elapsed)),
-            shown: HandlerStats {
+            time_left: time((given.time - margin).saturating_sub(given.elapsed)),
+            stats: HandlerStats {
                 longest_success: given.longest_success.map(time),
                 has_any_started: given.has_any_started,
                 was_any_stopped: given.was_any_stopped,
             },
-            is_patient: given.is_patient,
+            allows_long_turns: given.is_patient,
         };
         let demand = Contention {
-            receives: given.receives,
+            receive_count: given.receives,
             waiting: given.waiting,
             workers: given.workers,
         };
@@ -115,8 +115,8 @@ fn batches_are_patient_as_the_cases_say() {
         let rolls_back = case.given.engine == Engine::Postgres;
         let (is_sqs, receives) = (case.given.source == Source::Sqs, &case.given.receives);
         let got = (
-            turns::is_patient(rolls_back, is_sqs, receives),
-            turns::at_once(is_sqs, receives, case.given.concurrency),
+            turns::allows_long_turns(rolls_back, is_sqs, receives),
+            turns::worker_count(is_sqs, receives, case.given.concurrency),
         );
         let expected = (case.is_patient, case.at_once);
         assert_eq!(got, expected, "{}", case.name);
