@@ -1,4 +1,4 @@
-//! How long each failed message should wait.
+//! Calculates how long each failed message waits for its redelivery.
 
 use crate::outcome::Outcome;
 use crate::record::Record;
@@ -8,95 +8,117 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-/// How many times longer each pause is than the one before. The first is the queue's visibility timeout.
-const FACTOR: u32 = 4;
+/// The factor by which the delay grows with each receive. The first delay is the queue's
+/// visibility timeout.
+const GROWTH_FACTOR: u32 = 4;
 
-/// A pause is up to so many percent shorter, so that messages that failed together do not all come back at
-/// once.
-const SPREAD: u32 = 25;
+/// The maximum percentage by which a delay is shortened, so that messages that failed together are
+/// not all redelivered at once.
+const JITTER_PERCENT_MAX: u32 = 25;
 
-/// When a message should come back.
+/// The kind of delay before a message is redelivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wish {
-    /// After the queue's visibility timeout.
-    AsTheQueueSays,
-    /// Later each time.
-    Later,
-    /// After the pause that the handler asked for.
-    After(Duration),
+pub(super) enum Backoff {
+    /// The queue's visibility timeout.
+    QueueDefault,
+    /// A delay that grows with the receive count.
+    Exponential,
+    /// The delay that the handler asked for, or zero if the process is stopping.
+    Fixed(Duration),
 }
 
-impl Wish {
-    pub(super) fn of(record: &Record) -> Self {
+impl Backoff {
+    /// Chooses the kind of delay from the record's verdict.
+    pub(super) fn for_record(record: &Record) -> Self {
         let Some(verdict) = record.verdict.get() else {
-            return Self::AsTheQueueSays;
+            return Self::QueueDefault;
         };
         match (verdict.retry_delay, verdict.outcome) {
-            (Some(pause), _) => Self::After(pause),
-            (None, Outcome::Failed) => Self::Later,
-            (None, Outcome::NotStarted) if verdict.is_outage() => Self::Later,
-            // Another process can have it now.
+            (Some(delay), _) => Self::Fixed(delay),
+            (None, Outcome::Failed) => Self::Exponential,
+            (None, Outcome::NotStarted) if verdict.is_outage() => Self::Exponential,
+            // This process is stopping, so another one may receive the message immediately.
             #[cfg(feature = "poll")]
             (None, Outcome::NotStarted) if crate::process::stop::is_stopping() => {
-                Self::After(Duration::ZERO)
+                Self::Fixed(Duration::ZERO)
             }
-            // Poison and mismatches need not stay longer in the queue, nor hold up their group. The others did not fail
-            // themselves.
-            (None, _) => Self::AsTheQueueSays,
+            // Waiting does not help a poison message or a mismatch, and would hold up its group.
+            // With the other outcomes, the message itself did not fail.
+            (None, _) => Self::QueueDefault,
         }
     }
 }
 
-/// Receipts, and how long to hide each message. Leaves out those for which the queue's own timeout is right.
+/// Returns the receipt handle and the new visibility timeout of each failed message, except for
+/// those that keep the queue's own timeout. `exponential_max` limits only the exponential backoff.
 ///
-/// SQS delivers no later message of a FIFO group while an earlier one is hidden. So all messages of a group wait as long as the
-/// first one that failed.
-pub(super) fn pauses(records: &[Record], queue: Rules, max: Duration) -> Vec<(String, Duration)> {
-    let mut of_groups = HashMap::new();
+/// SQS delivers no later message of a FIFO group while an earlier one is invisible, so all messages
+/// of a group get the delay of the first one that failed.
+pub(super) fn visibility_timeouts(
+    records: &[Record],
+    queue: Rules,
+    exponential_max: Duration,
+) -> Vec<(String, Duration)> {
+    let mut group_delays = HashMap::new();
     let failed = records.iter().filter(|record| record.needs_redelivery());
-    let pauses = failed.filter_map(|message| {
-        let receipt = message.raw.sqs_message().receipt_handle.clone()?;
-        let own = || Some(pause(message, queue.timeout, max)?.min(longest(message, queue)));
-        let pause = match &message.group {
-            Some(group) => *of_groups.entry(group).or_insert_with(own),
-            None => own(),
+    let timeouts = failed.filter_map(|record| {
+        let receipt = record.raw.sqs_message().receipt_handle.clone()?;
+        let own_delay = || {
+            let wanted = wanted_delay(record, queue.timeout, exponential_max)?;
+            Some(wanted.min(longest_safe_delay(record, queue)))
         };
-        Some((receipt, pause?))
+        let delay = match &record.group {
+            Some(group) => *group_delays.entry(group).or_insert_with(own_delay),
+            None => own_delay(),
+        };
+        Some((receipt, delay?))
     });
-    pauses.collect()
+    timeouts.collect()
 }
 
-/// SQS deletes a message at the end of the queue's retention, without a word. So a pause must leave time for the receives that make
-/// it a dead letter. We keep the last quarter of the retention for people, because a dead letter of a standard queue keeps its age.
-fn longest(message: &Record, queue: Rules) -> Duration {
+/// Returns the longest delay that still lets a message reach the dead-letter queue in time.
+///
+/// SQS silently deletes a message at the end of the retention period, so a delay must leave time
+/// for the remaining receives. The last quarter of the period is left for operators, because a
+/// message from a standard queue keeps its age in the dead-letter queue.
+fn longest_safe_delay(record: &Record, queue: Rules) -> Duration {
     let Some(receives_max) = queue.receives_max else {
         return PAUSE_MAX;
     };
-    let age = message.raw.sent_at.and_then(|at| at.elapsed().ok());
+    let age = record.raw.sent_at.and_then(|sent| sent.elapsed().ok());
     let age = age.unwrap_or_default();
-    let receives = receives_max.saturating_sub(message.receive_count - 1);
-    let needed = queue.timeout.saturating_mul(receives);
-    let left = (queue.retention / 4 * 3).saturating_sub(age);
-    // A message that is old at its first failure still gets pauses: together a quarter of the time that it has.
-    let share = queue.retention.saturating_sub(age) / 4 / receives_max.max(1);
-    left.saturating_sub(needed).max(share).max(queue.timeout)
+    let receives_left = receives_max.saturating_sub(record.receive_count - 1);
+    let time_needed = queue.timeout.saturating_mul(receives_left);
+    let time_left = (queue.retention / 4 * 3).saturating_sub(age);
+    let spare_time = time_left.saturating_sub(time_needed);
+    // A message that is already old at its first failure still gets delays, which add up to a
+    // quarter of its remaining retention.
+    let minimum_share = queue.retention.saturating_sub(age) / 4 / receives_max.max(1);
+    spare_time.max(minimum_share).max(queue.timeout)
 }
 
-fn pause(message: &Record, timeout: Duration, max: Duration) -> Option<Duration> {
-    let earlier = message.receive_count - 1;
-    match Wish::of(message) {
-        Wish::After(asked) => Some(asked.min(PAUSE_MAX)),
-        Wish::Later if earlier > 0 => {
+/// Returns a record's delay regardless of the retention period, or `None` for the queue's timeout.
+fn wanted_delay(
+    record: &Record,
+    queue_timeout: Duration,
+    exponential_max: Duration,
+) -> Option<Duration> {
+    let earlier_receives = record.receive_count - 1;
+    match Backoff::for_record(record) {
+        Backoff::Fixed(delay) => Some(delay.min(PAUSE_MAX)),
+        Backoff::Exponential if earlier_receives > 0 => {
+            // The receipt handle differs in each delivery, so its hash serves as a random number.
             let mut hasher = DefaultHasher::new();
-            message.raw.sqs_message().receipt_handle.hash(&mut hasher);
-            let percent =
-                u32::try_from(hasher.finish() % u64::from(SPREAD + 1)).unwrap_or_default();
-            let pause = timeout.saturating_mul(FACTOR.saturating_pow(earlier));
-            let pause = pause.min(max) * (100 - percent) / 100;
-            // A shorter pause than the queue's own would turn messages into dead letters sooner.
-            Some(pause.max(timeout).min(PAUSE_MAX))
+            record.raw.sqs_message().receipt_handle.hash(&mut hasher);
+            let jitter_percent = hasher.finish() % u64::from(JITTER_PERCENT_MAX + 1);
+            let jitter_percent = u32::try_from(jitter_percent).unwrap_or_default();
+            let growth = GROWTH_FACTOR.saturating_pow(earlier_receives);
+            let delay = queue_timeout.saturating_mul(growth).min(exponential_max);
+            let delay = delay * (100 - jitter_percent) / 100;
+            // A delay below the queue's timeout would move messages to the DLQ sooner.
+            Some(delay.max(queue_timeout).min(PAUSE_MAX))
         }
-        Wish::Later | Wish::AsTheQueueSays => None,
+        Backoff::Exponential | Backoff::QueueDefault => None,
     }
 }
 
@@ -111,15 +133,15 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(180);
     const HOUR: Duration = Duration::from_secs(3600);
 
-    fn reported(receipt: &str, earlier: u32, wish: Wish) -> Record {
+    fn reported(receipt: &str, earlier: u32, backoff: Backoff) -> Record {
         let mut raw = SqsMessage::default();
         raw.receipt_handle = Some(receipt.to_owned());
         raw.attributes
             .insert("ApproximateReceiveCount".into(), (earlier + 1).to_string());
-        let verdict = match wish {
-            Wish::AsTheQueueSays => Verdict::poison("why"),
-            Wish::Later => Verdict::failed("why"),
-            Wish::After(pause) => Verdict {
+        let verdict = match backoff {
+            Backoff::QueueDefault => Verdict::poison("why"),
+            Backoff::Exponential => Verdict::failed("why"),
+            Backoff::Fixed(pause) => Verdict {
                 retry_delay: Some(pause),
                 ..Verdict::failed("why")
             },
@@ -141,7 +163,7 @@ mod tests {
             retention: 336 * HOUR,
             receives_max: Some(5),
         };
-        let pauses = pauses(&reported, queue, HOUR).into_iter();
+        let pauses = visibility_timeouts(&reported, queue, HOUR).into_iter();
         pauses
             .map(|(receipt, pause)| (receipt, pause.as_secs()))
             .collect()
@@ -149,14 +171,17 @@ mod tests {
 
     #[test]
     fn pauses_grow_from_the_queues_own_timeout_up_to_the_limit() {
-        assert_eq!(seconds(vec![reported("a", 0, Wish::Later)], TIMEOUT), []);
+        assert_eq!(
+            seconds(vec![reported("a", 0, Backoff::Exponential)], TIMEOUT),
+            []
+        );
         for (earlier, shortest, longest) in [
             (1, 540, 720),
             (2, 2160, 2880),
             (3, 2700, 3600),
             (1000, 2700, 3600),
         ] {
-            let pauses = seconds(vec![reported("a", earlier, Wish::Later)], TIMEOUT);
+            let pauses = seconds(vec![reported("a", earlier, Backoff::Exponential)], TIMEOUT);
             let possible = shortest..=longest;
             assert!(possible.contains(&pauses[0].1), "{earlier}: {pauses:?}");
         }
@@ -164,10 +189,10 @@ mod tests {
 
     #[test]
     fn a_message_is_a_dead_letter_well_before_sqs_would_delete_it() {
-        for (receives, wish) in [
-            (100, Wish::Later),
-            (1000, Wish::Later),
-            (20, Wish::After(10 * HOUR)),
+        for (receives, backoff) in [
+            (100, Backoff::Exponential),
+            (1000, Backoff::Exponential),
+            (20, Backoff::Fixed(10 * HOUR)),
         ] {
             let queue = Rules {
                 timeout: TIMEOUT,
@@ -175,8 +200,8 @@ mod tests {
                 receives_max: Some(receives),
             };
             let age = (0..receives).fold(Duration::ZERO, |age, earlier| {
-                let message = aged(age, reported("a", earlier, wish));
-                age + pauses(&[message], queue, HOUR)
+                let message = aged(age, reported("a", earlier, backoff));
+                age + visibility_timeouts(&[message], queue, HOUR)
                     .pop()
                     .map_or(TIMEOUT, |it| it.1)
             });
@@ -189,20 +214,20 @@ mod tests {
 
     #[test]
     fn an_old_message_with_few_receives_keeps_its_pauses() {
-        let old = aged(300 * HOUR, reported("a", 3, Wish::After(HOUR)));
+        let old = aged(300 * HOUR, reported("a", 3, Backoff::Fixed(HOUR)));
         assert_eq!(seconds(vec![old], TIMEOUT), [("a".to_owned(), 3600)]);
     }
 
     #[test]
     fn no_message_comes_back_sooner_than_without_us() {
         let timeout = 2 * HOUR;
-        let pauses = seconds(vec![reported("a", 3, Wish::Later)], timeout);
+        let pauses = seconds(vec![reported("a", 3, Backoff::Exponential)], timeout);
         assert_eq!(pauses, [("a".to_owned(), timeout.as_secs())]);
     }
 
     #[test]
     fn messages_that_failed_together_come_back_at_different_times() {
-        let together = (0..50).map(|i| reported(&i.to_string(), 2, Wish::Later));
+        let together = (0..50).map(|i| reported(&i.to_string(), 2, Backoff::Exponential));
         let pauses = seconds(together.collect(), TIMEOUT);
         let different: std::collections::HashSet<_> = pauses.iter().map(|pause| pause.1).collect();
         assert!(different.len() > 10, "{pauses:?}");
@@ -211,7 +236,7 @@ mod tests {
     #[test]
     fn a_handler_says_when_up_to_what_sqs_can_do() {
         for (asked, hidden) in [(0, 0), (90, 90), (7200, 7200), (1_000_000, 39_600)] {
-            let asked = Wish::After(Duration::from_secs(asked));
+            let asked = Backoff::Fixed(Duration::from_secs(asked));
             let pauses = seconds(vec![reported("a", 4, asked)], TIMEOUT);
             assert_eq!(pauses, [("a".to_owned(), hidden)]);
         }
@@ -219,15 +244,15 @@ mod tests {
 
     #[test]
     fn a_fifo_group_waits_as_long_as_the_first_message_that_failed() {
-        let of = |group: &str, receipt: &str, wish: Wish| Record {
+        let of = |group: &str, receipt: &str, backoff: Backoff| Record {
             group: Some(Arc::from(group)),
-            ..reported(receipt, 1, wish)
+            ..reported(receipt, 1, backoff)
         };
         let messages = vec![
-            of("a", "a1", Wish::After(Duration::from_secs(77))),
-            of("b", "b1", Wish::AsTheQueueSays),
-            of("a", "a2", Wish::AsTheQueueSays),
-            of("b", "b2", Wish::Later),
+            of("a", "a1", Backoff::Fixed(Duration::from_secs(77))),
+            of("b", "b1", Backoff::QueueDefault),
+            of("a", "a2", Backoff::QueueDefault),
+            of("b", "b2", Backoff::Exponential),
         ];
         let pauses = seconds(messages, TIMEOUT);
         assert_eq!(pauses, [("a1".to_owned(), 77), ("a2".to_owned(), 77)]);

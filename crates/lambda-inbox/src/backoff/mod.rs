@@ -1,15 +1,17 @@
-//! When SQS delivers a failed message again: later and later, or when the handler said.
+//! Delays the redelivery of failed messages, by exponential backoff or as the handler asks.
 //!
-//! Without this, each message comes back after the queue's visibility timeout, and after a few deliveries it is a dead
-//! letter, however long the service that it needs is down. We hide the messages for longer before the response is sent. If
-//! that fails, the queue's own timeout holds, and nothing is lost.
+//! Without backoff, SQS redelivers a message after the queue's visibility timeout, so a few
+//! deliveries move it to the dead-letter queue even if a service that it needs is still down. This
+//! module changes the visibility timeout of each failed message before the response is sent. If
+//! that fails, the queue's own timeout applies, and nothing is lost.
 //!
-//! It is off by default on Lambda, because a network without a way to SQS would wait two seconds in each failing batch. AWS does
-//! not document whether its poller keeps our pauses after a failed invocation.
+//! Backoff is disabled by default on Lambda, because a function without a network route to SQS
+//! would wait two seconds in each failing batch. AWS does not document whether its poller preserves
+//! the changed timeouts after a failed invocation.
 
 mod delay;
 
-use self::delay::{Wish, pauses};
+use self::delay::{Backoff, visibility_timeouts};
 use crate::batch::Batch;
 use crate::record::Record;
 use crate::sqs::NO_WAY;
@@ -17,40 +19,48 @@ use std::sync::Once;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long it may delay the response.
-const POSTPONE_MAX: Duration = Duration::from_secs(2);
+/// The maximum time by which the requests to SQS may delay the response.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Hides failed messages for as long as each should wait.
+/// Sets the visibility timeout of each failed message to its backoff. An error is only logged.
 pub(crate) async fn apply_backoff(batch: &Batch) {
     if !batch.is_from_sqs() {
         return;
     }
-    let records = batch.records.iter();
-    let mut failed =
-        records.filter(|it| it.needs_redelivery() && it.raw.sqs_message().receipt_handle.is_some());
+    let mut failed = batch.records.iter().filter(|record| {
+        record.needs_redelivery() && record.raw.sqs_message().receipt_handle.is_some()
+    });
     let Some(redelivery) = &batch.settings.redelivery else {
-        if failed.any(|record| Wish::of(record) != Wish::AsTheQueueSays) {
-            say_once_that_it_is_off();
+        if failed.any(|record| Backoff::for_record(record) != Backoff::QueueDefault) {
+            log_once_that_backoff_is_disabled();
         }
         return;
     };
-    // Most often there is nothing to do: SQS itself sees to the second delivery.
-    let is_needed = |record: &Record| match Wish::of(record) {
-        Wish::AsTheQueueSays => false,
-        Wish::Later => record.receive_count > 1,
-        Wish::After(_) => true,
+    // Usually no request is needed, because the first backoff is the queue's own timeout.
+    let needs_request = |record: &Record| match Backoff::for_record(record) {
+        Backoff::QueueDefault => false,
+        Backoff::Exponential => record.receive_count > 1,
+        Backoff::Fixed(_) => true,
     };
-    let (Some(arn), true) = (batch.queue_arn(), failed.any(is_needed)) else {
+    let Some(arn) = batch.queue_arn() else {
         return;
     };
-    let latest = Instant::now() + POSTPONE_MAX;
+    if !failed.any(needs_request) {
+        return;
+    }
+    let latest = Instant::now() + REQUEST_TIME_MAX;
     let until = batch.deadline.response_until().min(latest);
     let work = async {
         let queue = redelivery.queues.queue(&arn.into())?;
-        let pauses = pauses(&batch.records, queue.rules().await?, redelivery.pause_max);
+        let timeouts =
+            visibility_timeouts(&batch.records, queue.rules().await?, redelivery.pause_max);
+        // A polling process must stop extending these timeouts, or it would overwrite the backoff.
         #[cfg(feature = "poll")]
-        crate::sqs::hidden::let_go(|receipt| pauses.iter().any(|(it, _)| it == receipt)).await;
-        queue.hide(&pauses).await
+        crate::sqs::hidden::let_go(|receipt| {
+            timeouts.iter().any(|(delayed, _)| delayed == receipt)
+        })
+        .await;
+        queue.hide(&timeouts).await
     };
     let reason = match timeout_at(until, work).await {
         Ok(Ok(())) => return,
@@ -61,16 +71,17 @@ pub(crate) async fn apply_backoff(batch: &Batch) {
     tracing::warn!(
         consumer = batch.settings.consumer.as_str(),
         reason,
-        "some failed messages come back after the queue's visibility timeout, not when they should"
+        "some failed messages come back after the queue's visibility timeout, not when they \
+         should"
     );
 }
 
-fn say_once_that_it_is_off() {
-    static SAID: Once = Once::new();
-    SAID.call_once(|| {
+fn log_once_that_backoff_is_disabled() {
+    static LOGGED: Once = Once::new();
+    LOGGED.call_once(|| {
         tracing::info!(
-            "failed messages come back after the queue's visibility timeout, whatever a handler asks for: \
-             LAMBDA_INBOX_RETRY_PAUSE_MAX_S is not set"
+            "failed messages come back after the queue's visibility timeout, whatever a handler \
+             asks for: LAMBDA_INBOX_RETRY_PAUSE_MAX_S is not set"
         );
     });
 }
