@@ -1,24 +1,39 @@
-//! Lambda's deadline: a wall-clock time at which the environment is stopped without notice.
+//! Lambda's deadline, and the time limit that follows from it for each step of an invocation.
+//!
+//! At the deadline, Lambda stops the execution environment without notice, and SQS redelivers the
+//! whole batch. Each step therefore ends earlier:
+//!
+//! | time before the deadline       | what ends                           | method             |
+//! |--------------------------------|-------------------------------------|--------------------|
+//! | the reserve                    | starting records                    | `may_start`        |
+//! | the settle margin              | handlers                            | `handler_until`    |
+//! | half of the settle margin      | optional work, such as the outbox   | `response_until`   |
+//! | a fifth of the settle margin   | waiting for a COMMIT or a ROLLBACK  | `settle_until`     |
 
 use lambda_inbox_store::Limits;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
-/// How long to wait for the server beyond a handler's time limit if Lambda gave no deadline. So the server's own error
-/// arrives first.
-const ANSWER_MARGIN: Duration = Duration::from_secs(5);
+/// How long to wait for the server beyond a handler's time limit if there is no deadline, so that
+/// the server's own timeout error arrives first.
+const SERVER_MARGIN: Duration = Duration::from_secs(5);
 
-/// The part of the settle margin that is kept for posting the response.
-const RESPONSE_PART: u32 = 5;
+/// The settle margin divided by this number is the time that remains for posting the response.
+const RESPONSE_DIVISOR: u32 = 5;
 
-/// Tells the wall-clock time. We compare it with Lambda's deadline, also a wall-clock time, once for each invocation.
+/// A deadline that lies further in the past than this counts as no deadline, because
+/// `cargo lambda watch` sends one in 1970 with every event.
+const DEADLINE_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// A source of wall-clock time. The inbox compares it with Lambda's deadline, which is also a
+/// wall-clock time, once for each invocation.
 pub trait Clock: Send + Sync + 'static {
-    /// The time now.
+    /// Returns the current time.
     fn now(&self) -> SystemTime;
 }
 
-/// The system's clock.
+/// The default [`Clock`], which reads the operating system's time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SystemClock;
 
@@ -28,13 +43,16 @@ impl Clock for SystemClock {
     }
 }
 
-/// How the time of an invocation is divided.
+/// The settings that divide the time of an invocation.
 #[derive(Clone)]
 pub(crate) struct Timing {
+    /// How long a claim waits for another delivery of the same message.
     pub(crate) claim_wait: Duration,
+    /// The time before the deadline that is left for COMMIT, ROLLBACK and the response.
     pub(crate) settle_margin: Duration,
+    /// The time that must remain before the deadline for a record to start.
     pub(crate) reserve: Duration,
-    /// How long a handler may run if Lambda gives no deadline.
+    /// How long a handler may run if there is no deadline.
     pub(crate) limit: Duration,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -42,45 +60,43 @@ pub(crate) struct Timing {
 /// One invocation's deadline, on the monotonic clock.
 #[derive(Clone)]
 pub(crate) struct Deadline {
-    lambda: Option<Instant>,
-    /// How much time the invocation had when it began.
+    /// The deadline, or `None` if there is none, as in a process that polls the queue itself.
+    end: Option<Instant>,
+    /// The time that the invocation had when it began.
     total: Duration,
-    /// How much later than `lambda` the true deadline is.
+    /// How much later than `end` Lambda's real deadline is.
     shortening: Duration,
     timing: Timing,
 }
 
-/// A deadline that is so long past is none: `cargo lambda watch` sends one of 1970 with every event.
-const PAST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-
 impl Deadline {
-    /// `epoch_milliseconds` is the deadline in Lambda's context. 0 and times long ago mean that there is none.
+    /// Converts the deadline in Lambda's context. Zero or a time long ago means that there is none.
     pub(crate) fn new(epoch_milliseconds: u64, mut timing: Timing) -> Self {
         let deadline = SystemTime::UNIX_EPOCH + Duration::from_millis(epoch_milliseconds);
         let now = timing.clock.now();
-        let is_none = epoch_milliseconds == 0 || deadline + PAST_MAX < now;
-        let total = (!is_none).then(|| deadline.duration_since(now).unwrap_or_default());
+        let has_deadline = epoch_milliseconds != 0 && deadline + DEADLINE_AGE_MAX >= now;
+        let total = has_deadline.then(|| deadline.duration_since(now).unwrap_or_default());
         if let Some(total) = total.filter(|total| *total < timing.reserve) {
             tracing::warn!(
                 time = ?total,
                 reserve = ?timing.reserve,
-                "the function's timeout is shorter than the time reserved for one message: raise the timeout, or lower \
-                 LAMBDA_INBOX_RESERVE_MS; half of the time is reserved now"
+                "the function's timeout is shorter than the time reserved for one message: raise \
+                 the timeout, or lower LAMBDA_INBOX_RESERVE_MS; half of the time is reserved now"
             );
             timing.reserve = (total / 2).max(timing.settle_margin);
         }
         Self {
-            lambda: total.map(|total| Instant::now() + total),
+            end: total.map(|total| Instant::now() + total),
             total: total.unwrap_or_default(),
             shortening: Duration::ZERO,
             timing,
         }
     }
 
-    /// Moves the deadline forward, so that the caller has that much time left for work of its own.
+    /// Returns an earlier deadline, which leaves the caller `shortening` for work of its own.
     pub(crate) fn shortened_by(mut self, shortening: Duration) -> Self {
         self.shortening = shortening;
-        self.lambda = self.lambda.map(|lambda| lambda - shortening);
+        self.end = self.end.map(|end| end - shortening);
         self
     }
 
@@ -89,90 +105,89 @@ impl Deadline {
         self.shortening
     }
 
-    /// How much time the invocation had when it began; `None` without a deadline.
+    /// Returns the time that the invocation had when it began, or `None` if there is no deadline.
     pub(crate) fn total(&self) -> Option<Duration> {
-        self.lambda.map(|_| self.total)
+        self.end.map(|_| self.total)
     }
 
-    /// The settings as they hold for this invocation.
+    /// Returns the settings for this invocation, whose reserve is lowered if the timeout is short.
     pub(crate) fn timing(&self) -> &Timing {
         &self.timing
     }
 
-    /// The part of the whole time in which handlers may run.
+    /// Returns the part of the total time in which handlers may run.
     pub(crate) fn for_handlers(&self) -> Duration {
-        let kept = self.timing.settle_margin + self.shortening;
-        self.total.saturating_sub(kept)
+        let held_back = self.timing.settle_margin + self.shortening;
+        self.total.saturating_sub(held_back)
     }
 
-    /// When a handler that begins now is stopped at the latest.
+    /// Returns the latest time at which a handler that starts now is stopped.
     pub(crate) fn handler_until(&self) -> Instant {
-        let Some(lambda) = self.lambda else {
+        let Some(end) = self.end else {
             return Instant::now() + self.timing.limit;
         };
-        let until = lambda.checked_sub(self.timing.settle_margin);
+        let until = end.checked_sub(self.timing.settle_margin);
         until.unwrap_or_else(Instant::now)
     }
 
-    /// Why a handler was stopped, as the end of a sentence.
+    /// Returns why a handler was stopped just now, as the end of the sentence in its verdict.
     pub(crate) fn stop_reason(&self) -> &'static str {
-        match self.lambda {
+        match self.end {
             None => "its time limit (LAMBDA_INBOX_TIME_LIMIT_S)",
             Some(_) if self.handler_until() <= Instant::now() => {
                 "because Lambda's deadline came near"
             }
             Some(_) => {
-                "because other messages of the batch waited for their turn; it is not done, and runs again if it has \
-                 receives left"
+                "because other messages of the batch waited for their turn; it is not done, and \
+                 runs again if it has receives left"
             }
         }
     }
 
-    /// When to begin the response, however little else depends on what is still to be done.
+    /// Returns when to abandon work that cannot change a verdict, and begin the response.
     pub(crate) fn response_until(&self) -> Instant {
         let settle_until = self.settle_until();
-        let kept = self.timing.settle_margin / 2;
-        let until = self.lambda.and_then(|lambda| lambda.checked_sub(kept));
+        let held_back = self.timing.settle_margin / 2;
+        let until = self.end.and_then(|end| end.checked_sub(held_back));
         until.map_or(settle_until, |until| until.min(settle_until))
     }
 
-    /// When to stop waiting for a COMMIT or a ROLLBACK.
+    /// Returns when to stop waiting for a COMMIT or a ROLLBACK.
     pub(crate) fn settle_until(&self) -> Instant {
-        match self.lambda {
-            Some(lambda) => lambda
-                .checked_sub(self.timing.settle_margin / RESPONSE_PART)
+        match self.end {
+            Some(end) => end
+                .checked_sub(self.timing.settle_margin / RESPONSE_DIVISOR)
                 .unwrap_or_else(Instant::now),
-            None => self.handler_until() + ANSWER_MARGIN,
+            None => self.handler_until() + SERVER_MARGIN,
         }
     }
 
-    /// Whether the reserve is left, and the process is not stopping. No work starts otherwise.
+    /// Returns whether new work may start: the reserve is left, and the process is not stopping.
     pub(crate) fn may_start(&self) -> bool {
         #[cfg(feature = "poll")]
         if crate::process::stop::is_stopping() {
             return false;
         }
-        self.lambda.is_none_or(|lambda| {
-            lambda.saturating_duration_since(Instant::now()) >= self.timing.reserve
-        })
+        self.end
+            .is_none_or(|end| end.saturating_duration_since(Instant::now()) >= self.timing.reserve)
     }
 
-    /// When to stop waiting for the server before the handler runs.
+    /// Returns when to stop waiting for a step that precedes the handler, such as a claim.
     pub(crate) fn before_handler(&self) -> Instant {
-        match self.lambda {
+        match self.end {
             Some(_) => self.handler_until(),
-            None => self.handler_until() + ANSWER_MARGIN,
+            None => self.handler_until() + SERVER_MARGIN,
         }
     }
 
-    /// The limits of a record's transaction.
+    /// Returns the timeouts for a record's transaction that begins now.
     pub(crate) fn limits(&self) -> Limits {
         let now = Instant::now();
         Limits {
             claim_wait: self.timing.claim_wait,
             statement: self.handler_until().saturating_duration_since(now),
             idle: self
-                .lambda
+                .end
                 .unwrap_or_else(|| self.before_handler())
                 .saturating_duration_since(now),
             until: self.before_handler(),

@@ -1,4 +1,7 @@
-//! The verdict on one record.
+//! The result of processing one record.
+//!
+//! The public [`Outcome`] says what happened. A **verdict** is an outcome together with its reason.
+//! Each record gets exactly one, and the partial batch response is built from them.
 
 use crate::error::Outage;
 use lambda_inbox_store::{Consumer, Key};
@@ -6,32 +9,33 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-/// What happened to a record. SQS may delete it after any of the first three.
+/// What happened to a record. After any of the first three outcomes, SQS may delete the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// Key and effect committed now.
+    /// The handler ran, and its effect committed together with the key.
     Processed,
-    /// There was nothing to do, by design; the key committed.
+    /// The message needs no handler by design, so only its key was committed.
     Ignored,
     /// The key was committed by an earlier delivery.
     Duplicate,
-    /// The key was committed for another body. A silent skip would lose this one.
+    /// The key was committed for a different body, so skipping this message silently would lose it.
     Mismatch,
-    /// Another delivery holds the key.
+    /// Another delivery has claimed the key, and has not finished yet.
     Busy,
-    /// The record was not touched: no time, no connection, an earlier record of its group failed, or finished records are
-    /// acknowledged first.
+    /// The handler did not start, because there was no time or no connection, an earlier record of
+    /// the same group failed, or finished records had to be acknowledged first.
     NotStarted,
     /// The handler or the database failed, and the transaction was rolled back.
     Failed,
-    /// The record can never be processed: it does not decode, has no key, or the handler said so.
+    /// The record can never be processed, because it cannot be decoded, it has no key, or the
+    /// handler returned a permanent error.
     Poison,
-    /// The answer to COMMIT was lost. The next delivery finds out whether it committed.
+    /// The result of the COMMIT was lost. The next delivery finds out whether it succeeded.
     Unknown,
 }
 
 impl Outcome {
-    /// Whether the database holds this message's key and effect, so that SQS may delete the message.
+    /// Returns whether the database holds the message's key and effect, so that SQS may delete it.
     pub fn is_committed(self) -> bool {
         match self {
             Self::Processed | Self::Ignored | Self::Duplicate => true,
@@ -44,7 +48,7 @@ impl Outcome {
         }
     }
 
-    /// The name in logs, metrics and the command line: snake_case.
+    /// Returns the snake_case name that is used in logs, in metrics and on the command line.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Processed => "processed",
@@ -66,52 +70,55 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// One record's verdict, as the outcome hook sees it.
+/// The result of one record, as it is passed to the outcome hook.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
-    /// The consumer.
+    /// The consumer that received the record.
     pub consumer: Consumer,
-    /// The record's place in the event, from 0.
+    /// The record's zero-based index in the event.
     pub position: usize,
-    /// The SQS MessageId; `None` if the record has none that can be reported.
+    /// The SQS MessageId, or `None` if the record has none that can be reported.
     pub message_id: Option<String>,
-    /// The key; `None` if the record did not decode or has none.
+    /// The key, or `None` if the record could not be decoded or has no key.
     pub key: Option<Key>,
-    /// The verdict.
+    /// What happened to the record.
     pub outcome: Outcome,
-    /// The reason; `None` only for [`Outcome::Processed`]. It never quotes the body, unless your own error's text does.
+    /// The reason for the outcome, which is `None` only for [`Outcome::Processed`]. It never quotes
+    /// the body, unless the message of your own error does.
     pub reason: Option<String>,
 }
 
-/// An outcome with its reason, on its way to the response.
+/// A record's outcome, with its reason and the details that later steps need.
 #[derive(Clone, Debug)]
 pub(crate) struct Verdict {
     pub(crate) outcome: Outcome,
+    /// The explanation for the log and for [`Report::reason`].
     pub(crate) reason: Option<Cow<'static, str>>,
-    /// The server's code, if a statement failed.
+    /// The SQLSTATE error code, if a statement failed.
     pub(crate) sqlstate: Option<String>,
     pub(crate) detail: VerdictDetail,
-    /// When SQS should deliver the message again, if the handler has said so.
+    /// The delay before the redelivery, if the handler asked for one.
     #[cfg_attr(not(feature = "sqs"), allow(dead_code))]
     pub(crate) retry_delay: Option<Duration>,
 }
 
-/// What a verdict means beyond its record.
+/// A distinction that the public [`Outcome`] does not make, but that affects what happens next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VerdictDetail {
     None,
-    /// The database could not be used at all.
+    /// The database was unusable, which can fail the whole invocation.
     Outage,
-    /// The mismatch policy says to skip, or an earlier delivery has parked it. So the record is not reported.
+    /// The record is acknowledged although it has not committed, because the mismatch policy says
+    /// to skip it or because an earlier delivery has parked it.
     Skipped,
     /// A set of several records failed, and it is unknown which of them caused that.
     FailedInSet,
     /// The handler ran out of time.
     Stopped {
-        /// How long it had run.
+        /// How long the handler had run.
         ran: Duration,
-        /// Whether other handlers had used up part of the time, so that it may merely be slow.
+        /// Whether other handlers had used up part of the time, so this one may merely be slow.
         is_excused: bool,
     },
     /// The handler has a bug that someone must fix.
@@ -150,23 +157,28 @@ impl Verdict {
         Self::new(Outcome::NotStarted, reason)
     }
 
+    /// Returns the verdict for a record that must not overtake an unfinished one of its group.
     pub(crate) fn group_blocked() -> Self {
         Self::not_started("an earlier message of its group did not finish, and order is kept")
     }
 
+    /// Returns the verdict for a record that is not started, so that the duplicates in its batch
+    /// are acknowledged even if its handler would crash the process.
     pub(crate) fn deferred() -> Self {
         Self::not_started(
-            "it is delivered again, so that finished messages of its batch are acknowledged first; an earlier invocation \
-             has probably timed out or crashed",
+            "it is delivered again, so that finished messages of its batch are acknowledged first; \
+             an earlier invocation has probably timed out or crashed",
         )
     }
 
     pub(crate) fn no_time() -> Self {
         Self::not_started(
-            "too little time was left to start it, so it is delivered again (see LAMBDA_INBOX_RESERVE_MS)",
+            "too little time was left to start it, so it is delivered again \
+             (see LAMBDA_INBOX_RESERVE_MS)",
         )
     }
 
+    /// Returns the verdict for a record that could not run because the database was unusable.
     pub(crate) fn outage(Outage(reason): Outage) -> Self {
         Self::not_started(reason).with_detail(VerdictDetail::Outage)
     }
@@ -191,7 +203,8 @@ impl Verdict {
         self.detail == VerdictDetail::Outage
     }
 
-    /// Whether SQS must keep the message. On a FIFO queue, no later message of its group may run after it.
+    /// Returns whether SQS must redeliver the message, which is so unless it has committed or is
+    /// skipped on purpose. On a FIFO queue, the later messages of its group must then not run.
     pub(crate) fn needs_redelivery(&self) -> bool {
         !self.outcome.is_committed() && self.detail != VerdictDetail::Skipped
     }

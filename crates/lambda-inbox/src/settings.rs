@@ -11,26 +11,27 @@ use lambda_inbox_store::{Consumer, Ignored, Patience, Table};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-/// What an invocation does during a database outage: fail, or report each record.
+/// Whether an invocation fails or reports each record during a database outage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutagePolicy {
-    /// The invocation fails if a record could not use the database and none committed.
-    /// That shows in the function's `Errors`. Lambda does not poll slower for it; a program that polls by itself does.
+    /// The invocation fails if a record could not use the database and no record committed.
+    /// The failure shows in the function's `Errors` metric. Lambda does not slow down its polling
+    /// because of it, but an application that polls the queue itself does.
     #[default]
     FailInvocation,
     /// Each record is reported as failed.
     ReportEach,
 }
 
-/// What happens to a message whose key was committed for another body.
+/// What happens to a message whose key was committed for a different body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MismatchPolicy {
-    /// It is reported, and goes to the dead-letter queue in the end.
+    /// The message is reported as failed, and eventually moves to the dead-letter queue.
     #[default]
     Report,
-    /// It is skipped like a duplicate, with a warning. Its content is lost.
+    /// The message is skipped like a duplicate, with a warning. Its content is lost.
     Skip,
 }
 
@@ -38,20 +39,23 @@ pub enum MismatchPolicy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum S3TestEvents {
-    /// It is acknowledged with the outcome `ignored`, and the handler does not run.
+    /// The message is acknowledged with the outcome `ignored`, and the handler does not run.
     #[default]
     Ignore,
-    /// It is handled like any other message.
+    /// The message is handled like any other.
     Handle,
 }
 
-/// How the [outbox](crate::outbox) makes the ids of the messages that a handler publishes. The next inbox skips an id that it
-/// knows, so a handler that runs again after a restore must publish under the same ids.
+/// How the [outbox](crate::outbox) generates the ids of the messages that a handler publishes.
+///
+/// The receiving inbox skips an id that it already knows, so a handler that runs again after a
+/// restore must publish with the same ids.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutboxIds {
-    /// The id comes from the consumer, its queue, the handled message's key, the destination and the number of the publication.
-    /// It holds a recent time, so a time-ordered receiver takes it. But it stays the same only for a while:
+    /// The id is derived from the consumer, its queue, the handled message's key, the destination
+    /// and the number of the publication. It contains a recent time, so a time-ordered receiver
+    /// accepts it, but it stays the same only for a limited period:
     ///
     /// | the handled message's key | the time in the id | the id stays the same |
     /// |---|---|---|
@@ -62,50 +66,55 @@ pub enum OutboxIds {
     /// This is the default, so that an upgrade changes no ids.
     #[default]
     Dated,
-    /// The id comes from the database's salt, the consumer, the handled message's key and body, the destination and the number of
-    /// the publication. It is the same on any day and by any queue, and also in Node, Python and SQL. Choose this for a new consumer.
+    /// The id is derived from the database's salt, the consumer, the handled message's key and
+    /// body, the destination and the number of the publication. It is the same on any day, through
+    /// any queue, and in Node, Python and SQL. Choose this for a new consumer.
     ///
-    /// It needs tables of version 13. A time-ordered receiver refuses such an id, so give its messages a
-    /// [`fresh_id`](crate::outbox::Outgoing::fresh_id).
+    /// It requires version 13 of the tables. A time-ordered receiver rejects such an id, so publish
+    /// its messages with a [`fresh_id`](crate::outbox::Outgoing::fresh_id).
     Lasting,
 }
 
+/// The application's callback, which is called once with each record's verdict.
 pub(crate) type OutcomeHook = Arc<dyn Fn(&Report) + Send + Sync>;
 
+/// The validated settings of one consumer, which all of its invocations share.
 pub(crate) struct Settings {
     pub(crate) consumer: Consumer,
     pub(crate) table: Table,
-    /// How many messages of one invocation run at once.
+    /// The maximum number of messages that one invocation runs at once.
     pub(crate) connections: NonZeroUsize,
     pub(crate) key: KeyStrategy,
-    /// Fields that do not count if two bodies are compared.
+    /// The fields that are ignored when two bodies with the same key are compared.
     pub(crate) may_differ: Ignored,
-    /// Outermost first.
+    /// The envelopes to remove from each body, outermost first.
     pub(crate) envelopes: Vec<Envelope>,
+    /// Fetches the bodies that a producer has offloaded to S3.
     pub(crate) resolver: Option<Resolver>,
     pub(crate) s3_test_events: S3TestEvents,
-    /// Whether the Kafka records without a key are a group for each partition.
+    /// Whether Kafka records without a key form one group for each partition.
     pub(crate) partition_order: bool,
     pub(crate) timing: Timing,
     pub(crate) outage: OutagePolicy,
     pub(crate) mismatch: MismatchPolicy,
     pub(crate) outbox_ids: OutboxIds,
     pub(crate) hook: Option<OutcomeHook>,
+    /// Whether failed messages are also written to the table `inbox_failure`.
     pub(crate) failure_log: bool,
-    /// Whether a COMMIT may leave the flush to a later one of its connection.
+    /// Whether a COMMIT may leave the flush to disk to a later COMMIT on the same connection.
     pub(crate) one_flush: bool,
-    /// When a record of a source other than SQS is parked.
+    /// The settings that decide when a failing record of a stream is parked.
     pub(crate) patience: Patience,
-    /// `None` if SQS alone decides when it delivers a message again.
+    /// The backoff settings, or `None` if only the queue's visibility timeout delays a redelivery.
     #[cfg(feature = "sqs")]
     pub(crate) redelivery: Option<Redelivery>,
-    /// Whether the consumer sends what its messages have published.
+    /// Whether the consumer itself sends the messages that its handlers have written to the outbox.
     #[cfg(feature = "sqs")]
     pub(crate) sends_outbox: bool,
 }
 
 impl Settings {
-    /// The error for an event that this consumer cannot take.
+    /// Returns the error for an event that this consumer cannot process.
     pub(crate) fn event_error(&self, source: EventError) -> InboxError {
         let consumer = self.consumer.clone();
         InboxError::Event { consumer, source }

@@ -1,4 +1,5 @@
-//! What holds for the whole process. It is in statics, because the user's own layers may hide the inbox from its host.
+//! State that applies to the whole process. It lives in statics, because the application's own
+//! tower layers may sit between the inbox and the host that runs it.
 
 pub(crate) mod connections;
 pub(crate) mod log;
@@ -7,18 +8,20 @@ pub(crate) mod stop;
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-static RUNS_A_FILE: AtomicBool = AtomicBool::new(false);
+static RUNS_EVENT_FILE: AtomicBool = AtomicBool::new(false);
 
-/// Whether the event is from a file. Outcomes are then printed for a person, instead of logged.
+/// Returns whether the event is read from a file. Outcomes are then printed instead of logged.
 pub(crate) fn runs_event_file() -> bool {
-    RUNS_A_FILE.load(Relaxed)
+    RUNS_EVENT_FILE.load(Relaxed)
 }
 
+/// Makes [`runs_event_file`] return `true` for the rest of the process's life.
 pub(crate) fn begin_event_file() {
-    RUNS_A_FILE.store(true, Relaxed);
+    RUNS_EVENT_FILE.store(true, Relaxed);
 }
 
-/// The queue that this process polls. `None` on Lambda, which has a poller of its own.
+/// Returns the URL of the queue that this process is configured to poll. It is always `None` on
+/// Lambda, which has its own poller.
 #[cfg(feature = "poll")]
 pub(crate) fn queue_url() -> Option<String> {
     use lambda_inbox_connect::table::{AWS_LAMBDA_RUNTIME_API, QUEUE_URL};
