@@ -1,5 +1,9 @@
-//! Opens a transaction that does not depend on the role's defaults. Another isolation level would silently break what
-//! the inbox promises. Start-up options would not do, because a pooler may drop them.
+//! Opens a message's transaction, with properties that do not depend on the role's defaults or on
+//! an earlier handler.
+//!
+//! Each BEGIN states the isolation level, because any level other than READ COMMITTED would
+//! silently break the inbox's guarantees. Startup options cannot replace this, because a pooler may
+//! drop them.
 
 use crate::connection::Connection;
 use crate::connection::depth::release_savepoints;
@@ -16,44 +20,53 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
+/// Opens a message's transaction. READ WRITE is needed because a direct session is read-only by
+/// default, so that a handler cannot write after ending this transaction: see
+/// [`crate::connection`].
 pub(crate) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
 
-/// How long to wait for the first answer on a kept connection, on top of what its statement may need. A firewall
-/// may have dropped the socket while the environment was frozen, and then no answer ever comes.
-const REUSED_ANSWER_MAX: Duration = Duration::from_secs(2);
+/// How long to wait for the first response on a reused connection, in addition to the time that the
+/// statement may need. A firewall may have dropped the connection while the execution environment
+/// was frozen, in which case no response ever arrives.
+const REUSED_RESPONSE_MAX: Duration = Duration::from_secs(2);
 
-/// Extra time for a claim on a slow server. Giving up earlier would open another connection and slow it further.
-pub(super) const SLOW_CLAIM: Duration = Duration::from_secs(2);
+/// Extra time for a claim on a slow server. Giving up earlier would open another connection, which
+/// would slow the server further.
+pub(super) const SLOW_SERVER_ALLOWANCE: Duration = Duration::from_secs(2);
 
-/// Cleans the session up in the open transaction, ends it, and begins the message's own. The clean-up has a transaction
-/// of its own: otherwise a roll-back of the message's would bring back what it has removed.
+/// Returns the SQL that resets the session in the open transaction, commits that, and begins the
+/// message's transaction. The clean-up needs its own transaction, because a rollback of the message
+/// would otherwise restore the state that was removed.
 pub(super) fn clean_up_and_begin() -> String {
     format!("{CLEAN_UP}; END; {BEGIN}")
 }
 
-/// Undoes what an earlier handler has set in the session, and removes what it has created there. A `search_path` that stayed
-/// could lead the next message to another tenant's data. LISTEN and prepared statements stay. `DISCARD ALL` cannot run with
-/// other statements, and would drop the prepared claim.
+/// Removes the settings and objects that an earlier handler left in the session. For example, a
+/// leftover `search_path` could direct the next message to another tenant's data.
+///
+/// LISTEN registrations and prepared statements remain. `DISCARD ALL` is not an option, because it
+/// cannot share a query with other statements and would drop the prepared claim.
 pub(crate) const CLEAN_UP: &str = "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL; \
      CLOSE ALL; DISCARD TEMP; DISCARD SEQUENCES";
 
-/// How often the server checks that its client is still there, in milliseconds.
+/// How often the server checks that its client is still connected, in milliseconds.
 const CLIENT_CHECK_MS: i32 = 100;
 
-/// How long the parts of one transaction may take.
+/// The time limits of one transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// How long the claim waits for another delivery of the same message (`lock_timeout`).
     pub claim_wait: Duration,
-    /// How long any one statement runs (`statement_timeout`).
+    /// How long a single statement may run (`statement_timeout`).
     pub statement: Duration,
-    /// How long the transaction may sit idle (`idle_in_transaction_session_timeout`).
+    /// How long the transaction may be idle (`idle_in_transaction_session_timeout`).
     pub idle: Duration,
-    /// When to stop waiting for the server altogether. The connection is then closed.
+    /// When the client stops waiting for the server and closes the connection.
     pub until: Instant,
 }
 
-/// An open transaction that holds no claim yet. If you drop it, the socket closes and the server rolls back.
+/// An open transaction that is not a [`Claim`](super::Claim) yet. Dropping it closes the socket,
+/// and the server rolls back.
 #[must_use = "dropping a transaction closes its connection"]
 pub(crate) struct Transaction {
     pub(crate) connection: Connection,
@@ -66,50 +79,63 @@ impl fmt::Debug for Transaction {
 }
 
 impl Connection {
-    /// Opens a transaction and runs a prepared statement in it. One round trip. It takes two if the statement must be
-    /// prepared first, or if the connection has idled: it may be dead, so we wait for the answer to BEGIN before we send
-    /// the statement.
+    /// Opens a transaction and runs a prepared statement in it, normally in one round trip.
     ///
-    /// `patience` is how long the statement itself may have to wait. On a kept connection we wait only a little longer
-    /// than that for the first answer. After the inner error the transaction is aborted.
+    /// BEGIN gets a round trip of its own if this is the connection's first transaction, if the
+    /// statement must be prepared, or if the connection has been idle and may be dead.
+    ///
+    /// `expected_wait` is how long the statement itself may have to wait. A reused connection
+    /// counts as dead if its first response takes much longer than that.
+    ///
+    /// # Errors
+    /// The outer error means that a separate BEGIN failed and the connection is closed. After the
+    /// inner error, the caller must end the transaction.
     pub(crate) async fn begin_with(
         mut self,
         limits: &Limits,
-        statement: fn(&Statements) -> &PreparedStatement,
+        select_statement: fn(&Statements) -> &PreparedStatement,
         arguments: &Arguments,
-        patience: Duration,
+        expected_wait: Duration,
     ) -> Result<(Transaction, Result<Vec<PgRow>, StoreError>), StoreError> {
         let statements = Arc::clone(&self.session.statements);
-        let statement = statement(&statements);
-        let to_prepare = Some(statement)
-            .filter(|statement| !self.session.prepared.contains(&statement.name()))
-            .and_then(PreparedStatement::prepare);
+        let statement = select_statement(&statements);
+        let is_prepared = self.session.prepared.contains(&statement.name());
+        let prepare_sql = if is_prepared {
+            None
+        } else {
+            statement.prepare()
+        };
         let execute = statement.execute(arguments);
-        let at_once = self.session.entered && to_prepare.is_none() && !self.has_idled();
-        let (mut transaction, sql) = if at_once {
-            // `begin_sql` resets the session, so the settings for SQL-statement handlers are gone.
-            self.session.runs_statements = false;
+        let fits_one_round_trip =
+            self.session.has_raised_depth && prepare_sql.is_none() && !self.has_idled();
+        let (mut transaction, sql) = if fits_one_round_trip {
+            // The clean-up removes the session settings of SQL-statement handlers.
+            self.session.has_statement_settings = false;
             let transaction = Transaction { connection: self };
-            let begin = match statement.sets_timeouts {
-                true => format!("{BEGIN}; {}", clean_up_and_begin()),
-                false => transaction.connection.begin_sql(limits),
+            let begin = if statement.sets_timeouts {
+                format!("{BEGIN}; {}", clean_up_and_begin())
+            } else {
+                transaction.connection.begin_sql(limits)
             };
             (transaction, format!("{begin}; {execute}"))
         } else {
-            let prepares = to_prepare.is_some();
-            let sql = match self.session.entered {
-                true => execute,
-                false => format!("{}; {execute}", release_savepoints()),
+            let needs_prepare = prepare_sql.is_some();
+            let sql = if self.session.has_raised_depth {
+                execute
+            } else {
+                format!("{}; {execute}", release_savepoints())
             };
-            let mut transaction = self.begin(limits, to_prepare).await?;
-            let known = &mut transaction.connection.session.prepared;
-            known.extend(prepares.then(|| statement.name()));
+            let mut transaction = self.begin(limits, prepare_sql).await?;
+            if needs_prepare {
+                let session = &mut transaction.connection.session;
+                session.prepared.push(statement.name());
+            }
             (transaction, sql)
         };
         let until = transaction
             .connection
-            .first_answer(limits.until, SLOW_CLAIM + patience);
-        let rows = match timeout_at(until, transaction.connection.rows(sql)).await {
+            .first_response_deadline(limits.until, SLOW_SERVER_ALLOWANCE + expected_wait);
+        let rows = match timeout_at(until, transaction.connection.simple_query(sql)).await {
             Ok(rows) => rows.map_err(|error| StoreError::new(Stage::Claim, error)),
             Err(_) => Err(StoreError::no_answer(Stage::Claim)),
         };
@@ -117,36 +143,42 @@ impl Connection {
         Ok((transaction, rows))
     }
 
-    /// When to stop waiting for the first answer and treat the connection as dead.
-    pub(crate) fn first_answer(&self, until: Instant, patience: Duration) -> Instant {
+    /// Returns when to stop waiting for a response and treat the connection as dead. This is
+    /// earlier than `until` only for a reused connection that has not responded yet.
+    pub(crate) fn first_response_deadline(
+        &self,
+        until: Instant,
+        expected_wait: Duration,
+    ) -> Instant {
         if self.is_reused() {
-            until.min(Instant::now() + REUSED_ANSWER_MAX + patience)
+            until.min(Instant::now() + REUSED_RESPONSE_MAX + expected_wait)
         } else {
             until
         }
     }
 
-    /// Opens a transaction: READ COMMITTED, read-write, with its own timeouts, and without the settings of an
-    /// earlier handler. Behind a pooler it sets only the first two, and what the role lacks. One round trip.
+    /// Opens a transaction with [`begin_sql`](Self::begin_sql), and runs the `prepare` SQL in the
+    /// same round trip.
     ///
-    /// A connection's first transaction has savepoints. [Release them](release_savepoints) before a handler runs in it.
+    /// A connection's first transaction contains savepoints. [Release them](release_savepoints)
+    /// before a handler runs in it.
     ///
-    /// Cancel safe: a dropped call closes the connection.
+    /// Cancel safe: dropping the future closes the connection.
     ///
     /// # Errors
-    /// [`StoreError`] of stage [`Stage::Begin`]; the connection is closed.
+    /// [`StoreError`] at [`Stage::Begin`]. The connection is then closed.
     pub(super) async fn begin(
         mut self,
         limits: &Limits,
         prepare: Option<String>,
     ) -> Result<Transaction, StoreError> {
-        let until = self.first_answer(limits.until, Duration::ZERO);
+        let until = self.first_response_deadline(limits.until, Duration::ZERO);
         match timeout_at(until, self.send_begin(limits, prepare)).await {
             Ok(Ok(())) => {
                 self.has_answered();
                 Ok(Transaction { connection: self })
             }
-            Ok(Err(error)) => Err(self.not_begun(error)),
+            Ok(Err(error)) => Err(self.begin_error(error)),
             Err(_) => Err(StoreError::no_answer(Stage::Begin)),
         }
     }
@@ -158,30 +190,33 @@ impl Connection {
     ) -> Result<(), sqlx::Error> {
         let mut sql = self.begin_sql(limits);
         if let Some(prepare) = prepare {
-            // The prepared statement survives a roll-back.
+            // Before the session's first claim, check that the table has its primary key and its
+            // trigger. The prepared statement survives a rollback.
             let check = self.table().check();
             sql = format!("{sql}; {check}; {prepare}");
         }
-        self.session.runs_statements = false;
-        match self.session.entered {
-            true => self.rows(sql).await.map(drop),
-            false => self.session.enter(sql).await,
+        self.session.has_statement_settings = false;
+        if self.session.has_raised_depth {
+            self.simple_query(sql).await.map(drop)
+        } else {
+            self.session.begin_and_raise_depth(sql).await
         }
     }
 
-    /// Runs one simple query of our own making.
-    pub(crate) async fn rows(&mut self, sql: String) -> Result<Vec<PgRow>, sqlx::Error> {
+    /// Runs SQL that this crate has built, using the simple query protocol, and returns the rows of
+    /// all its statements.
+    pub(crate) async fn simple_query(&mut self, sql: String) -> Result<Vec<PgRow>, sqlx::Error> {
         sqlx::raw_sql(AssertSqlSafe(sql))
             .fetch_all(&mut self.session.pg)
             .await
     }
-}
 
-impl Connection {
-    /// The SQL that opens a transaction with its own limits. Every value is a number of ours, so the text is safe to
-    /// build. On a direct connection the claim's own statement sets `lock_timeout`.
+    /// Returns the SQL that opens a READ COMMITTED, read-write transaction with its own limits. All
+    /// interpolated values are numbers, so they need no escaping.
     ///
-    /// Behind a pooler we set only what the role lacks: see [`Missing`](crate::connection::missing_settings::Missing).
+    /// On a direct connection, the SQL first resets the session, and leaves `lock_timeout` to the
+    /// claim's statement. Behind a pooler, it sets only [what the role
+    /// lacks](crate::connection::missing_settings::Missing).
     pub(crate) fn begin_sql(&self, limits: &Limits) -> String {
         let statement = milliseconds(limits.statement);
         let idle = milliseconds(limits.idle);
@@ -196,11 +231,11 @@ impl Connection {
                 ("statement_timeout", statement),
                 ("idle_in_transaction_session_timeout", idle),
                 ("client_connection_check_interval", CLIENT_CHECK_MS),
-                // The server reads a number as yes or no.
+                // Postgres accepts 1 for `on`.
                 ("synchronous_commit", 1),
             ]
             .into_iter()
-            .filter(|(name, _)| self.shared.lacks(name))
+            .filter(|(name, _)| self.shared.role_lacks(name))
             .fold(BEGIN.to_owned(), |sql, (name, value)| {
                 format!("{sql}; SET LOCAL {name} = {value}")
             }),
@@ -283,7 +318,7 @@ mod tests {
 
         connection.keep();
         connection = slot.connection(until).await.unwrap();
-        connection.session.kept_at = SystemTime::now() - MINUTE;
+        connection.session.idle_since = SystemTime::now() - MINUTE;
         proxy.reset_round_trips();
         connection = commit(connection, "m-3").await;
         assert_eq!(proxy.round_trips(), 3);
@@ -291,7 +326,7 @@ mod tests {
         // The firewall has dropped the connection. We notice it in seconds, not at the deadline.
         connection.keep();
         connection = slot.connection(until).await.unwrap();
-        connection.session.kept_at = SystemTime::now() - MINUTE;
+        connection.session.idle_since = SystemTime::now() - MINUTE;
         proxy.black_hole(true);
         let failure = connection
             .claim(&[entry("m-4")], Hints::default(), &limits())
@@ -322,7 +357,7 @@ mod tests {
         let slot = store.slot().await;
         let until = Instant::now() + MINUTE;
         let run = async |mut connection: Connection, id: &str| {
-            connection.session.kept_at = SystemTime::now() - MINUTE;
+            connection.session.idle_since = SystemTime::now() - MINUTE;
             let entry = entry(id);
             let rows = [crate::FreshRow {
                 entry: &entry,
@@ -337,7 +372,7 @@ mod tests {
         let connection = run(slot.connection(until).await.unwrap(), "m-1").await;
         let mut connection = connection.unwrap();
         // Reads the answer to the clean-up, so that it does not count below.
-        connection.rows("SELECT".to_owned()).await.unwrap();
+        connection.simple_query("SELECT".to_owned()).await.unwrap();
         connection.keep();
 
         proxy.reset_round_trips();

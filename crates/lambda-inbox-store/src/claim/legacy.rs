@@ -1,9 +1,12 @@
-//! An earlier release gave a few kinds of message another key. SQS may deliver such a message again after an upgrade. If it
-//! was committed under its former key, we claim that key, and so find that it is a duplicate.
+//! Recognizes messages that were committed under a legacy key.
+//!
+//! A legacy key is the key that an earlier release derived for a few kinds of message. SQS may
+//! redeliver such a message after an upgrade. If its legacy key has committed, the claim uses that
+//! key instead of the current one, and so finds that the message is a duplicate.
 
 use super::begin::Limits;
 use super::rows::{arguments, sorted};
-use super::{Failure, key};
+use super::{Failure, key_arguments};
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
 use crate::key::{Entry, Key};
@@ -12,64 +15,72 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::time::timeout_at;
 
-/// For each committed key, the SQS MessageId of the delivery that wrote it.
-type Committed = HashMap<Key, String>;
+/// Maps each committed key to the SQS MessageId of the delivery that wrote it.
+type CommittedKeys = HashMap<Key, String>;
 
 impl Connection {
-    /// The entries in the same order, each with the key to claim. Two round trips.
+    /// Returns the entries in the same order, each with the key to claim. This takes two round
+    /// trips.
     pub(super) async fn choose_keys(
         self,
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Self, Vec<Arc<Entry>>), Box<Failure>> {
-        let mut connection = match self.look_up_former_keys(entries, limits).await {
+        let mut connection = match self.look_up_legacy_keys(entries, limits).await {
             Ok(chosen) => return Ok(chosen),
-            Err(failure) => if_a_character_is_lacking(failure)?,
+            Err(failure) => ignore_encoding_error(failure)?,
         };
-        // The error does not say whose former key it was, so we ask for each by itself.
+        // The encoding error does not say which key caused it, so look up each key separately.
         let mut chosen = entries.to_vec();
-        for entry in chosen.chunks_mut(1).filter(|it| it[0].legacy.is_some()) {
-            connection = match connection.look_up_former_keys(entry, limits).await {
+        for entry in chosen
+            .chunks_mut(1)
+            .filter(|single| single[0].legacy.is_some())
+        {
+            connection = match connection.look_up_legacy_keys(entry, limits).await {
                 Ok((connection, found)) => {
                     entry.clone_from_slice(&found);
                     connection
                 }
-                Err(failure) => if_a_character_is_lacking(failure)?,
+                Err(failure) => ignore_encoding_error(failure)?,
             };
         }
         Ok((connection, chosen))
     }
 
-    async fn look_up_former_keys(
+    /// Looks up all legacy keys in one query, and chooses the key for each entry.
+    async fn look_up_legacy_keys(
         self,
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Self, Vec<Arc<Entry>>), Box<Failure>> {
         let legacy: Vec<_> = entries
             .iter()
-            .filter_map(|entry| under_former_key(entry))
+            .filter_map(|entry| with_legacy_key(entry))
             .collect();
         let begun = self.begin(limits, None).await;
         let mut transaction = begun.map_err(Failure::without_connection)?;
-        let look = transaction.connection.look_and_roll_back(&legacy, limits);
-        let error = match timeout_at(limits.until, look).await {
+        let lookup = transaction.connection.find_committed(&legacy, limits);
+        let error = match timeout_at(limits.until, lookup).await {
             Ok(Ok(committed)) => {
-                let entries = entries.iter().map(|entry| chosen(entry, &committed));
+                let entries = entries.iter().map(|entry| choose_key(entry, &committed));
                 return Ok((transaction.connection, entries.collect()));
             }
             Ok(Err(error)) => StoreError::new(Stage::Claim, error),
             Err(_) => StoreError::no_answer(Stage::Claim),
         };
-        Err(transaction.failed(error, limits).await)
+        Err(transaction.into_failure(error, limits).await)
     }
 
-    /// The earlier release may still be at work on a message, and only a claim waits for that. We roll ours back in the
-    /// same round trip, so that messages with the same former key do not hold each other up.
-    async fn look_and_roll_back(
+    /// Returns the keys of `entries` that have committed, and ends the open transaction.
+    ///
+    /// The earlier release may still be processing one of the messages, and only a claim waits for
+    /// that. So this claims the keys before reading them. It rolls back in the same round trip, so
+    /// that messages with the same legacy key do not block each other.
+    async fn find_committed(
         &mut self,
         entries: &[Arc<Entry>],
         limits: &Limits,
-    ) -> Result<Committed, sqlx::Error> {
+    ) -> Result<CommittedKeys, sqlx::Error> {
         let statements = &self.session.statements;
         let order = sorted(entries.iter(), self.table().layout);
         let arguments = arguments(entries, &order, limits.claim_wait);
@@ -77,14 +88,16 @@ impl Connection {
         let mut sql = format!("{claim}; {}", self.roll_back_sql());
         for entry in entries {
             sql.push_str("; ");
-            sql.push_str(&statements.delivery.with(&key(entry)));
+            sql.push_str(&statements.delivery.with(&key_arguments(entry)));
         }
-        let rows = self.rows(sql).await?;
-        // The claim's rows come first.
-        let first = rows.len().checked_sub(entries.len());
-        let first = first.ok_or(sqlx::Error::RowNotFound)?;
-        let mut committed = Committed::new();
-        for (entry, row) in entries.iter().zip(rows.iter().skip(first)) {
+        let rows = self.simple_query(sql).await?;
+        // The claim's own rows come first, followed by one row for each entry.
+        let claim_row_count = rows
+            .len()
+            .checked_sub(entries.len())
+            .ok_or(sqlx::Error::RowNotFound)?;
+        let mut committed = CommittedKeys::new();
+        for (entry, row) in entries.iter().zip(rows.iter().skip(claim_row_count)) {
             if let Some(delivery) = row.try_get("delivery")? {
                 committed.insert(entry.key.clone(), delivery);
             }
@@ -93,26 +106,37 @@ impl Connection {
     }
 }
 
-/// If the database's encoding lacks a character of a former key, nobody has stored that key, and we go on.
-fn if_a_character_is_lacking(mut failure: Box<Failure>) -> Result<Connection, Box<Failure>> {
-    let is_lacking = failure.error.lacks_a_character();
-    failure.connection.take_if(|_| is_lacking).ok_or(failure)
+/// Returns the connection if the lookup failed only because the database's encoding lacks a
+/// character of a legacy key. Such a key cannot have been stored.
+fn ignore_encoding_error(mut failure: Box<Failure>) -> Result<Connection, Box<Failure>> {
+    if failure.error.lacks_a_character()
+        && let Some(connection) = failure.connection.take()
+    {
+        return Ok(connection);
+    }
+    Err(failure)
 }
 
-fn under_former_key(entry: &Entry) -> Option<Arc<Entry>> {
+/// Returns a copy of `entry` that uses its legacy key, if it has one.
+fn with_legacy_key(entry: &Entry) -> Option<Arc<Entry>> {
     Some(Arc::new(Entry {
         key: entry.legacy.as_ref()?.key.clone(),
         ..entry.clone()
     }))
 }
 
-fn chosen(entry: &Arc<Entry>, committed: &Committed) -> Arc<Entry> {
+/// Returns `entry` with its legacy key if this message committed that key, and otherwise unchanged.
+/// If different messages shared the legacy key, only a row from one of this message's deliveries
+/// counts.
+fn choose_key(entry: &Arc<Entry>, committed: &CommittedKeys) -> Arc<Entry> {
     let legacy = entry.legacy.as_ref().filter(|legacy| {
-        let ours = legacy.deliveries.as_ref();
-        let delivery = committed.get(&legacy.key);
-        delivery.is_some_and(|delivery| ours.is_none_or(|ours| ours.contains(delivery)))
+        let Some(delivery) = committed.get(&legacy.key) else {
+            return false;
+        };
+        let own_deliveries = legacy.deliveries.as_ref();
+        own_deliveries.is_none_or(|deliveries| deliveries.contains(delivery))
     });
     legacy
-        .and_then(|_| under_former_key(entry))
+        .and_then(|_| with_legacy_key(entry))
         .unwrap_or_else(|| Arc::clone(entry))
 }

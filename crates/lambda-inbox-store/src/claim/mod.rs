@@ -1,6 +1,29 @@
-//! A claim inserts the message's row into the inbox, inside the open transaction. If another delivery has committed
-//! that row, the message is a duplicate. If another delivery has not committed it yet, the claim waits, and takes over
-//! if that delivery rolls back.
+//! Claims a message: inserts its key into the inbox table, in the transaction that the handler then
+//! uses for the effect.
+//!
+//! If another delivery has committed the key, the message is a duplicate. If another delivery has
+//! inserted the key but not committed yet, the INSERT waits, and wins the key if that delivery
+//! rolls back.
+//!
+//! # If a handler ends the transaction
+//!
+//! A handler can send any SQL on the claim's connection. Three safeguards keep it from separating
+//! the key from the effect:
+//!
+//! 1. **The deferred trigger.** A handler's COMMIT would store the key with only part of the
+//!    effect, and a redelivery would skip the rest as a duplicate. So inserting the key queues the
+//!    constraint trigger `inbox_commit` (`inbox_by_time_commit` in the time-ordered layout), which
+//!    runs at COMMIT. It raises an error unless the committing query contains the token that
+//!    [`Claim::settle`] sends, and Postgres then rolls back both key and effect.
+//!    `migrations/0003_only_the_inbox_commits.sql` creates the trigger, and later migrations extend
+//!    its function, `refuse_other_commits()`.
+//! 2. **The read-only session.** After a handler's ROLLBACK or failed COMMIT, its next writes would
+//!    commit without the key, and be repeated on redelivery. They fail instead, because the session
+//!    is read-only by default. [`crate::connection`] describes the limits of this safeguard.
+//! 3. **The proof.** A handler may end the transaction and still return `Ok`. The inbox's COMMIT
+//!    would then succeed without storing the key, and SQS would delete a message that had no
+//!    effect. So [`settle`] first checks the transaction's id, and fails the message if it has
+//!    changed.
 
 mod begin;
 mod bulk;
@@ -18,7 +41,7 @@ pub use failure::{BoundaryViolation, Failure};
 pub use nested::{nested, nested_noting_type_lookups};
 pub use settle::{CarriedOver, Next, Settled};
 
-use crate::connection::{Connection, has_mark};
+use crate::connection::{Connection, has_column};
 use crate::error::{Stage, StoreError};
 use crate::key::{Entry, StoredFingerprint, TransactionId, epoch_milliseconds};
 use crate::sql::literal::Arguments;
@@ -30,80 +53,88 @@ use sqlx::{PgConnection, Row};
 use std::fmt;
 use std::sync::Arc;
 
-/// The result of a claim for one entry.
+/// The result of claiming one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowClaim {
-    /// The row is ours, in the open transaction.
+    /// This claim inserted the row, which is not committed yet.
     Won,
-    /// A committed row exists.
+    /// A committed row with this key exists, so the message is a duplicate.
     Existing {
-        /// That row's fingerprint, if it does not agree with this message's: the same key was used for another body.
+        /// The stored fingerprint, if it differs from this message's. The same key was then used
+        /// for a different body.
         other_body: Option<StoredFingerprint>,
-        /// Whether it may have committed without a flush, or without a synchronous standby. If the claim has won other rows,
-        /// it is then known to be durable only once these are.
+        /// Whether the row may not be on disk or on a synchronous standby yet. If the claim won
+        /// other rows, this row is known to be durable only after those have committed.
         needs_flush: bool,
     },
-    /// Another delivery's row appeared and disappeared while we looked. The record is busy, as if we had waited in vain.
+    /// The key was neither won nor found, because another delivery's row disappeared between the
+    /// INSERT and the read. The record is treated as if the wait for the key had timed out.
     Busy,
 }
 
 impl RowClaim {
-    /// Whether a verdict on this row must wait for a flush.
+    /// Returns whether a verdict that relies on this row must wait for a flush to disk.
     pub fn needs_flush(&self) -> bool {
         matches!(self, Self::Existing { needs_flush, .. } if *needs_flush)
     }
 }
 
-/// What the caller knows that can make a claim faster.
+/// Information from the caller that can make a claim faster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Hints<'a> {
-    /// Whether SQS delivers all entries for the first time.
+    /// Whether all entries are on their first delivery, so that their keys are probably new.
     pub are_new: bool,
-    /// Messages that are claimed next. If a single entry turns out to be a duplicate, their rows are read with its own.
+    /// The messages that will be claimed next. If a single entry turns out to be a duplicate, their
+    /// rows are read in the same query as its own.
     pub upcoming: &'a [Arc<Entry>],
 }
 
-/// The answer to a claim.
+/// The result of [`Connection::claim`].
 #[derive(Debug)]
 pub struct Claimed {
-    /// One result for each entry, in the same order; then one for each of [`Hints::upcoming`], if they were read.
+    /// One result for each entry, in the same order, followed by one for each of
+    /// [`Hints::upcoming`] if those were read.
     pub rows: Vec<RowClaim>,
-    /// The claim, if a row was won.
+    /// The open claim if a row was won, and otherwise the connection.
     pub claim_or_connection: ClaimOrConnection,
 }
 
-/// What we hold after a claim.
+/// What the caller owns after a claim.
 #[derive(Debug)]
 pub enum ClaimOrConnection {
     /// At least one row was won.
     Claim(Claim),
-    /// No row was won. The transaction is over, and the rows that it found are on disk.
-    /// `None` if the connection had to be closed.
+    /// No row was won. The transaction has ended, and the rows that it found are on disk. The value
+    /// is `None` if the connection had to be closed.
     Connection(Option<Connection>),
 }
 
-/// The inbox rows won inside an open transaction: one, or a set's. If you drop it, the socket closes and the server
-/// rolls back.
+/// An open transaction that has inserted the key of one message, or the keys of a set.
+///
+/// End it with [`Claim::settle`] or [`Claim::roll_back`]. Dropping it closes the socket, and the
+/// server rolls back.
 #[must_use = "dropping a claim rolls it back"]
 pub struct Claim {
     pub(crate) connection: Connection,
+    /// The id of the transaction that inserted the keys, which the proof checks before the COMMIT.
     transaction_id: TransactionId,
 }
 
 impl Connection {
-    /// Opens a transaction and writes the keys of `entries` in it. They must be all different and of one consumer. One
-    /// round trip; two on a connection's first use or after it has idled, and one more if another
-    /// delivery commits keys while this claim waits for them. Two more if an entry has a former key.
+    /// Opens a transaction and inserts the keys of `entries`, which must be distinct and belong to
+    /// one consumer. The transaction is READ COMMITTED, read-write and durable. It has its own
+    /// timeouts, and inherits no settings from an earlier handler.
     ///
-    /// The transaction is READ COMMITTED, read-write, durable, has its own timeouts, and does not have the settings of
-    /// an earlier handler.
+    /// This takes one round trip, or two if the connection is new or has been idle for more than
+    /// five seconds. It takes one more if another delivery commits keys while this claim waits for
+    /// them, and two more if an entry has a legacy key.
     ///
-    /// Cancel safe: a dropped call closes the connection.
+    /// Cancel safe: dropping the future closes the connection.
     ///
     /// # Errors
-    /// [`Failure`] whose error has stage [`Stage::Begin`](crate::Stage::Begin) or
-    /// [`Stage::Claim`](crate::Stage::Claim). Its kind is [`ErrorKind::Busy`](crate::ErrorKind::Busy) if another
-    /// delivery still holds one of the keys after `limits.claim_wait`.
+    /// [`Failure`] at [`Stage::Begin`] or [`Stage::Claim`]. The error's kind is
+    /// [`ErrorKind::Busy`](crate::ErrorKind::Busy) if another delivery still holds one of the keys
+    /// after `limits.claim_wait`.
     pub async fn claim(
         self,
         entries: &[Arc<Entry>],
@@ -117,6 +148,7 @@ impl Connection {
         connection.claim_keys(&entries, hints, limits).await
     }
 
+    /// Claims the keys of `entries` as they are, without looking for legacy keys.
     async fn claim_keys(
         self,
         entries: &[Arc<Entry>],
@@ -126,9 +158,15 @@ impl Connection {
         let [entry] = entries else {
             return self.claim_many(entries, hints.are_new, limits).await;
         };
-        // BEGIN, then INSERT ... ON CONFLICT DO NOTHING, which returns the transaction's id if the row is ours.
-        let arguments = arguments(entry, limits);
-        let begun = self.begin_with(limits, |all| &all.claim, &arguments, limits.claim_wait);
+        // This sends BEGIN and `INSERT ... ON CONFLICT DO NOTHING`, which returns the transaction's
+        // id if it inserted the row.
+        let arguments = claim_arguments(entry, limits);
+        let begun = self.begin_with(
+            limits,
+            |statements| &statements.claim,
+            &arguments,
+            limits.claim_wait,
+        );
         let (transaction, rows) = begun.await.map_err(Failure::without_connection)?;
         transaction
             .read_claim(entry, hints.upcoming, rows, limits)
@@ -137,7 +175,8 @@ impl Connection {
 }
 
 impl Transaction {
-    /// Turns the answer of the claim's statement into a result. One more round trip if no row was won.
+    /// Interprets the rows that the claim's INSERT returned. If it inserted nothing, one more round
+    /// trip reads the existing row and ends the transaction.
     async fn read_claim(
         self,
         entry: &Arc<Entry>,
@@ -147,7 +186,7 @@ impl Transaction {
     ) -> Result<Claimed, Box<Failure>> {
         let rows = match rows {
             Ok(rows) => rows,
-            Err(error) => return Err(self.failed(error, limits).await),
+            Err(error) => return Err(self.into_failure(error, limits).await),
         };
         let Some(row) = rows.first() else {
             let entries = [std::slice::from_ref(entry), upcoming].concat();
@@ -165,7 +204,7 @@ impl Transaction {
             }),
             Err(error) => {
                 let error = StoreError::new(Stage::Claim, error);
-                Err(self.failed(error, limits).await)
+                Err(self.into_failure(error, limits).await)
             }
         }
     }
@@ -173,38 +212,42 @@ impl Transaction {
 
 impl Claim {
     fn new(mut connection: Connection, transaction_id: TransactionId) -> Self {
-        let handlers = &mut connection.session.handlers;
-        *handlers = handlers.saturating_add(1);
+        let session = &mut connection.session;
+        session.handler_count = session.handler_count.saturating_add(1);
         Self {
             connection,
             transaction_id,
         }
     }
 
-    /// The connection for the handler's statements. If the handler begins a transaction on it, that is a savepoint in
-    /// the claim's.
+    /// Returns the connection for the handler's statements. If the handler calls sqlx's `begin()`
+    /// on it, that creates a savepoint in the claim's transaction.
     pub fn connection(&mut self) -> &mut PgConnection {
         &mut self.connection.session.pg
     }
 
-    /// Whether an earlier handler may have left something in the session that a roll-back does not remove, such as a
-    /// prepared statement.
+    /// Returns whether an earlier handler used this session. That handler may have left state that
+    /// a rollback does not remove, such as a prepared statement.
     pub fn has_reused_session(&self) -> bool {
-        self.connection.session.handlers > 1
+        self.connection.session.handler_count > 1
     }
 
-    /// Whether each query still gets its own answer. If a handler drops an unfinished COPY and goes on, sqlx gives each
-    /// later query the answer to the one before it. One round trip.
+    /// Checks, in one round trip, that each query still receives its own response. If a handler
+    /// drops an unfinished COPY and continues, sqlx returns the previous query's response to each
+    /// later query.
     ///
     /// # Errors
-    /// The error of the probe query, or of an earlier query whose response arrived instead.
+    /// The error of the test query, or of an earlier query whose response arrived instead.
     pub async fn is_in_sync(&mut self) -> sqlx::Result<bool> {
-        const MARK: &str = "lambda_inbox_in_sync";
-        let rows = self.connection.rows(format!("SELECT 1 AS {MARK}")).await?;
-        Ok(rows.first().is_some_and(|row| has_mark(row, MARK)))
+        const COLUMN: &str = "lambda_inbox_in_sync";
+        let rows = self
+            .connection
+            .simple_query(format!("SELECT 1 AS {COLUMN}"))
+            .await?;
+        Ok(rows.first().is_some_and(|row| has_column(row, COLUMN)))
     }
 
-    /// The pooler between this connection and the server.
+    /// Returns the kind of pooler between this connection and the server.
     pub fn pooler(&self) -> Pooler {
         self.connection.session.pooler
     }
@@ -218,8 +261,8 @@ impl fmt::Debug for Claim {
     }
 }
 
-/// The arguments that find an entry's row.
-fn key(entry: &Entry) -> Arguments {
+/// Returns the SQL arguments that identify an entry's row.
+fn key_arguments(entry: &Entry) -> Arguments {
     Arguments::default()
         .text(Some(entry.consumer.as_str()))
         .text(Some(entry.key.source()))
@@ -227,9 +270,9 @@ fn key(entry: &Entry) -> Arguments {
         .number(entry.sent_at.and_then(epoch_milliseconds))
 }
 
-/// The arguments of the claim's statement.
-fn arguments(entry: &Entry, limits: &Limits) -> Arguments {
-    key(entry)
+/// Returns the arguments of the statement that claims one key.
+fn claim_arguments(entry: &Entry, limits: &Limits) -> Arguments {
+    key_arguments(entry)
         .text(Some(entry.status.as_str()))
         .bytes(entry.fingerprint.as_bytes())
         .text(entry.transport())
@@ -238,8 +281,9 @@ fn arguments(entry: &Entry, limits: &Limits) -> Arguments {
         .text(Some(&milliseconds(limits.idle).to_string()))
 }
 
+/// Reads the transaction's id from the row that the claim's INSERT returned.
 fn transaction_id(row: &PgRow) -> Result<TransactionId, sqlx::Error> {
-    // If it is null, the row went to another server.
+    // A null id means that the row was written on another server, which must be an error.
     let id: String = row.try_get("transaction_id")?;
-    rows::parse(&id)
+    rows::parse_transaction_id(&id)
 }

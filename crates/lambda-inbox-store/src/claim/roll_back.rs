@@ -1,39 +1,41 @@
-//! We wait for each roll-back. sqlx only queues one for a dropped transaction; its locks would then stay for as long as
-//! the environment is frozen.
+//! Rolls a transaction back and waits for the server to confirm it.
+//!
+//! sqlx only queues the ROLLBACK of a dropped transaction, so its locks would be held for as long
+//! as the execution environment is frozen.
 
 use super::begin::{Limits, Transaction};
 use super::{Claim, Failure};
-use crate::connection::{Connection, answer_to_something_else, has_mark};
+use crate::connection::{Connection, has_column, out_of_sync_error};
 use crate::error::{ErrorKind, StoreError};
 use crate::schema::Profile;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a roll-back may take. The other messages of the batch wait for it.
+/// How long a rollback may take. The limit is short because the rest of the batch waits for it.
 const ROLL_BACK_MAX: Duration = Duration::from_millis(300);
 
-/// The column of the answer to our last question.
-const ROLLED_BACK: &str = "lambda_inbox_rolled_back";
+/// The column name that identifies the response to the query after the ROLLBACK.
+const ROLLED_BACK_COLUMN: &str = "lambda_inbox_rolled_back";
 
 impl Claim {
-    /// Rolls back, and returns the connection if it is still usable. If not, it is closed, and the server rolls back.
-    /// Two round trips.
+    /// Rolls back in two round trips, and returns the connection if it is still usable. Otherwise
+    /// the connection is closed, and the server rolls back.
     ///
-    /// If the server does not answer soon, it is still running something that the handler no longer waits for. We then
-    /// close the connection, which stops that.
+    /// If the server does not respond soon, it is still running a statement that the handler
+    /// abandoned. Closing the connection stops that statement.
     ///
-    /// Cancel safe: a dropped call closes the connection.
+    /// Cancel safe: dropping the future closes the connection.
     pub async fn roll_back(mut self, until: Instant) -> Option<Connection> {
         let until = until.min(Instant::now() + ROLL_BACK_MAX);
-        let sent = timeout_at(until, self.connection.end_handlers_work()).await;
-        sent.ok()?.ok()?;
+        let result = timeout_at(until, self.connection.roll_back_and_check_sync()).await;
+        result.ok()?.ok()?;
         self.connection.if_usable()
     }
 }
 
 impl Transaction {
-    /// Ends the transaction of a claim that failed, if its connection is still good.
-    pub(super) async fn failed(self, error: StoreError, limits: &Limits) -> Box<Failure> {
+    /// Rolls back after a failed claim, or closes the connection if `error` is a connection error.
+    pub(super) async fn into_failure(self, error: StoreError, limits: &Limits) -> Box<Failure> {
         let connection = match error.kind() {
             ErrorKind::Connection => None,
             ErrorKind::Busy | ErrorKind::Conflict | ErrorKind::Setup | ErrorKind::Refused => {
@@ -45,33 +47,44 @@ impl Transaction {
 }
 
 impl Connection {
-    /// Ends a transaction in which no handler has worked.
+    /// Rolls back a transaction that no handler has used. Returns `None` if that fails.
     pub(super) async fn roll_back(mut self, until: Instant) -> Option<Self> {
-        let sent = timeout_at(until, self.send_roll_back()).await;
-        sent.ok()?.ok()?;
+        let result = timeout_at(until, self.send_roll_back()).await;
+        result.ok()?.ok()?;
         Some(self)
     }
 
-    /// If a handler has dropped a COPY, sqlx never reads the answer to it, and takes it for the answer to what we send
-    /// next. So the last thing we send is a question, and only its own answer proves that nothing is left unread.
-    async fn end_handlers_work(&mut self) -> Result<(), sqlx::Error> {
+    /// Rolls back, and then checks that no response is left unread. If a handler dropped a COPY,
+    /// sqlx mistakes the COPY's response for that of the next query. Only a final query that
+    /// receives its own response rules this out.
+    async fn roll_back_and_check_sync(&mut self) -> Result<(), sqlx::Error> {
         match self.send_roll_back().await {
-            // This answers a statement that the handler had sent without waiting for the answer.
+            // This error belongs to a statement that the handler sent but did not wait for.
             Err(sqlx::Error::Database(_)) => self.send_roll_back().await?,
-            sent => sent?,
+            result => result?,
         }
-        let rows = self.rows(format!("SELECT 1 AS {ROLLED_BACK}")).await?;
-        match rows.first().is_some_and(|row| has_mark(row, ROLLED_BACK)) {
-            true => Ok(()),
-            false => Err(answer_to_something_else()),
+        let rows = self
+            .simple_query(format!("SELECT 1 AS {ROLLED_BACK_COLUMN}"))
+            .await?;
+        let is_in_sync = rows
+            .first()
+            .is_some_and(|row| has_column(row, ROLLED_BACK_COLUMN));
+        if is_in_sync {
+            Ok(())
+        } else {
+            Err(out_of_sync_error())
         }
     }
 
     async fn send_roll_back(&mut self) -> Result<(), sqlx::Error> {
-        self.rows(self.roll_back_sql().to_owned()).await.map(drop)
+        self.simple_query(self.roll_back_sql().to_owned())
+            .await
+            .map(drop)
     }
 
-    /// Also releases the locks of the message before, because a claim that won no row has not done it.
+    /// Returns the SQL that rolls back. On a direct connection it also releases the session's
+    /// advisory locks, including the previous message's, which a claim that won no row has not
+    /// released.
     pub(super) fn roll_back_sql(&self) -> &'static str {
         match self.table().profile {
             Profile::Direct => "ROLLBACK; SELECT pg_advisory_unlock_all()",

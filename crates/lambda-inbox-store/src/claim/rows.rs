@@ -1,4 +1,5 @@
-//! Turns a set's entries into sorted arrays for the statement, and its answer into a result for each entry.
+//! Converts a set's entries to sorted arrays for the claim's statement, and the statement's rows to
+//! one result for each entry.
 
 use super::RowClaim;
 use crate::error::{Stage, StoreError};
@@ -12,7 +13,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// The positions of the entries in an order that is the same for every batch.
+/// Returns the indexes of the entries, sorted by send time (in the time-ordered layout) and key.
+/// All batches insert in this order, so that they cannot deadlock.
 pub(super) fn sorted<'a>(
     entries: impl Iterator<Item = &'a Arc<Entry>>,
     layout: Layout,
@@ -29,13 +31,15 @@ pub(super) fn sorted<'a>(
     sorted.into_iter().map(|(.., index)| index).collect()
 }
 
-/// A row that was there before.
+/// A committed inbox row.
 #[derive(Clone)]
 pub(super) struct StoredRow {
     fingerprint: StoredFingerprint,
+    /// Whether the server has synchronous standbys, which may not have the row yet.
     has_standbys: bool,
 }
 
+/// Returns the result for an entry whose key is already stored in `row`.
 pub(super) fn existing(entry: &Entry, row: StoredRow) -> RowClaim {
     let stored = row.fingerprint;
     RowClaim::Existing {
@@ -49,20 +53,20 @@ pub(super) struct Columns<'a> {
     pub(super) sources: Vec<&'a str>,
     pub(super) message_ids: Vec<&'a str>,
     pub(super) sent_at: Vec<Option<i64>>,
-    /// `None` if all rows have the usual status.
+    /// `None` if every status is [`Status::Processed`].
     pub(super) statuses: Option<Vec<&'a str>>,
     pub(super) fingerprints: Vec<&'a [u8]>,
-    /// `None` if each row's key already contains it.
+    /// The SQS MessageIds, or `None` if no entry needs to store one besides its key.
     pub(super) transports: Option<Vec<Option<&'a str>>>,
 }
 
 impl<'a> Columns<'a> {
     pub(super) fn new(entries: impl Iterator<Item = &'a Arc<Entry>>) -> Self {
         let entries: Vec<&Entry> = entries.map(|entry| &**entry).collect();
-        let statuses = entries
+        let needs_statuses = entries
             .iter()
             .any(|entry| entry.status != Status::Processed);
-        let transports = entries.iter().any(|entry| entry.transport().is_some());
+        let needs_transports = entries.iter().any(|entry| entry.transport().is_some());
         let all = || entries.iter();
         Self {
             sources: all().map(|entry| entry.key.source()).collect(),
@@ -70,20 +74,21 @@ impl<'a> Columns<'a> {
             sent_at: all()
                 .map(|entry| entry.sent_at.and_then(epoch_milliseconds))
                 .collect(),
-            statuses: statuses.then(|| all().map(|entry| entry.status.as_str()).collect()),
+            statuses: needs_statuses.then(|| all().map(|entry| entry.status.as_str()).collect()),
             fingerprints: all().map(|entry| entry.fingerprint.as_bytes()).collect(),
-            transports: transports.then(|| all().map(|entry| entry.transport()).collect()),
+            transports: needs_transports.then(|| all().map(|entry| entry.transport()).collect()),
         }
     }
 }
 
-pub(super) fn arguments(entries: &[Arc<Entry>], open: &[usize], wait: Duration) -> Arguments {
-    let columns = Columns::new(open.iter().filter_map(|index| entries.get(*index)));
+/// Returns the arguments of the statement that claims a set, with the entries in the given `order`.
+pub(super) fn arguments(entries: &[Arc<Entry>], order: &[usize], wait: Duration) -> Arguments {
+    let columns = Columns::new(order.iter().filter_map(|index| entries.get(*index)));
     let consumer = entries.first().map(|entry| entry.consumer.as_str());
     let arguments = Arguments::default()
         .text(consumer)
         .text(Some(&milliseconds(wait).to_string()))
-        .number(i64::try_from(open.len()).ok())
+        .number(i64::try_from(order.len()).ok())
         .words(&columns.sources)
         .words(&columns.message_ids)
         .numbers(columns.sent_at.into_iter());
@@ -98,26 +103,28 @@ pub(super) fn arguments(entries: &[Arc<Entry>], open: &[usize], wait: Duration) 
     }
 }
 
-/// The answer of one claim's statement.
-pub(super) struct Part {
+/// The parsed result of the statement that claims a set.
+pub(super) struct SetResult {
+    /// The transaction's id, if at least one row was won.
     pub(super) transaction_id: Option<TransactionId>,
-    found: Found,
+    keys: KeyResults,
 }
 
-enum Found {
+/// What the statement reported about the keys.
+enum KeyResults {
     AllWon,
-    /// `None` for a won row.
+    /// Maps a source and a message id to the stored row, or to `None` if the key was won.
     ByKey(HashMap<(String, String), Option<StoredRow>>),
 }
 
-impl Part {
+impl SetResult {
     pub(super) fn read(rows: &[PgRow]) -> Result<Self, StoreError> {
         Self::read_rows(rows).map_err(|error| StoreError::new(Stage::Claim, error))
     }
 
     fn read_rows(rows: &[PgRow]) -> Result<Self, sqlx::Error> {
         if rows.is_empty() {
-            // A claim always answers with a row, so this is the answer to something else.
+            // A claim always returns a row, so this response belongs to another query.
             return Err(sqlx::Error::RowNotFound);
         }
         let mut transaction_id = None;
@@ -125,7 +132,7 @@ impl Part {
         for row in rows {
             let id: Option<String> = row.try_get("transaction_id")?;
             if let Some(id) = id {
-                transaction_id = Some(parse(&id)?);
+                transaction_id = Some(parse_transaction_id(&id)?);
             }
             match row.try_get::<Option<String>, _>("source")? {
                 Some(source) => {
@@ -135,36 +142,38 @@ impl Part {
                 None if transaction_id.is_some() => {
                     return Ok(Self {
                         transaction_id,
-                        found: Found::AllWon,
+                        keys: KeyResults::AllWon,
                     });
                 }
-                // If the answer has nothing to list, it is one row with only nulls.
+                // If the statement has no key to list, it returns one row of nulls.
                 None => {}
             }
         }
         Ok(Self {
             transaction_id,
-            found: Found::ByKey(by_key),
+            keys: KeyResults::ByKey(by_key),
         })
     }
 
-    /// The result for each entry; `None` if the answer does not name it.
-    pub(super) fn rows(&self, entries: &[Arc<Entry>]) -> Vec<Option<RowClaim>> {
-        let Found::ByKey(by_key) = &self.found else {
+    /// Returns the result for each entry. A result is `None` if the statement did not list the key,
+    /// because another delivery committed it while the claim waited.
+    pub(super) fn row_claims(&self, entries: &[Arc<Entry>]) -> Vec<Option<RowClaim>> {
+        let KeyResults::ByKey(by_key) = &self.keys else {
             return vec![Some(RowClaim::Won); entries.len()];
         };
-        let row = |entry: &Arc<Entry>| {
-            let (source, id) = (entry.key.source(), entry.key.id());
-            let found = by_key.get(&(source.to_owned(), id.to_owned()))?;
+        let row_claim = |entry: &Arc<Entry>| {
+            let key = (entry.key.source().to_owned(), entry.key.id().to_owned());
+            let found = by_key.get(&key)?;
             Some(match found {
                 Some(stored) => existing(entry, stored.clone()),
                 None => RowClaim::Won,
             })
         };
-        entries.iter().map(row).collect()
+        entries.iter().map(row_claim).collect()
     }
 }
 
+/// Reads a stored row from a query result. Returns `None` if the fingerprint is null.
 pub(super) fn stored_row(row: &PgRow) -> Result<Option<StoredRow>, sqlx::Error> {
     let Some(text) = row.try_get::<Option<&str>, _>("fingerprint")? else {
         return Ok(None);
@@ -176,8 +185,8 @@ pub(super) fn stored_row(row: &PgRow) -> Result<Option<StoredRow>, sqlx::Error> 
     }))
 }
 
-/// Parses the id as a number, so that it is safe in the text of a statement.
-pub(super) fn parse(text: &str) -> Result<TransactionId, sqlx::Error> {
+/// Parses a transaction id as a number, which makes it safe to interpolate into SQL.
+pub(super) fn parse_transaction_id(text: &str) -> Result<TransactionId, sqlx::Error> {
     text.parse()
         .map(TransactionId)
         .map_err(|error| sqlx::Error::Decode(Box::new(error)))

@@ -1,15 +1,30 @@
-//! COMMIT proves nothing by itself. sqlx says `Ok` even if the server answers with ROLLBACK, and a handler may have
-//! ended the transaction and begun another. So we send a proof that the transaction is still the claim's in front of
-//! the COMMIT, in the same round trip. An UPDATE of the row as proof would leave a dead row for each message. A prepared
-//! proof would save the server 6 %, but handlers can drop it, and a pooler can lose it.
+//! Settles a claim: verifies that the open transaction is still the claim's, and commits it.
 //!
-//! We can send the claim of the next message behind them. If that claim fails, we ignore it: the next message then
-//! claims by itself.
+//! A successful COMMIT alone does not show that the key was stored. sqlx returns `Ok` even if the
+//! server rolled back an aborted transaction instead, and a handler may have ended the transaction
+//! and begun another. So the COMMIT follows a SELECT, *the proof*, in the same query:
+//!
+//! ```sql
+//! SELECT 1 / (pg_current_xact_id() = '1234')::int AS "settle 1234";
+//! COMMIT
+//! ```
+//!
+//! If the current transaction is aborted or is not the claim's (here 1234), the proof fails and the
+//! server skips the COMMIT. The column name is the *commit token*. The deferred trigger
+//! `inbox_commit` rejects a claim's COMMIT unless the query contains this token, so a handler's own
+//! COMMIT fails (see `migrations/0003_only_the_inbox_commits.sql` and the [parent module](super)).
+//!
+//! An UPDATE of the inbox row would also work as a proof, but would leave a dead row for each
+//! message. A prepared proof would save the server 6%, but a handler can deallocate it and a pooler
+//! can lose it.
+//!
+//! The next message's claim can follow the COMMIT in the same query. If that claim fails, the error
+//! is ignored, and the next message sends a claim of its own.
 
 use super::begin::{Limits, Transaction, clean_up_and_begin};
-use super::{BoundaryViolation, Claim, ClaimOrConnection, Claimed, Failure, arguments};
+use super::{BoundaryViolation, Claim, ClaimOrConnection, Claimed, Failure, claim_arguments};
 use crate::connection::depth::Depth;
-use crate::connection::{Connection, Finished};
+use crate::connection::{Connection, QueryProgress};
 use crate::error::{ErrorKind, Stage, StoreError};
 use crate::key::Entry;
 use crate::schema::Profile;
@@ -21,18 +36,19 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
-/// How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it.
-const NEXT_WAIT: Duration = Duration::from_millis(5);
+/// How long the next message's claim waits for another delivery that holds its key. The wait is
+/// short because it also delays the response to this message's COMMIT.
+const NEXT_CLAIM_WAIT: Duration = Duration::from_millis(5);
 
-/// The message whose claim is sent behind a COMMIT.
+/// The next message, whose claim is sent in the same query as a COMMIT.
 #[derive(Debug)]
 pub struct Next {
-    /// Its row.
+    /// The inbox row to claim.
     pub entry: Arc<Entry>,
-    /// The limits of its transaction.
+    /// The limits of the next message's transaction.
     pub limits: Limits,
-    /// Whether the COMMIT in front of it may leave the flush to a later one. It does only if both rows are
-    /// [marked](crate::Fingerprint::for_one_flush).
+    /// Whether the preceding COMMIT may leave its flush to a later COMMIT. It does so only if both
+    /// rows have the [one-flush flag](crate::Fingerprint::for_one_flush).
     pub may_defer_flush: bool,
 }
 
@@ -40,67 +56,78 @@ pub struct Next {
 #[derive(Debug)]
 #[must_use = "only a committed claim may be reported as success"]
 pub enum Settled {
-    /// Row and effect are on disk, and so is all that has committed before.
+    /// The key and the effect are on disk, and so is everything that committed earlier.
     Committed(CarriedOver),
-    /// Row and effect have committed, but a crash of the server may take both back. They are on disk once the claim that is
-    /// carried over is; if there is none or it does not commit, ask [`Connection::confirm`].
+    /// The key and the effect have committed, but a server crash could still undo both. They are on
+    /// disk once the carried-over claim is. If there is no such claim or it does not commit, call
+    /// [`Connection::confirm`].
     Unflushed(CarriedOver),
-    /// The server refused the COMMIT; nothing is stored.
+    /// The server rejected the COMMIT, and nothing is stored.
     Refused(Box<Failure>),
-    /// The transaction was no longer the claim's, or was aborted: the handler ignored an SQL error, ended the
-    /// transaction or left a nested one open. Nothing is stored.
+    /// The handler ignored an SQL error, ended the transaction, or left a nested transaction open.
+    /// The claim's transaction has stored nothing.
     Violated(BoundaryViolation),
-    /// The answer did not come back. Row and effect are both there or both not, and another claim of the same message
-    /// finds out.
+    /// The response to the COMMIT did not arrive. Either both key and effect are stored or neither
+    /// is, and claiming the message again shows which.
     Unknown(StoreError),
 }
 
-/// What a message that has committed hands on to the next one.
+/// What a committed message passes on to the next message.
 #[derive(Debug)]
 pub enum CarriedOver {
-    /// The connection, outside any transaction; `None` if it had to be closed.
+    /// The connection, outside any transaction, or `None` if it had to be closed.
     Connection(Option<Connection>),
-    /// The answer to the next message's claim.
+    /// The next message's entry and the result of its claim.
     Claimed(Arc<Entry>, Claimed),
 }
 
-/// If the server has finished this many statements, the claim has committed, whatever happens to the statements behind
-/// them.
+/// The number of statements up to and including the COMMIT. Once the server has completed that
+/// many, the claim has committed, even if a later statement in the query fails.
 const PROOF_AND_COMMIT: usize = 2;
 
+/// The SQLSTATE of the proof if the current transaction is not the claim's.
+const DIVISION_BY_ZERO: &str = "22012";
+
+/// The SQLSTATE of the proof if an earlier error has aborted the transaction.
+const IN_FAILED_SQL_TRANSACTION: &str = "25P02";
+
 impl Claim {
-    /// Proves that the transaction is still this claim's, commits, and claims the `next` message, all in one round
-    /// trip.
+    /// Sends the proof, the COMMIT and the claim of the `next` message in one round trip.
     ///
-    /// Runs in its own task, so that dropping the call neither cancels the COMMIT nor leaves the connection in the
-    /// middle of it. If there is no answer by `until`, the socket is closed.
+    /// The work runs in its own task, so dropping the future neither cancels the COMMIT nor leaves
+    /// the connection in the middle of it. If no response arrives by `until`, the socket is closed.
     pub async fn settle(mut self, until: Instant, next: Option<Next>) -> Settled {
         match self.connection.depth() {
-            Depth::Ours => {}
+            Depth::Unchanged => {}
             Depth::Nested => return self.violated(BoundaryViolation::OpenNested, until).await,
             Depth::Lost => return self.lost_nested(until).await,
         }
         let task = async move {
             let next = next.and_then(|mut next| {
-                next.limits.claim_wait = NEXT_WAIT;
+                next.limits.claim_wait = NEXT_CLAIM_WAIT;
                 next.may_defer_flush &= next.entry.fingerprint.needs_flush();
-                let sql = self.connection.behind_commit(&next.entry, &next.limits)?;
+                let sql = self
+                    .connection
+                    .commit_and_claim_sql(&next.entry, &next.limits)?;
                 Some((next, sql))
             });
-            let (id, proof, mark) = (self.transaction_id.0, self.proof(), self.mark());
+            let id = self.transaction_id.0;
+            let proof = self.proof();
+            let token = self.commit_token();
             let sql = match &next {
-                // The trigger reads the comment: see `migrations/0009_one_flush.sql`.
+                // This SQL comment tells the trigger to skip the flush: see
+                // `migrations/0009_one_flush.sql`.
                 Some((next, sql)) if next.may_defer_flush => {
                     format!("/*flush later {id}*/ {proof}; {sql}")
                 }
                 Some((_, sql)) => format!("{proof}; {sql}"),
                 None => format!("{proof}; {}", self.connection.commit_sql()),
             };
-            let sent = self.connection.finish(sql, &mark);
-            let Ok(Finished { count, result }) = timeout_at(until, sent).await else {
+            let query = self.connection.query_with_progress(sql, &token);
+            let Ok(QueryProgress { completed, result }) = timeout_at(until, query).await else {
                 return Settled::Unknown(StoreError::no_answer(Stage::Settle));
             };
-            match (count, result) {
+            match (completed, result) {
                 (PROOF_AND_COMMIT.., result) => match next {
                     Some((next, _)) => carry_over(self.connection, next, result).await,
                     None => Settled::Committed(CarriedOver::Connection(
@@ -108,8 +135,9 @@ impl Claim {
                     )),
                 },
                 (_, Ok(_)) => Settled::Unknown(StoreError::no_answer(Stage::Settle)),
-                // The proof divides by zero. A deferred trigger of the user's may do that too, but later.
-                (0, Err(error)) if sqlstate(&error).as_deref() == Some("22012") => {
+                // The proof failed. A user's deferred trigger can divide by zero too, but only
+                // during the COMMIT, when one statement has already completed.
+                (0, Err(error)) if sqlstate(&error).as_deref() == Some(DIVISION_BY_ZERO) => {
                     self.violated(BoundaryViolation::EndedTransaction, until)
                         .await
                 }
@@ -118,31 +146,36 @@ impl Claim {
         };
         match tokio::spawn(task.in_current_span()).await {
             Ok(settled) => settled,
-            // The runtime is going down, or sqlx panicked: either way the answer is lost.
+            // The runtime is shutting down or sqlx panicked, so the response is lost.
             Err(_) => Settled::Unknown(StoreError::no_answer(Stage::Settle)),
         }
     }
 
-    /// The server has refused the rest of the transaction, so nothing is stored, and the message may run again at once.
+    /// Rolls back after a nested `begin()` failed or was cancelled. The server has rejected the
+    /// rest of the transaction, so nothing is stored and the message can be retried at once.
     async fn lost_nested(self, until: Instant) -> Settled {
         let error = StoreError::lost_nested();
         let connection = self.roll_back(until).await;
         Settled::Refused(Box::new(Failure { error, connection }))
     }
 
-    fn mark(&self) -> String {
+    /// Returns the string that the trigger requires in the committing query. As the proof's column
+    /// name, it also identifies the response to that query.
+    fn commit_token(&self) -> String {
         format!("settle {}", self.transaction_id.0)
     }
 
+    /// Returns a SELECT that fails unless it runs in the claim's transaction. Dividing by zero
+    /// raises an error without needing a function in the database.
     fn proof(&self) -> String {
-        // Dividing by zero fails the SELECT without a function of our own. The server does not run the COMMIT behind a
-        // failed statement.
-        let (id, mark) = (self.transaction_id.0, self.mark());
-        format!("SELECT 1 / (pg_current_xact_id() = '{id}')::int AS \"{mark}\"")
+        let id = self.transaction_id.0;
+        let token = self.commit_token();
+        format!("SELECT 1 / (pg_current_xact_id() = '{id}')::int AS \"{token}\"")
     }
 
+    /// Classifies any other error of the proof or the COMMIT.
     async fn not_committed(self, error: sqlx::Error, until: Instant) -> Settled {
-        if sqlstate(&error).as_deref() == Some("25P02") {
+        if sqlstate(&error).as_deref() == Some(IN_FAILED_SQL_TRANSACTION) {
             return self
                 .violated(BoundaryViolation::SwallowedError, until)
                 .await;
@@ -158,16 +191,19 @@ impl Claim {
         }
     }
 
+    /// Rolls back and closes the connection, because the handler may have changed the session in
+    /// other ways too.
     async fn violated(self, violation: BoundaryViolation, until: Instant) -> Settled {
-        // We close the connection afterwards, because we do not know what else the handler did to the session.
         drop(self.roll_back(until).await);
         Settled::Violated(violation)
     }
 }
 
 impl Connection {
-    /// Also releases the session's locks, which would outlive the response. This comes after the COMMIT, because whoever
-    /// waits for a lock must see what it protected. If another claim follows, it does this.
+    /// Returns the SQL that commits if no claim follows. On a direct connection it also releases
+    /// the session's advisory locks, which would otherwise outlive the invocation; a following
+    /// claim does that itself. The release comes after the COMMIT, so that a session that waits for
+    /// a lock sees the changes that the lock protected.
     pub(super) fn commit_sql(&self) -> &'static str {
         match self.table().profile {
             Profile::Direct => "COMMIT; SELECT pg_advisory_unlock_all()",
@@ -175,41 +211,45 @@ impl Connection {
         }
     }
 
-    /// The SQL that commits and claims the next message. `None` if it might harm the message that commits, or gain
-    /// nothing.
-    fn behind_commit(&mut self, entry: &Entry, limits: &Limits) -> Option<String> {
+    /// Returns the SQL that commits and then claims the next message, or `None` if combining the
+    /// two could make the COMMIT fail or would gain nothing.
+    fn commit_and_claim_sql(&mut self, entry: &Entry, limits: &Limits) -> Option<String> {
         let claim = &self.session.statements.claim;
         let is_prepared = self.session.prepared.contains(&claim.name());
         if self.table().profile == Profile::Pooled || !is_prepared || entry.legacy.is_some() {
             return None;
         }
-        let execute = claim.execute(&arguments(entry, limits));
-        // The server reads the whole text before it runs the first statement. If the database's encoding lacked a
-        // character of the next message's key, the COMMIT would fail too.
+        let execute = claim.execute(&claim_arguments(entry, limits));
+        // The server parses the whole query before it runs the first statement. If the next
+        // message's key had a character that the database's encoding lacks, the COMMIT would fail
+        // too.
         if execute.contains(r"\u") || execute.contains(r"\U") {
             return None;
         }
-        // AND CHAIN begins the transaction of the clean-up, with the isolation level of the claim's. A BEGIN takes longer.
-        // The claim first waits for a lock on the table, if somebody changes that, and sets its own timeout later.
+        // AND CHAIN opens the clean-up's transaction with the claim's isolation level, and is
+        // faster than a BEGIN. `lock_timeout` is set here because the claim may have to wait for a
+        // table lock, during a schema change, before it can set its own timeout.
         let sql = format!(
             "COMMIT AND CHAIN; {}; SET LOCAL lock_timeout = {}; {execute}",
             clean_up_and_begin(),
-            milliseconds(NEXT_WAIT)
+            milliseconds(NEXT_CLAIM_WAIT)
         );
-        self.session.runs_statements = false;
+        self.session.has_statement_settings = false;
         Some(sql)
     }
 }
 
-/// Reads the answer to the claim that was sent behind a COMMIT.
+/// Reads the result of the claim that followed a successful COMMIT. Whatever happened to that
+/// claim, the first message has committed.
 async fn carry_over(
     connection: Connection,
     next: Next,
     result: sqlx::Result<Vec<PgRow>>,
 ) -> Settled {
-    let settled = match next.may_defer_flush {
-        true => Settled::Unflushed,
-        false => Settled::Committed,
+    let settled = if next.may_defer_flush {
+        Settled::Unflushed
+    } else {
+        Settled::Committed
     };
     let Some(connection) = connection.if_usable() else {
         return settled(CarriedOver::Connection(None));
@@ -222,7 +262,8 @@ async fn carry_over(
     {
         Ok(claimed) => match claimed.claim_or_connection {
             ClaimOrConnection::Claim(_) => settled(CarriedOver::Claimed(next.entry, claimed)),
-            // The next message is a duplicate. If it is marked for one flush, its transaction has ended with a flush.
+            // The next message is a duplicate. If it has the one-flush flag, its transaction ended
+            // with a flush, which covers the first message too.
             ClaimOrConnection::Connection(_) => {
                 Settled::Committed(CarriedOver::Claimed(next.entry, claimed))
             }

@@ -1,11 +1,14 @@
-//! Reads keys that have committed. A row that is marked for one flush may be visible without being on disk, and any row without
-//! being on a synchronous standby. A verdict may rest on such a row only after a flush. Read and flush are in one transaction: a
-//! crash or a failover between the two then cannot go unnoticed, also behind a pooler.
+//! Reads committed keys, and makes sure that they are durable.
+//!
+//! A row with the one-flush flag can be visible before it is on disk, and any row can be visible
+//! before it is on a synchronous standby. A verdict may rely on such a row only after a flush. The
+//! read and the flush share a transaction, so a crash or a failover between them cannot go
+//! unnoticed, even behind a pooler.
 
-use super::begin::{Limits, SLOW_CLAIM, Transaction};
+use super::begin::{Limits, SLOW_SERVER_ALLOWANCE, Transaction};
 use super::rows::{Columns, existing, stored_row};
 use super::{Failure, RowClaim};
-use crate::connection::{Connection, has_mark};
+use crate::connection::{Connection, has_column};
 use crate::error::{Stage, StoreError};
 use crate::key::Entry;
 use crate::sql::literal::Arguments;
@@ -15,11 +18,12 @@ use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
 impl Connection {
-    /// Finds out which of `entries` have committed, and waits until these are on disk. Those that have not are
-    /// [`RowClaim::Busy`]. One round trip; two more if an entry has a former key.
+    /// Finds out which of `entries` have committed, and waits until those are on disk. The others
+    /// are reported as [`RowClaim::Busy`]. This takes one round trip, and two more if an entry has
+    /// a legacy key.
     ///
     /// # Errors
-    /// [`Failure`]. Nothing is known about the entries then.
+    /// [`Failure`], after which nothing is known about the entries.
     pub async fn confirm(
         mut self,
         mut entries: Vec<Arc<Entry>>,
@@ -31,22 +35,24 @@ impl Connection {
         self.read_and_flush(&entries, limits).await
     }
 
+    /// Reads the rows of `entries` and flushes, in a new transaction.
     async fn read_and_flush(
         mut self,
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Self), Box<Failure>> {
-        self.session.runs_statements = false;
+        self.session.has_statement_settings = false;
         let begin = self.begin_sql(limits);
         let transaction = Transaction { connection: self };
         transaction.end(&begin, entries, true, limits).await
     }
 
-    /// Reads the rows of `entries`, without a flush. One round trip.
+    /// Reads the rows of `entries` in one round trip, without a flush.
     pub(super) async fn read(&mut self, entries: &[Arc<Entry>]) -> sqlx::Result<Vec<RowClaim>> {
-        results(entries, &self.rows(self.read_sql(entries)).await?)
+        row_claims(entries, &self.simple_query(self.read_sql(entries)).await?)
     }
 
+    /// Returns a SELECT with one row for each entry, or an empty string if there are no entries.
     fn read_sql(&self, entries: &[Arc<Entry>]) -> String {
         let Some(first) = entries.first() else {
             return String::new();
@@ -64,44 +70,51 @@ impl Connection {
 }
 
 impl Transaction {
-    /// Reads the rows of `entries` and ends the transaction, which must have won no row. The rows are on disk then.
+    /// Reads the rows of `entries` and ends the transaction, which must not have won a row. When
+    /// this returns, the rows are on disk.
     ///
-    /// One round trip. It takes another if a row needs a flush although our own rows need none: while the setting changes,
-    /// or if the server has synchronous standbys.
+    /// This takes one round trip. It takes a second if a stored row needs a flush although no entry
+    /// has the one-flush flag, which happens while that setting is being changed, or if the server
+    /// has synchronous standbys.
     pub(super) async fn read_and_end(
         self,
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Connection), Box<Failure>> {
-        let flushes = entries.iter().any(|it| it.fingerprint.needs_flush());
-        let (rows, connection) = self.end("", entries, flushes, limits).await?;
-        match !flushes && rows.iter().any(RowClaim::needs_flush) {
-            true => Box::pin(connection.read_and_flush(entries, limits)).await,
-            false => Ok((rows, connection)),
+        let with_flush = entries.iter().any(|entry| entry.fingerprint.needs_flush());
+        let (rows, connection) = self.end("", entries, with_flush, limits).await?;
+        if !with_flush && rows.iter().any(RowClaim::needs_flush) {
+            Box::pin(connection.read_and_flush(entries, limits)).await
+        } else {
+            Ok((rows, connection))
         }
     }
 
-    /// Runs the SQL `before`, reads the rows of `entries`, and ends the transaction. One round trip.
+    /// Runs the SQL in `before`, reads the rows of `entries`, flushes if requested, and commits,
+    /// all in one round trip.
     pub(super) async fn end(
         mut self,
         before: &str,
         entries: &[Arc<Entry>],
-        flushes: bool,
+        with_flush: bool,
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Connection), Box<Failure>> {
         let connection = &mut self.connection;
-        let (read, commit) = (connection.read_sql(entries), connection.commit_sql());
-        let flush = match flushes {
-            true => flush(&connection.table().schema),
-            false => String::new(),
+        let read = connection.read_sql(entries);
+        let commit = connection.commit_sql();
+        let flush = if with_flush {
+            flush(&connection.table().schema)
+        } else {
+            String::new()
         };
-        // A flush may wait for a standby. A read alone that takes long means that the connection is dead.
-        let until = match flushes {
-            true => connection.first_answer(limits.until, SLOW_CLAIM),
-            false => limits.until.min(Instant::now() + SLOW_CLAIM),
+        // A flush may have to wait for a standby, but a slow read means a dead connection.
+        let until = if with_flush {
+            connection.first_response_deadline(limits.until, SLOW_SERVER_ALLOWANCE)
+        } else {
+            limits.until.min(Instant::now() + SLOW_SERVER_ALLOWANCE)
         };
-        let sent = connection.rows(format!("{before}; {read}; {flush}; {commit}"));
-        let error = match timeout_at(until, async { results(entries, &sent.await?) }).await {
+        let query = connection.simple_query(format!("{before}; {read}; {flush}; {commit}"));
+        let error = match timeout_at(until, async { row_claims(entries, &query.await?) }).await {
             Ok(Ok(rows)) => {
                 self.connection.has_answered();
                 return Ok((rows, self.connection));
@@ -109,12 +122,14 @@ impl Transaction {
             Ok(Err(error)) => StoreError::new(Stage::Claim, error),
             Err(_) => StoreError::no_answer(Stage::Claim),
         };
-        Err(self.failed(error, limits).await)
+        Err(self.into_failure(error, limits).await)
     }
 }
 
-fn results(entries: &[Arc<Entry>], rows: &[PgRow]) -> sqlx::Result<Vec<RowClaim>> {
-    let mut rows = rows.iter().filter(|row| has_mark(row, "fingerprint"));
+/// Converts the rows of [`Connection::read_sql`] to one result for each entry, and skips the rows
+/// of other statements in the same query.
+fn row_claims(entries: &[Arc<Entry>], rows: &[PgRow]) -> sqlx::Result<Vec<RowClaim>> {
+    let mut rows = rows.iter().filter(|row| has_column(row, "fingerprint"));
     let result = |entry: &Arc<Entry>| {
         let stored = stored_row(rows.next().ok_or(sqlx::Error::RowNotFound)?)?;
         Ok(stored.map_or(RowClaim::Busy, |stored| existing(entry, stored)))

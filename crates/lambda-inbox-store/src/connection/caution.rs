@@ -1,43 +1,48 @@
-//! When a set is claimed by a plain INSERT. That is faster if all keys are new. If one is not, the work is done twice, and the
+//! Decides whether a set is claimed with a plain INSERT or with ON CONFLICT.
+//!
+//! A plain INSERT is faster if all keys are new. If one key exists, the work is done twice and the
 //! server logs an error.
 
 use crate::sql::sets::Insert;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-/// With fewer keys the gain is less than a round trip.
-const KEYS_MIN: usize = 100;
+/// The smallest set that uses a plain INSERT. With fewer keys, the gain is less than a round trip.
+const PLAIN_INSERT_KEYS_MIN: usize = 100;
 
-/// How many sets without a known key must follow one that had one. So a producer that often sends twice costs nothing.
-const CALM_SETS: u32 = 20;
+/// How many sets must have only new keys before a plain INSERT is tried again, so that a producer
+/// that often sends duplicates causes no repeated work.
+const COOLDOWN_SETS: u32 = 20;
 
-/// How many sets of this process must still be without a known key.
+/// The number of sets that remain in the cooldown of this process.
 #[derive(Default)]
-pub(crate) struct Caution(AtomicU32);
+pub(crate) struct InsertStrategy(AtomicU32);
 
-impl Caution {
-    /// How to claim this many keys. `are_new` if SQS delivers all of them for the first time.
-    pub(crate) fn choose(&self, are_new: bool, keys: usize) -> Insert {
-        match are_new && keys >= KEYS_MIN && self.0.load(Relaxed) == 0 {
-            true => Insert::Plain,
-            false => Insert::OnConflict,
+impl InsertStrategy {
+    /// Returns how to insert `key_count` keys. `are_new` means that all are on their first
+    /// delivery.
+    pub(crate) fn choose(&self, are_new: bool, key_count: usize) -> Insert {
+        if are_new && key_count >= PLAIN_INSERT_KEYS_MIN && self.0.load(Relaxed) == 0 {
+            Insert::Plain
+        } else {
+            Insert::OnConflict
         }
     }
 
-    /// Learns from the result of a claim.
-    pub(crate) fn note(&self, are_new: bool, were_all_won: bool) {
+    /// Updates the cooldown after a claim. Sets with redeliveries do not count.
+    pub(crate) fn record_result(&self, are_new: bool, were_all_won: bool) {
         if !are_new {
             return;
         }
-        match were_all_won {
-            true => self
-                .0
-                .store(self.0.load(Relaxed).saturating_sub(1), Relaxed),
-            false => self.raise(),
+        if were_all_won {
+            let remaining = self.0.load(Relaxed).saturating_sub(1);
+            self.0.store(remaining, Relaxed);
+        } else {
+            self.record_known_key();
         }
     }
 
-    /// A set of first deliveries had a known key.
-    pub(crate) fn raise(&self) {
-        self.0.store(CALM_SETS, Relaxed);
+    /// Restarts the cooldown, because a set of first deliveries contained an existing key.
+    pub(crate) fn record_known_key(&self) {
+        self.0.store(COOLDOWN_SETS, Relaxed);
     }
 }

@@ -1,14 +1,15 @@
-//! Behind a pooler the session belongs to nobody, so a transaction's timeouts should be the role's own. If the role
-//! lacks one, each transaction sets it for itself: a message that hangs for ever is worse than a slow one.
+//! Finds the settings that the role lacks behind a pooler.
 //!
-//! This costs nothing behind PgBouncer. But RDS Proxy then reserves the session for this client, so we log how to give
-//! the role what it lacks.
+//! A pooler shares sessions between clients, so a transaction's timeouts should come from the role.
+//! If the role lacks one, each transaction sets it itself, because a message that hangs forever is
+//! worse than a slow one. This costs nothing behind PgBouncer, but RDS Proxy then pins the session
+//! to this client, so a warning shows how to configure the role.
 
 use crate::schema::Table;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
 /// The settings that a role needs behind a pooler, with values that suit most functions.
-const WANTED: [(&str, &str); 5] = [
+const RECOMMENDED_SETTINGS: [(&str, &str); 5] = [
     ("lock_timeout", "250ms"),
     ("statement_timeout", "30s"),
     ("idle_in_transaction_session_timeout", "30s"),
@@ -19,8 +20,9 @@ const WANTED: [(&str, &str); 5] = [
 /// The settings that the role lacks.
 pub(crate) type Missing = Vec<&'static str>;
 
-/// Looks up what the session's role lacks, and logs a warning. Fails if the inbox's table is incomplete. One round trip,
-/// once for each process.
+/// Returns the settings that the session's role lacks, and logs a warning if there are any. Fails
+/// if the inbox table lacks its primary key or its trigger. This takes one round trip, once for
+/// each process.
 pub(crate) async fn missing_settings(
     pg: &mut PgConnection,
     table: &Table,
@@ -38,9 +40,9 @@ pub(crate) async fn missing_settings(
     let role = row.try_get::<&str, _>(0)?.replace('"', "\"\"");
     let mut missing = Missing::default();
     let mut fixes = Vec::new();
-    for (place, (name, value)) in WANTED.iter().enumerate() {
-        let current: String = row.try_get(place + 1)?;
-        // A timeout is off at zero, with or without a unit.
+    for (index, (name, value)) in RECOMMENDED_SETTINGS.iter().enumerate() {
+        let current: String = row.try_get(index + 1)?;
+        // A timeout of zero, with or without a unit, is disabled.
         if current.starts_with('0') || current == "off" {
             missing.push(name);
             fixes.push(format!("ALTER ROLE \"{role}\" SET {name} = '{value}';"));
@@ -49,9 +51,10 @@ pub(crate) async fn missing_settings(
     if !fixes.is_empty() {
         tracing::warn!(
             fix = fixes.join(" "),
-            "the database role lacks settings that it needs behind a pooler; until it has them each transaction \
-             sets them itself, and RDS Proxy then shares no connections. Write the function's timeout in the place of 30s. \
-             Run the fix only if no other program has this role, and undo it if you remove the pooler"
+            "the database role lacks settings that it needs behind a pooler; until it has them \
+             each transaction sets them itself, and RDS Proxy then shares no connections. Write \
+             the function's timeout in the place of 30s. Run the fix only if no other program has \
+             this role, and undo it if you remove the pooler"
         );
     }
     Ok(missing)

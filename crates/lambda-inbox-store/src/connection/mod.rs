@@ -1,9 +1,22 @@
-//! Connections are owned and kept by the process, not lent by a pool.
+//! Opens and reuses the connections of a process, without a connection pool.
 //!
-//! A Lambda environment is frozen between invocations, so a pool's background work (pings, reaping, a ROLLBACK in a
-//! spawned task) runs at the wrong time or not at all, and a pool hands on what a cancelled caller left behind. Here a
-//! connection is only used again after [`Connection::keep`], which we call if its transaction is known to be over. In
-//! every other case the socket is closed.
+//! Lambda freezes an execution environment between invocations, so a pool's background work (pings,
+//! reaping, a ROLLBACK in a spawned task) would run at the wrong time or not at all. A pool would
+//! also pass on whatever state a cancelled caller left behind. Here a connection is reused only
+//! after [`Connection::keep`], which is called when its transaction is known to have ended. In
+//! every other case the socket is closed, and the server rolls back.
+//!
+//! # The read-only session
+//!
+//! A direct connection (one without a pooler) is opened with `default_transaction_read_only = on`,
+//! and the inbox begins its own transactions as READ WRITE. If a handler ends the claim's
+//! transaction, its later writes therefore fail, instead of committing without the key and being
+//! repeated on redelivery. The setting is a startup option, so `RESET ALL` does not remove it.
+//! [`crate::claim`] explains how it works together with the trigger and the proof.
+//!
+//! This safeguard has two limits. A handler can bypass it by asking for another writable
+//! transaction, for example with `BEGIN READ WRITE` or `ROLLBACK AND CHAIN`. And the option is not
+//! sent through a pooler, so there a write after the handler's own ROLLBACK does commit.
 
 mod caution;
 pub(crate) mod depth;
@@ -11,7 +24,7 @@ mod missing_settings;
 mod pooler;
 pub(crate) mod types;
 
-use self::caution::Caution;
+use self::caution::InsertStrategy;
 use self::pooler::Route;
 use self::types::learn_types;
 use crate::connection::missing_settings::{Missing, missing_settings};
@@ -29,62 +42,67 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// The most time that one attempt to connect may take.
+/// The time limit for one attempt to connect.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a connection may idle before we check that it is alive.
+/// How long a connection may be idle before its next use first checks that it is alive.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
-/// The age at which a kept connection is replaced, as in sqlx's pool. sqlx remembers types for the life of a connection, and
-/// a handler may hide the error after a migration has replaced one.
+/// The age at which an idle connection is replaced, as in sqlx's pool. sqlx caches types for the
+/// life of a connection, and a handler may hide the error that occurs after a migration has
+/// replaced a type.
 const AGE_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The first server version with `client_connection_check_interval`.
 const SERVER_VERSION_MIN: u32 = 140_000;
 
-/// The inbox of one database: where it is, and the connections to it.
+/// The inbox in one database: its table, and the connections to it.
 ///
-/// Cloning is cheap and shares the connections. Building a store never connects.
+/// Clones are cheap and share the connections. Creating a store does not connect.
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,
 }
 
+/// The state that a [`Store`] shares with its clones, slots and connections.
 pub(crate) struct Shared {
     route: Route,
     schema: Schema,
-    pub(crate) caution: Caution,
+    pub(crate) insert_strategy: InsertStrategy,
+    /// One permit for each connection that may be in use.
     slots: Arc<Semaphore>,
+    /// The connections that are waiting to be reused, with the most recently used last.
     idle: Mutex<Vec<Session>>,
-    /// What the role lacks behind a pooler. Looked up once.
+    /// The settings that the role lacks behind a pooler, which are looked up once.
     missing: OnceLock<Missing>,
 }
 
-/// A connection of sqlx, and what we know about its session.
+/// An sqlx connection, and what is known about its server session.
 pub(crate) struct Session {
     pub(crate) pg: PgConnection,
     /// The pooler for which the connection was opened.
     pub(crate) pooler: Pooler,
-    /// Our statements, as that pooler needs them.
+    /// The inbox's statements, in the form that this pooler needs.
     pub(crate) statements: Arc<Statements>,
-    /// Whether sqlx believes that the connection is inside transactions: see [`depth`](crate::connection::depth).
-    pub(crate) entered: bool,
-    /// How many handlers have worked in the session.
-    pub(crate) handlers: u32,
-    /// Whether the session has the settings for statements that run outside our transactions.
-    pub(crate) runs_statements: bool,
-    /// Whether the database has Citus. We ask only before we run statements.
+    /// Whether sqlx's transaction depth has been raised: see [`depth`].
+    pub(crate) has_raised_depth: bool,
+    /// How many handlers have run in this session.
+    pub(crate) handler_count: u32,
+    /// Whether the session currently has the settings for SQL-statement handlers.
+    pub(crate) has_statement_settings: bool,
+    /// Whether the database has Citus. Only SQL-statement handlers look this up.
     pub(crate) has_citus: Option<bool>,
-    /// The statements that the session knows by name.
+    /// The names of the inbox's statements that are prepared in this session.
     pub(crate) prepared: Vec<&'static str>,
-    /// When the connection was last used, by the wall clock, which goes on while the environment is frozen.
-    pub(crate) kept_at: SystemTime,
+    /// When the connection was last used. This is wall-clock time, which keeps running while the
+    /// execution environment is frozen.
+    pub(crate) idle_since: SystemTime,
     opened_at: Instant,
 }
 
 impl Store {
-    /// Describes the inbox in `table` of the database that `connector` connects to, used through at most
-    /// `connections` connections at once.
+    /// Creates a store for `table` in the database of `connector`, which uses at most `connections`
+    /// connections at a time.
     pub fn new(
         connector: impl Into<Connector>,
         table: impl Into<Table>,
@@ -96,7 +114,7 @@ impl Store {
             shared: Arc::new(Shared {
                 route: Route::new(connector.into(), &table),
                 schema: table.schema,
-                caution: Caution::default(),
+                insert_strategy: InsertStrategy::default(),
                 slots: Arc::new(slots),
                 idle: Mutex::default(),
                 missing: OnceLock::new(),
@@ -104,39 +122,43 @@ impl Store {
         }
     }
 
-    /// The schema of the tables.
+    /// Returns the schema that contains the inbox's tables.
     pub fn schema(&self) -> &Schema {
         &self.shared.schema
     }
 
-    /// The consumer's table. Its profile changes if we find a pooler.
+    /// Returns the consumer's table. Its profile changes if a pooler is detected.
     pub fn table(&self) -> Table {
         let route = &self.shared.route;
         route.statements_for(route.pooler()).table.clone()
     }
 
-    /// Closes the kept connections, and has the connector forget passwords and tokens. Connections that
-    /// are in use stay open; new ones are opened when they are needed.
+    /// Closes the idle connections, and makes the connector forget its passwords and tokens.
+    /// Connections in use stay open, and new ones are opened on demand.
     ///
-    /// Call it before a snapshot of the process is taken. Otherwise every copy would hold the same sockets.
+    /// Call this before a snapshot of the process is taken, or every execution environment restored
+    /// from it would share the same sockets.
     pub fn forget_connections(&self) {
-        let kept = std::mem::take(&mut *self.shared.idle());
-        drop(kept);
+        let sessions = std::mem::take(&mut *self.shared.idle());
+        drop(sessions);
         self.shared.route.connector.forget();
     }
 
-    /// Opens a connection if none is kept, and looks whether the table is complete. So you can find out whether there is a
-    /// database before you take work for it.
+    /// Opens a connection unless an idle one exists, and checks that the table has its primary key
+    /// and its trigger. Use this to find out whether the database is usable before accepting work.
     ///
     /// # Errors
-    /// As [`Slot::fresh_connection`].
+    /// The same as for [`Slot::fresh_connection`].
     pub async fn connect(&self, until: Instant) -> Result<(), StoreError> {
         if !self.shared.idle().is_empty() {
             return Ok(());
         }
-        let before = self.shared.route.pooler();
+        let pooler_before = self.shared.route.pooler();
         match self.connect_and_check(until).await {
-            Err(_) if self.shared.route.pooler() != before => self.connect_and_check(until).await,
+            // The failure revealed a pooler, so connect again in the way that it needs.
+            Err(_) if self.shared.route.pooler() != pooler_before => {
+                self.connect_and_check(until).await
+            }
             checked => checked,
         }
     }
@@ -144,27 +166,29 @@ impl Store {
     async fn connect_and_check(&self, until: Instant) -> Result<(), StoreError> {
         let mut connection = self.slot().await.fresh_connection(until).await?;
         let check = connection.table().check();
-        timeout_at(until, connection.rows(check))
+        timeout_at(until, connection.simple_query(check))
             .await
             .map_err(|_| StoreError::no_answer(Stage::Begin))?
-            .map_err(|error| connection.not_begun(error))?;
+            .map_err(|error| connection.begin_error(error))?;
         connection.keep();
         Ok(())
     }
 
-    /// Opens a connection that is never kept and takes no slot, for work that must not hold messages up.
+    /// Opens a connection that needs no slot and is never reused, for work that must not delay
+    /// messages.
     ///
     /// # Errors
-    /// As [`Slot::fresh_connection`].
+    /// The same as for [`Slot::fresh_connection`].
     pub async fn extra_connection(&self) -> Result<PgConnection, StoreError> {
         let until = Instant::now() + CONNECT_MAX;
-        Ok(self.shared.route.open(until).await?.0)
+        let (pg, _) = self.shared.route.open(until).await?;
+        Ok(pg)
     }
 
-    /// Waits for the right to hold one connection. Hold no other slot while you wait, or two holders can wait for each
-    /// other.
+    /// Waits for a free [`Slot`]. Do not hold another slot while waiting, because two tasks that do
+    /// so can deadlock.
     ///
-    /// Cancel safe: a dropped wait leaves the queue.
+    /// Cancel safe: dropping the future gives up its place in the queue.
     pub async fn slot(&self) -> Slot {
         let permit = Arc::clone(&self.shared.slots).acquire_owned().await.ok();
         Slot {
@@ -173,12 +197,12 @@ impl Store {
         }
     }
 
-    /// How many connections nobody holds now.
+    /// Returns the number of slots that are free now.
     pub fn free_slots(&self) -> usize {
         self.shared.slots.available_permits()
     }
 
-    /// The right to hold one connection, if it is free now.
+    /// Returns a [`Slot`] if one is free now.
     pub fn try_slot(&self) -> Option<Slot> {
         let permit = Arc::clone(&self.shared.slots).try_acquire_owned().ok()?;
         Some(Slot {
@@ -189,7 +213,7 @@ impl Store {
 }
 
 impl fmt::Debug for Store {
-    // Written by hand: the connector may hold the password.
+    // Not derived, because the connector may contain the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Store")
             .field("table", &self.table())
@@ -197,10 +221,10 @@ impl fmt::Debug for Store {
     }
 }
 
-/// The right to hold one connection. If you drop it, the next waiting task gets it.
+/// A permit to use one connection. Dropping it passes the permit to the next waiting task.
 pub struct Slot {
     pub(crate) shared: Arc<Shared>,
-    // None only if the semaphore were closed, which nothing does.
+    // This would be `None` only if the semaphore were closed, which never happens.
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -211,40 +235,45 @@ impl fmt::Debug for Slot {
 }
 
 impl Slot {
-    /// A kept connection, or a fresh one if none is kept. A kept one may have died meanwhile. If its first statement
-    /// fails and [`Connection::is_reused`] is true, try again on a fresh one.
+    /// Returns an idle connection, or opens a new one if there is none.
+    ///
+    /// An idle connection may have died. If its first statement fails and [`Connection::is_reused`]
+    /// is true, retry on a new connection.
     ///
     /// # Errors
-    /// As [`Slot::fresh_connection`].
+    /// The same as for [`Slot::fresh_connection`].
     pub async fn connection(&self, until: Instant) -> Result<Connection, StoreError> {
-        match self.shared.take_kept() {
+        match self.shared.pop_idle() {
             Some(session) => Ok(self.wrap(session, true)),
             None => self.fresh_connection(until).await,
         }
     }
 
-    /// Opens a new connection, in at most five seconds and not beyond `until`.
+    /// Opens a new connection, giving up after five seconds or at `until`, whichever comes first.
     ///
-    /// Cancel safe: a dropped attempt closes its socket.
+    /// Cancel safe: dropping the future closes the socket.
     ///
     /// # Errors
-    /// [`StoreError`] of stage [`Stage::Connect`] if there is no connection in time, or the
-    /// server is older than PostgreSQL 14.
+    /// [`StoreError`] at [`Stage::Connect`] if no connection is made in time, or if the server is
+    /// older than PostgreSQL 14.
     pub async fn fresh_connection(&self, until: Instant) -> Result<Connection, StoreError> {
         self.shared.make_room();
         let until = until.min(Instant::now() + CONNECT_MAX);
         let (mut pg, pooler) = self.shared.route.open(until).await?;
         let statements = self.shared.route.statements_for(pooler);
-        if let Some(version) = pg.server_version_num().filter(|v| *v < SERVER_VERSION_MIN) {
-            let text = format!("the server is version {version}, PostgreSQL 14 or later is needed");
-            return Err(StoreError::setup(Stage::Connect, text));
+        if let Some(version) = pg.server_version_num()
+            && version < SERVER_VERSION_MIN
+        {
+            let message =
+                format!("the server is version {version}, PostgreSQL 14 or later is needed");
+            return Err(StoreError::setup(Stage::Connect, message));
         }
         if pooler != Pooler::None && self.shared.missing.get().is_none() {
             let missing = timeout_at(until, missing_settings(&mut pg, &statements.table))
                 .await
                 .map_err(|_| StoreError::no_answer(Stage::Connect))?
                 .map_err(|error| StoreError::new(Stage::Begin, error))?;
-            // Two connections may look this up at the same time. Both find the same.
+            // Two connections may look this up concurrently, and both get the same result.
             let _ = self.shared.missing.set(missing);
         }
         if pooler == Pooler::Plain {
@@ -257,12 +286,12 @@ impl Slot {
             pg,
             pooler,
             statements,
-            entered: false,
-            handlers: 0,
-            runs_statements: false,
+            has_raised_depth: false,
+            handler_count: 0,
+            has_statement_settings: false,
             has_citus: None,
             prepared: Vec::new(),
-            kept_at: SystemTime::now(),
+            idle_since: SystemTime::now(),
             opened_at: Instant::now(),
         };
         Ok(self.wrap(session, false))
@@ -278,16 +307,17 @@ impl Slot {
 }
 
 impl Shared {
-    /// A kept connection. Those that are too old, or were opened before we found a pooler, are closed.
-    fn take_kept(&self) -> Option<Session> {
+    /// Removes and returns the most recently used idle connection. First closes those that are too
+    /// old, or were opened before a pooler was detected.
+    fn pop_idle(&self) -> Option<Session> {
         let pooler = self.route.pooler();
         let mut idle = self.idle();
         idle.retain(|session| session.pooler == pooler && session.opened_at.elapsed() < AGE_MAX);
         idle.pop()
     }
 
-    /// Whether the role lacks a setting that it needs behind a pooler.
-    pub(crate) fn lacks(&self, name: &str) -> bool {
+    /// Returns whether the role lacks this setting, which it needs behind a pooler.
+    pub(crate) fn role_lacks(&self, name: &str) -> bool {
         self.missing
             .get()
             .is_some_and(|missing| missing.contains(&name))
@@ -297,8 +327,8 @@ impl Shared {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Closes a kept connection if a slot needs its place for a fresh one. So kept and held connections together never
-    /// exceed the limit.
+    /// Closes the least recently used idle connection if necessary, so that a new connection does
+    /// not raise the total above the limit.
     fn make_room(&self) {
         let mut idle = self.idle();
         if idle.len() > self.slots.available_permits() {
@@ -315,82 +345,96 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Whether the connection was kept from an earlier use and has not answered since. It may have died meanwhile.
+    /// Returns whether the connection was idle and the server has not responded on it since, so
+    /// that it may be dead.
     pub fn is_reused(&self) -> bool {
         self.reused
     }
 
-    /// The consumer's table, as this connection reaches it.
+    /// Returns the consumer's table, with the profile for which this connection was opened.
     pub fn table(&self) -> &Table {
         &self.session.statements.table
     }
 
-    /// The server has answered, so the connection is alive. Use the normal timeouts from now on.
+    /// Records that the server has responded, so the connection is alive and the normal timeouts
+    /// apply from now on.
     pub(crate) fn has_answered(&mut self) {
         self.reused = false;
     }
 
-    /// Whether the connection has idled for so long that it may be dead.
+    /// Returns whether the connection has been idle for so long that it should be tested first.
     pub(crate) fn has_idled(&self) -> bool {
-        // If the clock was set back, we do not know, and check the connection.
-        let idle = self.session.kept_at.elapsed();
-        self.reused && !idle.is_ok_and(|idle| idle <= IDLE_MAX)
+        // If the clock was set back, the idle time is unknown and counts as too long.
+        let idle_time = self.session.idle_since.elapsed();
+        let was_used_recently = idle_time.is_ok_and(|time| time <= IDLE_MAX);
+        self.reused && !was_used_recently
     }
 
-    /// Runs several of our own statements as one simple query. The first must return a column named `mark`.
+    /// Runs several statements as one simple query, and counts how many complete. The first
+    /// statement must return a row with a column named `first_column`.
     ///
-    /// A handler can send a statement without waiting for the answer, for example by dropping a COPY. We then get the
-    /// answer to that, which has no mark, and cannot use the connection any more.
-    pub(crate) async fn finish(&mut self, sql: String, mark: &str) -> Finished {
-        let mut count = 0;
+    /// The column identifies the response. A handler can leave a response unread, for example by
+    /// dropping a COPY, and sqlx then returns that one instead. Its statements are not counted, so
+    /// they cannot be mistaken for a successful COMMIT, and the connection is unusable afterwards.
+    pub(crate) async fn query_with_progress(
+        &mut self,
+        sql: String,
+        first_column: &str,
+    ) -> QueryProgress {
+        let mut completed = 0;
         let mut is_ours = false;
-        let (mut rows, mut last) = (Vec::new(), Vec::new());
-        let mut answers = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_many(&mut self.session.pg);
+        let mut current_rows = Vec::new();
+        let mut last_rows = Vec::new();
+        let mut response = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_many(&mut self.session.pg);
         let result = loop {
-            match answers.try_next().await {
+            match response.try_next().await {
+                // A statement has completed.
                 Ok(Some(Either::Left(_))) => {
-                    count += usize::from(is_ours);
-                    last = std::mem::take(&mut rows);
+                    if is_ours {
+                        completed += 1;
+                    }
+                    last_rows = std::mem::take(&mut current_rows);
                 }
                 Ok(Some(Either::Right(row))) => {
-                    is_ours |= has_mark(&row, mark);
-                    rows.push(row);
+                    is_ours |= has_column(&row, first_column);
+                    current_rows.push(row);
                 }
-                Ok(None) if is_ours => break Ok(last),
-                Ok(None) => break Err(answer_to_something_else()),
+                Ok(None) if is_ours => break Ok(last_rows),
+                Ok(None) => break Err(out_of_sync_error()),
                 Err(error) => break Err(error),
             }
         };
-        Finished { count, result }
+        QueryProgress { completed, result }
     }
 
-    /// The connection itself, outside of any transaction.
+    /// Returns the underlying sqlx connection, which is outside any transaction.
     pub fn session(&mut self) -> &mut PgConnection {
         &mut self.session.pg
     }
 
-    /// Keeps the connection for the next use.
+    /// Returns the connection to the store for reuse.
     pub fn keep(mut self) {
-        self.session.kept_at = SystemTime::now();
+        self.session.idle_since = SystemTime::now();
         self.shared.idle().push(self.session);
     }
 }
 
-/// The result of several statements that were sent together.
-pub(crate) struct Finished {
-    /// How many the server has finished, even if a later one failed.
-    pub(crate) count: usize,
-    /// The rows of the last one, if the server has finished all.
+/// The result of [`Connection::query_with_progress`].
+pub(crate) struct QueryProgress {
+    /// How many statements the server completed, even if a later one failed.
+    pub(crate) completed: usize,
+    /// The rows of the last statement, if all statements completed.
     pub(crate) result: sqlx::Result<Vec<PgRow>>,
 }
 
-pub(crate) fn answer_to_something_else() -> sqlx::Error {
+/// Returns the error for a response that belongs to an earlier query.
+pub(crate) fn out_of_sync_error() -> sqlx::Error {
     sqlx::Error::Protocol("an answer to something else".into())
 }
 
-/// Whether a row is the answer to what we have just asked, which named its column `mark`.
-pub(crate) fn has_mark(row: &PgRow, mark: &str) -> bool {
-    row.columns().iter().any(|column| column.name() == mark)
+/// Returns whether `row` has a column called `name`, which shows what query the row belongs to.
+pub(crate) fn has_column(row: &PgRow, name: &str) -> bool {
+    row.columns().iter().any(|column| column.name() == name)
 }
 
 impl fmt::Debug for Connection {

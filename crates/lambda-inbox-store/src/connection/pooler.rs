@@ -1,5 +1,8 @@
-//! Which pooler is in front of the server. We believe the settings until a connection shows that they promise too much. From
-//! then on, the process acts as it does behind a plain pooler, which is safe on every way to the server.
+//! Detects which kind of pooler, if any, is in front of the server.
+//!
+//! The configuration is trusted until a connection contradicts it. From then on, the process
+//! behaves as it does behind a plain pooler (one that does not track prepared statements), which is
+//! safe with any pooler or none.
 
 use crate::connection::Connection;
 use crate::error::{STATEMENT_EXISTS, Stage, StoreError};
@@ -13,10 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::time::{Instant, timeout_at};
 
-/// The way to the server.
+/// How the process reaches the server: the connector, the pooler, and the statements that suit it.
 pub(super) struct Route {
     pub(super) connector: Connector,
+    /// The pooler according to the configuration.
     declared: Pooler,
+    /// Whether a plain pooler was detected, which overrides `declared`.
     has_found_plain: AtomicBool,
     direct: Arc<Statements>,
     pooled: Arc<Statements>,
@@ -30,8 +35,8 @@ impl Route {
                 (Profile::Pooled, Pooler::None) => Pooler::Plain,
                 (_, pooler) => pooler,
             },
-            // Once a handler has ended the inbox's transaction, nothing that it does can be stored, unless it says
-            // BEGIN READ WRITE or ROLLBACK AND CHAIN.
+            // This stops a handler from writing after it has ended the claim's transaction: see
+            // "The read-only session" in the parent module.
             connector: connector.read_only(),
             has_found_plain: AtomicBool::new(false),
             direct: statements(Profile::Direct),
@@ -39,10 +44,12 @@ impl Route {
         }
     }
 
+    /// Returns the pooler that new connections are opened for.
     pub(super) fn pooler(&self) -> Pooler {
-        match self.has_found_plain.load(Relaxed) {
-            true => Pooler::Plain,
-            false => self.declared,
+        if self.has_found_plain.load(Relaxed) {
+            Pooler::Plain
+        } else {
+            self.declared
         }
     }
 
@@ -53,7 +60,7 @@ impl Route {
         })
     }
 
-    /// Opens a connection, and returns the pooler for which it is made.
+    /// Opens a connection by `until`, and returns it with the pooler that it was opened for.
     pub(super) async fn open(&self, until: Instant) -> Result<(PgConnection, Pooler), StoreError> {
         timeout_at(until, self.connect(until))
             .await
@@ -61,53 +68,65 @@ impl Route {
             .map_err(StoreError::no_connection)
     }
 
+    /// Connects, and connects again for a plain pooler if the first attempt suggests one.
     async fn connect(&self, until: Instant) -> Result<(PgConnection, Pooler), ConnectError> {
         let pooler = self.pooler();
         let connect = |pooler| self.connector.connect_through(pooler, until);
         let mut pg = match connect(pooler).await {
-            // PgBouncer gives the same SQLSTATE for a wrong password. Only the second attempt shows the cause.
-            Err(ConnectError::StartUpRefused { .. }) if self.may_use_a_pooler() => {
+            // PgBouncer returns the same SQLSTATE for a wrong password, so only the second attempt
+            // shows the cause.
+            Err(ConnectError::StartUpRefused { .. }) if self.may_switch_to_pooler() => {
                 let pg = connect(Pooler::Plain).await?;
-                self.found_plain("it refuses options at start-up");
+                self.switch_to_plain("it refuses options at start-up");
                 return Ok((pg, Pooler::Plain));
             }
             connected => connected?,
         };
-        if pooler == Pooler::Tracking && !tracks(&mut pg).await.map_err(ConnectError::Driver)? {
+        if pooler == Pooler::Tracking
+            && !tracks_prepared_statements(&mut pg)
+                .await
+                .map_err(ConnectError::Driver)?
+        {
             drop(pg);
-            self.found_plain("it does not track prepared statements");
+            self.switch_to_plain("it does not track prepared statements");
             return Ok((connect(Pooler::Plain).await?, Pooler::Plain));
         }
         Ok((pg, pooler))
     }
 
-    /// A pooler may drop the user's own options. Without their `search_path`, handlers would write to other tables.
-    fn may_use_a_pooler(&self) -> bool {
+    /// Returns whether it is safe to continue through an undeclared pooler. A pooler may drop the
+    /// user's own startup options, and without their `search_path`, handlers would write to the
+    /// wrong tables.
+    fn may_switch_to_pooler(&self) -> bool {
         !self.connector.has_options()
     }
 
-    fn found_plain(&self, sign: &str) {
+    /// Assumes a plain pooler from now on, and logs a warning the first time.
+    fn switch_to_plain(&self, evidence: &str) {
         if !self.has_found_plain.swap(true, Relaxed) {
             tracing::warn!(
-                "there is a pooler in front of the database, and {sign}; the inbox acts as with {DB_POOLED}=on, so set that, or \
-                 use Connector::pooled(); a handler now waits for a lock only as long as the role's lock_timeout or 250 ms, and \
-                 its SET reaches other messages: see Connecting in the guide"
+                "there is a pooler in front of the database, and {evidence}; the inbox acts as \
+                 with {DB_POOLED}=on, so set that, or use Connector::pooled(); a handler now \
+                 waits for a lock only as long as the role's lock_timeout or 250 ms, and its SET \
+                 reaches other messages: see Connecting in the guide"
             );
         }
     }
 }
 
-/// Whether the pooler tracks prepared statements. It then gives them names of its own in the server. Four round trips.
+/// Returns whether the pooler tracks prepared statements, which shows in its renaming them on the
+/// server. This takes four round trips.
 ///
-/// After `false`, close the connection. Its transaction is still open, so the pooler closes the session that has our statement.
-async fn tracks(pg: &mut PgConnection) -> sqlx::Result<bool> {
-    // The transaction keeps us in one session, so that the statement that runs is the one that we have prepared.
+/// Close the connection after `false`. Its transaction is still open, so the pooler then closes the
+/// server session that contains the test statement.
+async fn tracks_prepared_statements(pg: &mut PgConnection) -> sqlx::Result<bool> {
+    // The transaction holds one session, so the statement that runs is the one just prepared.
     execute(pg, "BEGIN READ ONLY").await?;
     let sql = "SELECT NOT EXISTS (SELECT FROM pg_prepared_statements WHERE name LIKE 'sqlx%')";
     let is_renamed = match sqlx::query_scalar(sql).fetch_one(&mut *pg).await {
         Err(error) if sqlstate(&error).as_deref() == Some(STATEMENT_EXISTS) => false,
-        // The user may have switched the cache off, and then the statement had no name.
-        answer => answer? && pg.cached_statements_size() > 0,
+        // If the user has disabled the statement cache, the statement had no name to change.
+        result => result? && pg.cached_statements_size() > 0,
     };
     if is_renamed {
         execute(pg, "ROLLBACK").await?;
@@ -116,16 +135,17 @@ async fn tracks(pg: &mut PgConnection) -> sqlx::Result<bool> {
 }
 
 impl Connection {
-    /// The error for a transaction that did not begin. If it shows a pooler, the next connection is made for one.
-    pub(crate) fn not_begun(&self, error: sqlx::Error) -> StoreError {
+    /// Converts the error of a transaction that failed to begin. If the error reveals a pooler,
+    /// later connections are opened for one.
+    pub(crate) fn begin_error(&self, error: sqlx::Error) -> StoreError {
         let route = &self.shared.route;
         match sqlstate(&error).as_deref() {
-            Some(POOLER_FOUND) if !route.may_use_a_pooler() => {
+            Some(POOLER_FOUND) if !route.may_switch_to_pooler() => {
                 return StoreError::dropped_options();
             }
-            Some(POOLER_FOUND) => route.found_plain("it drops options at start-up"),
-            Some(STATEMENT_EXISTS) if self.session.handlers == 0 => {
-                route.found_plain("a new connection has got another client's session");
+            Some(POOLER_FOUND) => route.switch_to_plain("it drops options at start-up"),
+            Some(STATEMENT_EXISTS) if self.session.handler_count == 0 => {
+                route.switch_to_plain("a new connection has got another client's session");
             }
             _ => {}
         }

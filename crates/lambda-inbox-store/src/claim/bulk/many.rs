@@ -1,8 +1,8 @@
-//! One statement claims a whole set. It inserts the keys in sorted order, so that two overlapping sets wait for
-//! each other and never deadlock.
+//! Claims a whole set with one statement. The keys are inserted in sorted order, so that two
+//! overlapping sets wait for each other instead of deadlocking.
 
 use crate::claim::begin::Limits;
-use crate::claim::rows::{Part, arguments, sorted};
+use crate::claim::rows::{SetResult, arguments, sorted};
 use crate::claim::{Claim, ClaimOrConnection, Claimed, Failure, RowClaim};
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
@@ -14,10 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout_at;
 
-/// How long writing one key may take on a slow server. It usually takes a hundredth of that.
-const ROW_MAX: Duration = Duration::from_millis(1);
+/// How long inserting one key may take on a slow server. It usually takes a hundredth of that.
+const INSERT_TIME_PER_KEY: Duration = Duration::from_millis(1);
 
 impl Connection {
+    /// Opens a transaction and claims all `entries`. If a plain INSERT meets an existing key, the
+    /// claim is rolled back and repeated with ON CONFLICT.
     pub(in crate::claim) async fn claim_many(
         mut self,
         entries: &[Arc<Entry>],
@@ -27,44 +29,49 @@ impl Connection {
         let order = sorted(entries.iter(), self.table().layout);
         let arguments = arguments(entries, &order, limits.claim_wait);
         let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-        let patience = limits.claim_wait + ROW_MAX.saturating_mul(count);
-        let mut insert = self.shared.caution.choose(are_new, entries.len());
-        let (mut transaction, part) = loop {
+        let expected_wait = limits.claim_wait + INSERT_TIME_PER_KEY.saturating_mul(count);
+        let mut insert = self.shared.insert_strategy.choose(are_new, entries.len());
+        let (mut transaction, result) = loop {
             let statement: fn(&Statements) -> &PreparedStatement = match insert {
-                Insert::Plain => |all| &all.claim_new,
-                Insert::OnConflict => |all| &all.claim_many,
+                Insert::Plain => |statements| &statements.claim_new,
+                Insert::OnConflict => |statements| &statements.claim_many,
             };
-            let begun = self.begin_with(limits, statement, &arguments, patience);
+            let begun = self.begin_with(limits, statement, &arguments, expected_wait);
             let (transaction, rows) = begun.await.map_err(Failure::without_connection)?;
-            match rows.and_then(|rows| Part::read(&rows)) {
-                Ok(part) => break (transaction, part),
+            match rows.and_then(|rows| SetResult::read(&rows)) {
+                Ok(result) => break (transaction, result),
                 Err(error) if insert == Insert::Plain && error.is_a_unique_violation() => {
-                    let lost = || Failure::without_connection(StoreError::no_answer(Stage::Claim));
-                    let connection = transaction.connection.roll_back(limits.until).await;
-                    (self, insert) = (connection.ok_or_else(lost)?, Insert::OnConflict);
+                    let Some(connection) = transaction.connection.roll_back(limits.until).await
+                    else {
+                        let error = StoreError::no_answer(Stage::Claim);
+                        return Err(Failure::without_connection(error));
+                    };
+                    self = connection;
+                    insert = Insert::OnConflict;
                 }
-                Err(error) => return Err(transaction.failed(error, limits).await),
+                Err(error) => return Err(transaction.into_failure(error, limits).await),
             }
         };
-        let reading = transaction.connection.read_all(&part, entries);
+        let reading = transaction.connection.resolve_claims(&result, entries);
         let rows = match timeout_at(limits.until, reading).await {
             Ok(Ok(rows)) => rows,
-            Ok(Err(error)) => return Err(transaction.failed(error, limits).await),
+            Ok(Err(error)) => return Err(transaction.into_failure(error, limits).await),
             Err(_) => {
                 let error = StoreError::no_answer(Stage::Claim);
-                return Err(transaction.failed(error, limits).await);
+                return Err(transaction.into_failure(error, limits).await);
             }
         };
         let were_all_won = rows.iter().all(|row| *row == RowClaim::Won);
         transaction
             .connection
             .shared
-            .caution
-            .note(are_new, were_all_won);
-        let claim_or_connection = match part.transaction_id {
+            .insert_strategy
+            .record_result(are_new, were_all_won);
+        let claim_or_connection = match result.transaction_id {
             Some(id) => ClaimOrConnection::Claim(Claim::new(transaction.connection, id)),
             None if rows.iter().any(RowClaim::needs_flush) => {
-                ClaimOrConnection::Connection(Some(transaction.end("", &[], true, limits).await?.1))
+                let (_, connection) = transaction.end("", &[], true, limits).await?;
+                ClaimOrConnection::Connection(Some(connection))
             }
             None => {
                 ClaimOrConnection::Connection(transaction.connection.roll_back(limits.until).await)
@@ -76,25 +83,27 @@ impl Connection {
         })
     }
 
-    /// The result for each entry. One more round trip if another delivery committed keys while our claim waited.
-    pub(in crate::claim) async fn read_all(
+    /// Returns the result for each entry. Keys that another delivery committed while the claim
+    /// waited are missing from `result`, and reading them takes one more round trip.
+    pub(in crate::claim) async fn resolve_claims(
         &mut self,
-        part: &Part,
+        result: &SetResult,
         entries: &[Arc<Entry>],
     ) -> Result<Vec<RowClaim>, StoreError> {
-        let rows = part.rows(entries);
-        let unnamed = entries.iter().zip(&rows).filter(|(_, row)| row.is_none());
-        let unnamed: Vec<_> = unnamed.map(|(entry, _)| Arc::clone(entry)).collect();
-        let read = match unnamed.is_empty() {
-            true => Ok(Vec::new()),
-            false => self.read(&unnamed).await,
+        let rows = result.row_claims(entries);
+        let unlisted = entries.iter().zip(&rows).filter(|(_, row)| row.is_none());
+        let unlisted: Vec<_> = unlisted.map(|(entry, _)| Arc::clone(entry)).collect();
+        let late_rows = if unlisted.is_empty() {
+            Ok(Vec::new())
+        } else {
+            self.read(&unlisted).await
         };
-        let mut read = read
+        let mut late_rows = late_rows
             .map_err(|error| StoreError::new(Stage::Claim, error))?
             .into_iter();
         Ok(rows
             .into_iter()
-            .filter_map(|row| row.or_else(|| read.next()))
+            .filter_map(|row| row.or_else(|| late_rows.next()))
             .collect())
     }
 }

@@ -1,9 +1,12 @@
-//! For consumers that are one SQL statement over the fresh messages. We send claim and effect as one statement, which
-//! is its own transaction. So a batch takes one round trip, and there is nothing to settle.
+//! Runs a handler that is one SQL statement over the fresh messages, which are those whose keys
+//! were won.
+//!
+//! The claim and the effect are composed into one statement, which is its own transaction. A batch
+//! therefore takes one round trip, and there is nothing to settle.
 
 use super::citus::HAS_CITUS;
 use crate::claim::begin::{CLEAN_UP, Limits};
-use crate::claim::rows::{Columns, Part, sorted};
+use crate::claim::rows::{Columns, SetResult, sorted};
 use crate::claim::{
     CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, Hints, RowClaim, Settled,
 };
@@ -20,12 +23,13 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a composed statement may run in the server. We set this once for each connection: setting it for each
-/// invocation would cost the round trip that we save here. At the client's own deadline we close the socket.
+/// The `statement_timeout` of a composed statement. It is set for the session, because setting it
+/// for each invocation would cost a round trip. The client enforces its own deadline by closing the
+/// socket.
 const STATEMENT_MAX: Duration = Duration::from_secs(30);
 
-/// Removes what a trigger or a function may have left in the session, above all locks, and sets the session up for the
-/// next statement.
+/// Returns the SQL that removes whatever a trigger or a function left in the session, especially
+/// advisory locks, and restores the settings for the next statement.
 fn clean_up() -> String {
     format!(
         "{CLEAN_UP}; {}; SELECT pg_advisory_unlock_all()",
@@ -33,8 +37,8 @@ fn clean_up() -> String {
     )
 }
 
-/// The session's settings that apply to the statement's own transaction. The last one keeps bodies out of the server's
-/// log.
+/// Returns the SQL that sets the session defaults for the statement's implicit transaction. The
+/// last setting keeps message bodies out of the server's log.
 fn settings() -> String {
     format!(
         "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE; \
@@ -61,22 +65,23 @@ async fn commit(claim: Claim, until: Instant) -> Result<Option<Connection>, Box<
 #[derive(Clone, Debug)]
 pub struct Statement {
     direct: Composed,
-    /// We may find a pooler at any time.
+    /// The variant for a pooler, which may be detected at any time.
     pooled: Composed,
 }
 
+/// The composed SQL, in one variant for each kind of [`Insert`].
 #[derive(Clone, Debug)]
 struct Composed {
     plain: SqlStr,
     on_conflict: SqlStr,
 }
 
-/// One message as the relation `fresh` shows it.
+/// One message, as a row of the relation `fresh`.
 #[derive(Clone, Debug)]
 pub struct FreshRow<'a> {
     /// The row to be claimed.
     pub entry: &'a Arc<Entry>,
-    /// The body, which must be JSON that `jsonb` takes, apart from a byte order mark.
+    /// The body, which must be JSON that `jsonb` accepts, apart from a byte order mark.
     pub body: &'a str,
     /// The value of `receive_count`.
     pub receive_count: i32,
@@ -85,19 +90,20 @@ pub struct FreshRow<'a> {
 }
 
 impl Statement {
-    /// Composes `sql` with the claim in `table`. `sql` must be one INSERT, UPDATE or DELETE that reads the relation
-    /// `fresh`, which has these columns: `position`, `message_id` (the SQS MessageId), `source` and `key` (the inbox
-    /// key), `body jsonb`, `sent_at`, `receive_count`, `group_id`.
+    /// Composes `sql` with the claim in `table`. `sql` must be one INSERT, UPDATE or DELETE that
+    /// reads the relation `fresh`, which has these columns: `position`, `message_id` (the SQS
+    /// MessageId), `source` and `key` (the inbox key), `body jsonb`, `sent_at`, `receive_count`,
+    /// `group_id`.
     ///
     /// # Errors
-    /// [`StatementError`] if `sql` is none of these, or more than one statement.
+    /// [`StatementError`] if `sql` is another kind of statement, or more than one.
     pub fn new(sql: &str, table: &Table) -> Result<Self, StatementError> {
         let sql = sql.trim().trim_end_matches(';').trim_end();
         let verb = sql.split_whitespace().next().unwrap_or_default();
-        if !["INSERT", "UPDATE", "DELETE"]
+        let is_allowed = ["INSERT", "UPDATE", "DELETE"]
             .iter()
-            .any(|known| verb.eq_ignore_ascii_case(known))
-        {
+            .any(|allowed| verb.eq_ignore_ascii_case(allowed));
+        if !is_allowed {
             return Err(StatementError::Verb);
         }
         if sql.contains(';') {
@@ -112,24 +118,26 @@ impl Statement {
 
 impl Composed {
     fn new(sql: &str, table: &Table) -> Self {
-        // The text is safe to build: the schema's name is checked and quoted, and the statement is the user's own.
-        let with = |insert| AssertSqlSafe(composed(table, insert, sql)).into_sql_str();
+        // The SQL is safe to build, because the schema name is validated and quoted, and the
+        // statement is the user's own.
+        let compose = |insert| AssertSqlSafe(composed(table, insert, sql)).into_sql_str();
         Self {
-            plain: with(Insert::Plain),
-            on_conflict: with(Insert::OnConflict),
+            plain: compose(Insert::Plain),
+            on_conflict: compose(Insert::OnConflict),
         }
     }
 }
 
-/// The statement cannot be composed with the claim.
+/// The reason why a statement cannot be composed with the claim.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StatementError {
-    /// It begins with another word. Postgres would not run a SELECT here, because nothing reads its rows.
+    /// The statement does not begin with INSERT, UPDATE or DELETE. Postgres would not run a SELECT
+    /// here, because nothing reads its rows.
     #[error("the statement must begin with INSERT, UPDATE or DELETE")]
     Verb,
-    /// It has a semicolon in it. If the semicolon is part of a text, write it as `chr(59)`, or move the text into a
-    /// function.
+    /// The statement contains a semicolon. If the semicolon is part of a string literal, write it
+    /// as `chr(59)`, or move the string into a function.
     #[error(
         "the statement has a semicolon in it; it must be one statement (write chr(59) in texts)"
     )]
@@ -139,15 +147,16 @@ pub enum StatementError {
 lambda_inbox_connect::debug_is_text!(StatementError);
 
 impl Connection {
-    /// Claims the rows and runs the statement over those that were won. When this returns, both are durable. One round
-    /// trip, four behind a pooler; one more on a connection's first use, on Citus, and if another delivery commits rows
-    /// while the claim waits for them. If no row was won, the statement changes nothing, and this takes two more.
+    /// Claims the rows and runs the statement over those that were won. When this returns, keys and
+    /// effects are durable. `limits.claim_wait` is how long the claim waits for other deliveries.
     ///
-    /// `limits.claim_wait` is how long the claim waits for other deliveries.
+    /// This takes one round trip, or four behind a pooler. It takes one more on a connection's
+    /// first use, on Citus, and if another delivery commits rows while the claim waits for them. If
+    /// no row was won, the statement changes nothing, and two more round trips follow.
     ///
     /// # Errors
-    /// [`Failure`], usually with stage [`Stage::Statement`]. Nothing is stored, unless the error's kind is
-    /// [`ErrorKind::Connection`]: then we do not know.
+    /// [`Failure`], usually at [`Stage::Statement`]. Nothing is stored, unless the error's kind is
+    /// [`ErrorKind::Connection`], in which case the outcome is unknown.
     pub async fn run_statement(
         self,
         statement: &Statement,
@@ -170,6 +179,7 @@ impl Connection {
         connection.claim_and_run(statement, &rows, limits).await
     }
 
+    /// Prepares the session, runs the composed statement, and cleans up afterwards.
     async fn claim_and_run(
         mut self,
         statement: &Composed,
@@ -184,7 +194,12 @@ impl Connection {
         if let Err(error) = self.refuse_citus_tables(composed, limits.until).await {
             return failed(error, None);
         }
-        match timeout_at(limits.until, self.send(statement, rows, limits)).await {
+        match timeout_at(
+            limits.until,
+            self.send_with_fallback(statement, rows, limits),
+        )
+        .await
+        {
             Ok(Ok(claims)) => {
                 self.send_clean_up().await;
                 Ok((claims, Some(self)))
@@ -192,16 +207,16 @@ impl Connection {
             Ok(Err(error)) if error.sqlstate().as_deref() == Some(NOTHING_FRESH) => {
                 self.claim_without_statement(rows, limits, error).await
             }
-            // If not even the roll-back worked, the connection may be inside a transaction.
+            // If the rollback failed too, the connection may still be inside a transaction.
             Ok(Err(error))
                 if error.kind() == ErrorKind::Connection || error.stage() == Stage::RollBack =>
             {
                 failed(error, None)
             }
             Ok(Err(error)) if self.is_pooled() => failed(error, Some(self)),
-            // sqlx has not read the answer to its end yet, and can send nothing before that. So we wait for the
-            // clean-up here.
-            Ok(Err(error)) => match timeout_at(limits.until, self.rows(clean_up())).await {
+            // sqlx cannot send anything until it has read the rest of the failed response, so the
+            // clean-up has to be awaited here.
+            Ok(Err(error)) => match timeout_at(limits.until, self.simple_query(clean_up())).await {
                 Ok(Ok(_)) => failed(error, Some(self)),
                 Ok(Err(_)) | Err(_) => failed(error, None),
             },
@@ -209,12 +224,12 @@ impl Connection {
         }
     }
 
-    /// Sends the clean-up without waiting for the answer. The next query reads it.
+    /// Sends the clean-up without waiting for its response, which the next query reads.
     async fn send_clean_up(&mut self) {
         if self.is_pooled() {
             return;
         }
-        let mut sending = Box::pin(self.rows(clean_up()));
+        let mut sending = Box::pin(self.simple_query(clean_up()));
         poll_fn(|context| {
             let _ = sending.as_mut().poll(context);
             Poll::Ready(())
@@ -222,8 +237,8 @@ impl Connection {
         .await;
     }
 
-    /// The statement has undone itself, because no message was left for it. Another claim finds the result for each
-    /// message.
+    /// Finds the result for each message with an ordinary claim, after the composed statement has
+    /// rolled itself back because no message was fresh.
     async fn claim_without_statement(
         self,
         rows: &[FreshRow<'_>],
@@ -240,7 +255,8 @@ impl Connection {
         };
         match claim_or_connection {
             ClaimOrConnection::Connection(connection) => Ok((rows, connection)),
-            // A row has disappeared meanwhile, or the user's statement itself failed with this SQLSTATE.
+            // Either a stored row has since been deleted, or the user's statement itself failed
+            // with this SQLSTATE.
             ClaimOrConnection::Claim(claim) if entries.iter().zip(&rows).any(has_work) => {
                 let connection = claim.roll_back(limits.until).await;
                 Err(Box::new(Failure { error, connection }))
@@ -249,29 +265,30 @@ impl Connection {
         }
     }
 
-    /// Sets up the session, because the statement's own transaction takes its properties from there. If the connection
-    /// has idled, we first check that it is alive: if a statement is not answered, we do not know whether it ran.
+    /// Applies the session settings that the statement's implicit transaction inherits. It also
+    /// tests a connection that has been idle, because a statement that gets no response has an
+    /// unknown outcome.
     async fn prepare_session(&mut self, until: Instant) -> Result<(), StoreError> {
-        let is_set = self.session.runs_statements || self.is_pooled();
-        if is_set && self.session.has_citus.is_some() && !self.has_idled() {
+        let is_configured = self.session.has_statement_settings || self.is_pooled();
+        if is_configured && self.session.has_citus.is_some() && !self.has_idled() {
             return Ok(());
         }
-        let sql = if is_set {
+        let sql = if is_configured {
             HAS_CITUS.to_owned()
         } else {
-            // A function may have used the connection before.
+            // A Rust handler may have used the connection before.
             let check = self.table().check();
             format!("{CLEAN_UP}; {check}; {}; {HAS_CITUS}", settings())
         };
-        let until = self.first_answer(until, Duration::ZERO);
-        match timeout_at(until, self.rows(sql)).await {
+        let until = self.first_response_deadline(until, Duration::ZERO);
+        match timeout_at(until, self.simple_query(sql)).await {
             Ok(Ok(rows)) => {
                 self.session.has_citus = rows.last().and_then(|row| row.try_get(0).ok());
-                self.session.runs_statements = true;
+                self.session.has_statement_settings = true;
                 self.has_answered();
                 Ok(())
             }
-            Ok(Err(error)) => Err(self.not_begun(error)),
+            Ok(Err(error)) => Err(self.begin_error(error)),
             Err(_) => Err(StoreError::no_answer(Stage::Begin)),
         }
     }
@@ -280,8 +297,8 @@ impl Connection {
         self.table().profile == Profile::Pooled
     }
 
-    /// Tries a plain INSERT first, if that is likely to work.
-    async fn send(
+    /// Tries the plain INSERT first if it is likely to succeed, and falls back to ON CONFLICT.
+    async fn send_with_fallback(
         &mut self,
         statement: &Composed,
         rows: &[FreshRow<'_>],
@@ -290,26 +307,32 @@ impl Connection {
         let is_new =
             |row: &FreshRow<'_>| row.receive_count < 2 && row.entry.status == Status::Processed;
         let are_new = rows.iter().all(is_new);
-        if self.shared.caution.choose(are_new, rows.len()) == Insert::Plain {
+        if self.shared.insert_strategy.choose(are_new, rows.len()) == Insert::Plain {
             match self
                 .send_in_one_session(&statement.plain, rows, limits)
                 .await
             {
-                Err(error) if error.is_a_unique_violation() => self.shared.caution.raise(),
-                sent => return sent,
+                Err(error) if error.is_a_unique_violation() => {
+                    self.shared.insert_strategy.record_known_key()
+                }
+                result => return result,
             }
         }
         let claims = self
             .send_in_one_session(&statement.on_conflict, rows, limits)
             .await?;
         let were_all_won = claims.iter().all(|row| *row == RowClaim::Won);
-        self.shared.caution.note(are_new, were_all_won);
+        self.shared
+            .insert_strategy
+            .record_result(are_new, were_all_won);
         Ok(claims)
     }
 
-    /// Behind a pooler we have no session to set up or to prepare statements in. The statement then takes several round
-    /// trips, and its own transaction keeps them in one session. We do not write its values into the text as for a claim, because
-    /// the server logs failed statements, and bodies would be in them.
+    /// Sends the statement, inside an explicit transaction if there is a pooler.
+    ///
+    /// Behind a pooler, the statement cannot stay prepared and takes several round trips, which the
+    /// transaction keeps in one session. Unlike a claim's values, these are not inlined in the SQL,
+    /// because the server logs failed statements and would log the message bodies.
     async fn send_in_one_session(
         &mut self,
         statement: &SqlStr,
@@ -321,26 +344,26 @@ impl Connection {
                 .send_statement(statement, rows, limits.claim_wait)
                 .await;
         }
-        let failed = |stage| move |error| StoreError::new(stage, error);
-        let begun = self.rows(self.begin_sql(limits)).await;
-        begun.map_err(failed(Stage::Begin))?;
+        let begun = self.simple_query(self.begin_sql(limits)).await;
+        begun.map_err(|error| StoreError::new(Stage::Begin, error))?;
         let claims = self
             .send_statement(statement, rows, limits.claim_wait)
             .await;
         match &claims {
             Ok(_) => {
-                let committed = self.rows("COMMIT".to_owned()).await;
-                committed.map_err(failed(Stage::Statement))?;
+                let committed = self.simple_query("COMMIT".to_owned()).await;
+                committed.map_err(|error| StoreError::new(Stage::Statement, error))?;
             }
             Err(error) if error.kind() == ErrorKind::Connection => {}
             Err(_) => {
-                let undone = self.rows("ROLLBACK".to_owned()).await;
-                undone.map_err(failed(Stage::RollBack))?;
+                let rolled_back = self.simple_query("ROLLBACK".to_owned()).await;
+                rolled_back.map_err(|error| StoreError::new(Stage::RollBack, error))?;
             }
         }
         claims
     }
 
+    /// Binds the rows as sorted arrays, runs the statement, and returns the result for each row.
     async fn send_statement(
         &mut self,
         statement: &SqlStr,
@@ -352,10 +375,10 @@ impl Connection {
             order.iter().filter_map(|index| rows.get(*index)).collect();
         let columns = Columns::new(sorted.iter().map(|row| row.entry));
         let consumer = rows.first().map(|row| row.entry.consumer.as_str());
-        let groups = sorted.iter().any(|row| row.group_id.is_some());
+        let has_groups = sorted.iter().any(|row| row.group_id.is_some());
         let groups: Option<Vec<_>> =
-            groups.then(|| sorted.iter().map(|row| row.group_id).collect());
-        let found = sqlx::query(statement.clone())
+            has_groups.then(|| sorted.iter().map(|row| row.group_id).collect());
+        let result_rows = sqlx::query(statement.clone())
             .persistent(!self.is_pooled())
             .bind(consumer)
             .bind(milliseconds(wait).to_string())
@@ -382,8 +405,8 @@ impl Connection {
             .fetch_all(&mut self.session.pg)
             .await
             .map_err(|error| StoreError::new(Stage::Statement, error))?;
-        let part = Part::read(&found)?;
+        let result = SetResult::read(&result_rows)?;
         let entries: Vec<Arc<Entry>> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
-        self.read_all(&part, &entries).await
+        self.resolve_claims(&result, &entries).await
     }
 }
