@@ -1,18 +1,22 @@
-//! Everything that lambda-inbox does in Postgres. Made for lambda-inbox itself: any name here may change with any release.
+//! The Postgres side of lambda-inbox. This crate is internal to lambda-inbox, so any name in it may
+//! change in any release.
 //!
-//! SQS delivers a message at least once. The inbox table makes a second delivery harmless: we write the message's row
-//! in the same transaction as its effect, so both exist or neither does. A message goes through this crate in four
-//! steps:
+//! SQS delivers a message at least once. The inbox table makes a redelivery harmless: the message's
+//! key is inserted in the same transaction as its effect, so either both are stored or neither is.
+//! A message passes through this crate in four steps:
 //!
-//! 1. [`Slot::connection`] hands out a [`Connection`] that the process owns and keeps.
-//! 2. [`Connection::claim`] opens a transaction whose properties do not depend on the role, and writes
-//!    the key in it. It is either [won](RowClaim::Won) or was [there before](RowClaim::Existing).
-//! 3. The handler works on [`Claim::connection`].
-//! 4. [`Claim::settle`] proves that the transaction is still the claim's, and commits.
+//! 1. [`Slot::connection`] returns a [`Connection`], which the process owns and reuses.
+//! 2. [`Connection::claim`] opens a transaction that does not depend on the role's defaults, and
+//!    inserts the key. The key is either [won](RowClaim::Won) or [already
+//!    exists](RowClaim::Existing), in which case the message is a duplicate.
+//! 3. The handler runs its statements on [`Claim::connection`].
+//! 4. [`Claim::settle`] verifies that the open transaction is still the claim's, and commits it.
 //!
-//! No other crate of the workspace holds SQL, and this one knows nothing of Lambda or the AWS SDK.
+//! The comment at the top of `claim/mod.rs` explains what happens if a handler sends its own COMMIT
+//! or ROLLBACK.
 //!
-//! PostgreSQL 14 or later is needed, for `client_connection_check_interval`.
+//! No other crate in the workspace contains SQL, and this crate does not depend on Lambda or the
+//! AWS SDK. It requires PostgreSQL 14 or later, for `client_connection_check_interval`.
 
 mod claim;
 mod connection;
