@@ -32,7 +32,7 @@ pub(crate) trait Engine: Send + Sync {
     /// - call [`Batch::acknowledge_first`] if the batch [needs it](Batch::needs_lookup_first);
     /// - start a record only if [`Batch::turns`] allows it;
     /// - run each handler under [`supervise`](super::supervise::supervise) until its turn ends,
-    ///   inside of [`span::in_message_span`](super::span::around).
+    ///   inside of [`span::in_message_span`](super::span::in_message_span).
     ///
     /// # Errors
     /// [`Outage`] if the database is unusable. The verdicts that were already set remain valid.
@@ -44,7 +44,7 @@ pub(crate) trait Engine: Send + Sync {
         Box::pin(async {})
     }
 
-    /// Returns whether the key of `record` has committed, without writing anything.
+    /// Returns whether the key of `record` has committed, without claiming it.
     fn has_key<'a>(
         &'a self,
         _batch: &'a Batch,

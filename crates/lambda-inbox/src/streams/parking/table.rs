@@ -15,7 +15,7 @@ const RESERVED_MAX: Duration = Duration::from_secs(2);
 /// the execution environment was frozen.
 const REUSED_CONNECTION_WAIT: Duration = Duration::from_secs(2);
 
-/// Moves the deadline forward for all other work, so that the failure of a handler that is stopped
+/// Shortens the deadline for all other work, so that the failure of a handler that is stopped
 /// at the last moment can still be written, even if that needs a new connection.
 pub(crate) fn reserve_time(deadline: Deadline) -> Deadline {
     let total = deadline.total().unwrap_or_default();
