@@ -1,4 +1,4 @@
-//! A record gets its key, or the reason why it cannot run.
+//! Assigns a key to each record, or rejects the record if it cannot have one.
 
 use super::Record;
 use crate::deadline::Deadline;
@@ -14,25 +14,34 @@ use lambda_inbox_store::{Entry, Fingerprint, Layout, Status};
 use std::sync::Arc;
 use tokio::time::timeout_at;
 
-/// How many offloaded bodies are fetched at once.
-const FETCHES_MAX: usize = 8;
+/// The maximum number of offloaded bodies that are fetched from S3 concurrently.
+const CONCURRENT_FETCHES_MAX: usize = 8;
 
-/// Each copy of such a message has another send time, so a time-ordered table would book each one.
-const NO_TIME_IN_THE_ID: &str = "the attribute inbox-id holds no send time, which the time-ordered layout needs: take the \
-     keyed layout, or let the sender publish with a fresh id (see \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
+/// The reason for rejecting an outbox message whose id contains no send time. Each copy of such a
+/// message has a different `SentTimestamp`, so a time-ordered table would process every copy.
+const NO_TIME_IN_THE_ID: &str = "the attribute inbox-id holds no send time, which the time-ordered \
+    layout needs: take the keyed layout, or let the sender publish with a fresh id (see \
+    \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
 
-/// Gives each record its key, or a refusal. Waits only for bodies that are stored in S3.
+/// Sets either the entry (with the key) or the rejection of each record.
+///
+/// The only I/O is fetching bodies that are stored in S3. Every [`Weak`] id is counted in a metric,
+/// but only the first of the batch is logged.
 pub(crate) async fn assign_keys(records: &mut [Record], settings: &Settings, deadline: &Deadline) {
     let mut has_warned = false;
-    for some in records.chunks_mut(FETCHES_MAX) {
-        let found = join_all(some.iter_mut().map(|it| it.find_key(settings, deadline))).await;
-        for (record, found) in some.iter_mut().zip(found) {
-            match found {
+    for chunk in records.chunks_mut(CONCURRENT_FETCHES_MAX) {
+        let assignments = chunk
+            .iter_mut()
+            .map(|record| record.assign_key(settings, deadline));
+        let results = join_all(assignments).await;
+        for (record, result) in chunk.iter_mut().zip(results) {
+            match result {
                 Ok(None) => {}
                 Ok(Some(weak)) => {
                     let consumer = settings.consumer.as_str();
                     metrics::increment(metrics::WEAK_IDS, consumer);
-                    if !std::mem::replace(&mut has_warned, true) {
+                    if !has_warned {
+                        has_warned = true;
                         tracing::warn!(consumer, message_id = record.id(), "{}", weak.advice());
                     }
                 }
@@ -43,92 +52,110 @@ pub(crate) async fn assign_keys(records: &mut [Record], settings: &Settings, dea
 }
 
 impl Record {
-    /// Sets the content and the entry. Returns why the producer's id could not be the key, if so.
-    async fn find_key(
+    /// Removes the envelopes, finds the key, and sets `content` and `entry`. If the producer's id
+    /// was too weak to be the key and has been replaced, returns the reason.
+    ///
+    /// # Errors
+    /// The record's rejection, including one that it already had.
+    async fn assign_key(
         &mut self,
         settings: &Settings,
         deadline: &Deadline,
     ) -> Result<Option<Weak>, Verdict> {
-        let id = self.id().and(self.raw.message_id.clone());
-        let id = id.ok_or_else(|| Verdict::poison(DecodeError::NoMessageId))?;
+        // `id()` rules out a blank id, and the entry shares the raw record's `Arc`.
+        let Some(message_id) = self.id().and(self.raw.message_id.clone()) else {
+            return Err(Verdict::poison(DecodeError::NoMessageId));
+        };
         if let Some(rejection) = self.rejection.take() {
             return Err(rejection);
         }
         self.check_layout(settings).map_err(Verdict::poison)?;
-        let is_ignored = settings.s3_test_events == S3TestEvents::Ignore
+
+        let is_ignored_test_event = settings.s3_test_events == S3TestEvents::Ignore
             && self.body().is_some_and(is_s3_test_event);
-        let (found, status) = if let Some(keyed) = self.key_without_handler.take() {
+        let (keyed, status) = if let Some(keyed) = self.key_without_handler.take() {
             (*keyed, Status::Ignored)
-        } else if is_ignored {
-            // The key strategy's field is not in S3's test message. Each queue may get a copy, so we key by MessageId.
-            (
-                by_message_id(&self.raw).map_err(Verdict::poison)?,
-                Status::Ignored,
-            )
+        } else if is_ignored_test_event {
+            // S3's test message lacks the field that the key strategy reads, and every queue may
+            // receive a copy of it, so it is keyed by its MessageId.
+            let keyed = by_message_id(&self.raw).map_err(Verdict::poison)?;
+            (keyed, Status::Ignored)
         } else {
             *Arc::make_mut(&mut self.content) = self.remove_envelopes(settings, deadline).await?;
-            let found = settings.key.key(&self.raw, &self.content);
-            let found = found.map_err(|error| self.unexpected(&error.to_string(), settings))?;
-            (found, Status::Processed)
+            let keyed = settings
+                .key
+                .key(&self.raw, &self.content)
+                .map_err(|error| self.unexpected_body_verdict(&error.to_string(), settings))?;
+            (keyed, Status::Processed)
         };
-        if settings.table.layout == Layout::TimeOrdered && lasting_id_time(&found.key).is_some() {
+        if settings.table.layout == Layout::TimeOrdered && lasting_id_time(&keyed.key).is_some() {
             return Err(Verdict::poison(NO_TIME_IN_THE_ID));
         }
+
+        // The fingerprint tells a duplicate from a different message that has the same key.
         let body = self.body().unwrap_or_default();
-        let of_body = || match self.raw.binary_body() {
+        let body_fingerprint = || match self.raw.binary_body() {
             Some(bytes) => Fingerprint::of_bytes(bytes),
             None => Fingerprint::of_body_without(body, &settings.may_differ),
         };
-        let fingerprint = found.fingerprint.unwrap_or_else(of_body);
+        let mut fingerprint = keyed.fingerprint.unwrap_or_else(body_fingerprint);
+        if settings.one_flush {
+            fingerprint = fingerprint.for_one_flush();
+        }
         self.entry = Some(Arc::new(Entry {
             consumer: settings.consumer.clone(),
-            key: found.key,
-            sent_at: found.sent_at.or(self.raw.sent_at),
+            key: keyed.key,
+            sent_at: keyed.sent_at.or(self.raw.sent_at),
             status,
-            fingerprint: match settings.one_flush {
-                true => fingerprint.for_one_flush(),
-                false => fingerprint,
-            },
-            transport_message_id: id,
-            legacy: found.legacy,
+            fingerprint,
+            transport_message_id: message_id,
+            legacy: keyed.legacy,
         }));
-        Ok(found.weak)
+        Ok(keyed.weak)
     }
 
-    /// A time-ordered table identifies rows by key and send time, so the record needs a send time that never changes. SQS
-    /// changes it when it moves a FIFO message to its dead-letter queue.
+    /// Checks that the record can be stored in the table's layout.
+    ///
+    /// A time-ordered table identifies a row by key and send time, so it needs a send time that
+    /// never changes. SQS changes it when it moves a FIFO message to the dead-letter queue.
     /// <https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-dead-letter-queues.html>
     fn check_layout(&self, settings: &Settings) -> Result<(), &'static str> {
         if settings.table.layout != Layout::TimeOrdered {
-            Ok(())
-        } else if self.group.is_some() && self.raw.is_from_sqs() {
-            Err(
-                "the time-ordered layout is for standard queues; take the keyed layout for FIFO queues",
-            )
-        } else if self.raw.sent_at.is_none() {
-            Err("the record has no SentTimestamp, which the time-ordered layout needs")
-        } else {
-            Ok(())
+            return Ok(());
         }
+        let is_fifo = self.group.is_some() && self.raw.is_from_sqs();
+        if is_fifo {
+            return Err(
+                "the time-ordered layout is for standard queues; take the keyed layout for FIFO \
+                 queues",
+            );
+        }
+        if self.raw.sent_at.is_none() {
+            return Err("the record has no SentTimestamp, which the time-ordered layout needs");
+        }
+        Ok(())
     }
 
+    /// Returns the body without the declared envelopes. If a payload resolver is set, an offloaded
+    /// body is fetched from S3, within the deadline.
     async fn remove_envelopes(
         &self,
         settings: &Settings,
         deadline: &Deadline,
     ) -> Result<Unwrapped, Verdict> {
-        let unwrapped = unwrap(&self.raw, &settings.envelopes, settings.resolver.as_ref());
-        let unwrapped = match settings.resolver {
-            None => Ok(unwrapped.await),
-            Some(_) => timeout_at(deadline.before_handler(), unwrapped).await,
+        let unwrapping = unwrap(&self.raw, &settings.envelopes, settings.resolver.as_ref());
+        let result = match settings.resolver {
+            // Without a resolver there is no I/O, so no timer is needed.
+            None => unwrapping.await,
+            Some(_) => timeout_at(deadline.before_handler(), unwrapping)
+                .await
+                .map_err(|_| Verdict::failed("its offloaded payload was not fetched in time"))?,
         };
-        let unwrapped = unwrapped
-            .map_err(|_| Verdict::failed("its offloaded payload was not fetched in time"))?;
-        unwrapped.map_err(|error| {
+        result.map_err(|error| {
             let id = self.id().unwrap_or_default();
             let reason = format!("message {id}: {}", chain(&error));
             match error {
-                // The body may be there next time.
+                // The fetch may succeed when the message is redelivered.
                 ContentError::Resolve(ResolveError::Fetch(_)) => Verdict::failed(reason),
                 ContentError::Resolve(ResolveError::Bucket(_)) | ContentError::Envelope(_) => {
                     Verdict::poison(reason)

@@ -1,4 +1,8 @@
-//! A record: one item of the event, with its key and its verdict.
+//! The state of each message of an event while the inbox processes it.
+//!
+//! A [`Record`] is created from the event (see [`sqs`]), gets its key from [`assign_keys`], and
+//! ends with a verdict, which is its outcome together with the reason. The verdicts determine the
+//! partial batch response.
 
 mod identify;
 pub(crate) mod sqs;
@@ -18,28 +22,38 @@ use lambda_inbox_store::{Entry, RowClaim, Status};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 
-/// One record of the event. The batch owns them all; lanes and sets name one by its position.
+/// One message of the event, with its key and its verdict.
+///
+/// The batch owns all records. Lanes and sets refer to a record by its position in the batch.
 pub(crate) struct Record {
-    /// As it came. If it does not decode, only what we need to report it.
+    /// The message as Lambda delivered it. If it could not be decoded, this holds only its id,
+    /// queue and group.
     pub(crate) raw: Arc<RawRecord>,
-    /// How often it has been delivered, this time included.
+    /// The number of times that the message has been delivered, including this delivery.
     pub(crate) receive_count: u32,
-    /// Records that share it run in order, and wait behind one that failed.
+    /// The FIFO message group, or its equivalent in a stream. The records of a group run in order,
+    /// and none starts after an earlier one that needs redelivery.
     pub(crate) group: Option<Arc<str>>,
-    /// The body without its envelopes.
+    /// The body without its SNS or EventBridge envelopes. [`assign_keys`] sets it.
     pub(crate) content: Arc<Unwrapped>,
-    /// If set, this key replaces the key strategy's, and is committed without running the handler.
+    /// A key that replaces the key strategy's, and is committed without running the handler. Only
+    /// the probes of `inboxctl verify` have one.
     pub(crate) key_without_handler: Option<Box<Keyed>>,
-    /// Its row for the inbox, with the key. After [`assign_keys`], a record has either this or a refusal.
+    /// The row that the claim inserts into the inbox table, including the key. After
+    /// [`assign_keys`], a record has either an entry or a rejection.
     pub(crate) entry: Option<Arc<Entry>>,
-    /// Why it cannot run. This becomes its verdict when its turn comes.
+    /// A verdict that is known before the record runs, for example because it has no key. It
+    /// becomes the record's verdict when the engine reaches the record in its lane.
     pub(crate) rejection: Option<Verdict>,
-    /// Its row, if the claim of another record has found that on disk.
+    /// The existing row for this record's key, if the claim of another record looked ahead and
+    /// found it on disk. The record then needs no claim of its own.
     pub(crate) stored: OnceLock<RowClaim>,
+    /// The record's outcome and the reason for it. It is set once and never changes.
     pub(crate) verdict: OnceLock<Verdict>,
 }
 
 impl Record {
+    /// Creates a record that has no group, key or verdict yet.
     pub(crate) fn new(raw: Arc<RawRecord>) -> Self {
         Self {
             receive_count: raw.receive_count.get(),
@@ -54,7 +68,8 @@ impl Record {
         }
     }
 
-    /// The id for the response. An empty one counts as none, because it would fail the whole batch.
+    /// Returns the id that identifies the message in the partial batch response. A blank id counts
+    /// as missing, because Lambda fails the whole batch if the response contains one.
     pub(crate) fn id(&self) -> Option<&str> {
         self.raw
             .message_id
@@ -62,18 +77,21 @@ impl Record {
             .filter(|id| !id.trim().is_empty())
     }
 
-    /// The innermost body.
+    /// Returns the body without its envelopes, or `None` if it is missing or not UTF-8.
     pub(crate) fn body(&self) -> Option<&str> {
         self.content.body(&self.raw)
     }
 
-    /// The entry of a record that runs.
-    #[expect(clippy::expect_used, reason = "a refused record never runs")]
+    /// Returns the row that the claim inserts.
+    ///
+    /// # Panics
+    /// If the record has no entry, because it was rejected or [`assign_keys`] has not run yet.
+    #[expect(clippy::expect_used, reason = "a rejected record never runs")]
     pub(crate) fn entry(&self) -> &Arc<Entry> {
         self.entry.as_ref().expect("a record that runs has a key")
     }
 
-    /// Whether its handler may still have to run.
+    /// Returns whether the handler may still have to run for this record.
     pub(crate) fn is_pending(&self) -> bool {
         self.rejection.is_none() && self.stored.get().is_none() && self.verdict.get().is_none()
     }
@@ -88,12 +106,16 @@ impl Record {
         self.outcome().is_some_and(Outcome::is_committed)
     }
 
-    /// Returns whether SQS must deliver the record again, which is so until a verdict says no.
+    /// Returns whether SQS must redeliver the message. This is true while there is no verdict.
     pub(crate) fn needs_redelivery(&self) -> bool {
         self.verdict.get().is_none_or(Verdict::needs_redelivery)
     }
 
-    /// The message for the handler; `None` if the handler has nothing to do.
+    /// Decodes the body and returns the message to pass to the handler. Returns `None` if the key
+    /// is to be committed without running the handler, as for S3's test message.
+    ///
+    /// # Errors
+    /// The record's verdict, if the body does not match the handler's type or decoding panics.
     pub(crate) fn message<T>(
         &self,
         decode: Decode<T>,
@@ -103,14 +125,14 @@ impl Record {
         if self.entry().status == Status::Ignored {
             return Ok(None);
         }
-        // A type's own `Deserialize` is the user's code and may panic.
-        let body =
-            catch_unwind(AssertUnwindSafe(|| decode(&self.raw, self.body()))).map_err(|_| {
-                Verdict::failed("decoding the body panicked").with_detail(VerdictDetail::HandlerBug)
-            })?;
-        let body = body.map_err(|error| match self.content.offloaded {
+        // Decoding calls the user's `Deserialize` implementation, which may panic.
+        let Ok(decoded) = catch_unwind(AssertUnwindSafe(|| decode(&self.raw, self.body()))) else {
+            let verdict = Verdict::failed("decoding the body panicked");
+            return Err(verdict.with_detail(VerdictDetail::HandlerBug));
+        };
+        let body = decoded.map_err(|error| match self.content.offloaded {
             Some(_) => Verdict::poison(DecodeError::Offloaded),
-            None => self.unexpected(&error.to_string(), settings),
+            None => self.unexpected_body_verdict(&error.to_string(), settings),
         })?;
         Ok(Some(Message::new(
             body,
@@ -122,16 +144,19 @@ impl Record {
         )))
     }
 
-    /// The verdict if the body is not what the key strategy or the handler reads.
-    fn unexpected(&self, reason: &str, settings: &Settings) -> Verdict {
+    /// Returns the poison verdict for a body that the key strategy or the handler cannot read. If
+    /// the likely cause is known, such as an undeclared envelope, the verdict explains the fix.
+    fn unexpected_body_verdict(&self, reason: &str, settings: &Settings) -> Verdict {
         if self.raw.binary_body().is_some() {
             return Verdict::poison(
-                "the body is not UTF-8 text; take Inbox::bytes_handler, and a key that is not in the body",
+                "the body is not UTF-8 text; take Inbox::bytes_handler, and a key that is not in \
+                 the body",
             );
         }
         if self.raw.is_tombstone() {
             return Verdict::poison(format!(
-                "the record has no body, as a tombstone has none; let the handler take a Message<Option<T>> ({reason})"
+                "the record has no body, as a tombstone has none; let the handler take a \
+                 Message<Option<T>> ({reason})"
             ));
         }
         match advice(self.body(), &settings.envelopes) {

@@ -1,4 +1,4 @@
-//! SQS's event becomes records.
+//! Creates the records of an SQS event, and assigns them to their FIFO message groups.
 
 use crate::error::EventError;
 use crate::json::object::Object;
@@ -10,36 +10,41 @@ use crate::source::raw::RawRecord;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
-/// The records of an event as SQS writes it.
-pub(crate) fn records(usual: Vec<Arc<RawRecord>>) -> Vec<Record> {
-    grouped(usual.into_iter().map(Record::new).collect())
+/// Returns the records of a well-formed event, whose messages were all decoded in one pass.
+pub(crate) fn records(messages: Vec<Arc<RawRecord>>) -> Vec<Record> {
+    assign_groups(messages.into_iter().map(Record::new).collect())
 }
 
-/// The records of any other event, so that one which does not decode costs itself alone.
+/// Returns the records of an event that could not be decoded in one pass. Each record is decoded
+/// separately, so that a malformed one is rejected without affecting the others.
 ///
 /// # Errors
 /// [`EventError`] if the event is not from SQS.
 pub(crate) fn decode_individually(event: &Object<'_>) -> Result<Vec<Record>, EventError> {
-    Ok(grouped(
-        event::records(event)?.into_iter().map(read_one).collect(),
-    ))
+    let records = event::records(event)?.into_iter().map(decode_or_reject);
+    Ok(assign_groups(records.collect()))
 }
 
-fn grouped(mut records: Vec<Record>) -> Vec<Record> {
+/// Sets the group of every record if the batch is from a FIFO queue.
+///
+/// A record without a group id might belong to any group. If there is such a record, the whole
+/// batch is therefore treated as one group.
+fn assign_groups(mut records: Vec<Record>) -> Vec<Record> {
     if records.iter().any(is_fifo) {
-        // If one record does not name its group, we treat all as one group, because it might belong to any.
-        let are_known = records.iter().all(|record| group(record).is_some());
+        let are_groups_known = records.iter().all(|record| group_id(record).is_some());
         for record in &mut records {
-            let group = group(record).filter(|_| are_known);
+            let group = group_id(record).filter(|_| are_groups_known);
             record.group = Some(group.unwrap_or_default().into());
         }
     }
     records
 }
 
-fn read_one(json: &RawValue) -> Record {
+/// Decodes one record. A malformed record is rejected as poison, but keeps its id, queue and group,
+/// so that the response can list it and its group stays in order.
+fn decode_or_reject(json: &RawValue) -> Record {
     match decode(json) {
-        Ok(raw) => Record::new(Arc::new(raw.into())),
+        Ok(message) => Record::new(Arc::new(message.into())),
         Err(error) => Record {
             rejection: Some(Verdict::poison(error)),
             ..Record::new(Arc::new(salvage(json).into()))
@@ -47,13 +52,14 @@ fn read_one(json: &RawValue) -> Record {
     }
 }
 
-/// Only the queue's name shows it. A group id does not: messages of fair queues, which are standard queues, have one too.
+/// Returns whether the record is from a FIFO queue, which only the queue's name shows. A group id
+/// does not, because the messages of fair queues, which are standard queues, have one too.
 fn is_fifo(record: &Record) -> bool {
-    let queue = record.raw.event_source_arn.as_ref();
-    queue.is_some_and(|arn| arn.ends_with(".fifo"))
+    let queue_arn = record.raw.event_source_arn.as_ref();
+    queue_arn.is_some_and(|arn| arn.ends_with(".fifo"))
 }
 
-fn group(record: &Record) -> Option<&str> {
+fn group_id(record: &Record) -> Option<&str> {
     record.raw.group_id.as_deref()
 }
 

@@ -1,4 +1,5 @@
-//! Decodes one raw entry of the event's `Records`.
+//! Decodes a single element of the event's `Records`, and describes why a record or a body is
+//! invalid.
 
 use crate::json::object::Object;
 use crate::json::pointer::Pointer;
@@ -6,71 +7,74 @@ use aws_lambda_events::sqs::SqsMessage;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// The last part of a queue's ARN.
+/// Returns the name of a queue, which is the last part of its ARN.
 pub(crate) fn queue_name(arn: Option<&str>) -> &str {
     arn.and_then(|arn| arn.rsplit(':').next())
         .unwrap_or("unknown")
 }
 
-/// Decodes a record as the SQS message it should be.
-///
-/// Emulators and hand-made events write nulls for fields that AWS leaves out, and numbers for strings. We repair such a
-/// record and try once more.
+/// Decodes a record as an SQS message. If that fails, [repairs](repair) the record and tries again.
 pub(crate) fn decode(record: &RawValue) -> Result<SqsMessage, DecodeError> {
     match serde_json::from_str(record.get()) {
         Ok(message) => Ok(message),
-        Err(error) => mended(record.get()).ok_or_else(|| DecodeError::Record {
-            field: bad_field(record.get(), &[]),
+        Err(error) => decode_repaired(record.get()).ok_or_else(|| DecodeError::Record {
+            field: first_invalid_field(record.get(), &[]),
             line: error.line(),
             column: error.column(),
         }),
     }
 }
 
-fn mended(record: &str) -> Option<SqsMessage> {
-    let mended = mend(serde_json::from_str(record).ok()?);
-    serde_json::from_str(&mended.to_string()).ok()
+fn decode_repaired(record: &str) -> Option<SqsMessage> {
+    let repaired = repair(serde_json::from_str(record).ok()?);
+    serde_json::from_str(&repaired.to_string()).ok()
 }
 
-/// The names that lead to the first field that does not decode by itself. `json` is the value at `path` in the record.
+/// Returns the dotted path of the first field that fails to decode even as the only field of a
+/// record. `json` is the value at `path` in the record.
 #[cold]
-fn bad_field(json: &str, path: &[&str]) -> String {
-    // Any other object may be a body, whose names must not reach a log.
-    if matches!(
+fn first_invalid_field(json: &str, path: &[&str]) -> String {
+    // Any other object may be a message body, whose field names must not appear in a log.
+    let may_descend = matches!(
         path,
         [] | ["attributes" | "messageAttributes"] | ["messageAttributes", _]
-    ) {
+    );
+    if may_descend {
         let object = Object::read(json);
         for name in object.names() {
-            let (path, value) = ([path, &[name]].concat(), object.raw(name).unwrap_or("null"));
-            let wrap = |inner, name: &&str| format!("{{{}:{inner}}}", Value::from(*name));
-            if mended(&path.iter().rfold(value.to_owned(), wrap)).is_none() {
-                return bad_field(value, &path);
+            let field_path = [path, &[name]].concat();
+            let value = object.raw(name).unwrap_or("null");
+            let nest = |inner, name: &&str| format!("{{{}:{inner}}}", Value::from(*name));
+            let minimal_record = field_path.iter().rfold(value.to_owned(), nest);
+            if decode_repaired(&minimal_record).is_none() {
+                return first_invalid_field(value, &field_path);
             }
         }
     }
     path.join(".")
 }
 
-/// What we need of a record that does not decode: its id, its queue and its group.
+/// Extracts the id, the queue and the group from a record that cannot be decoded.
 pub(crate) fn salvage(record: &RawValue) -> SqsMessage {
     const GROUP: &str = "MessageGroupId";
-    // Each by itself, because the fields around it may be repeated, or not even valid as a `Value`.
-    let text = |pointer: &str| -> Option<String> {
+    // Each field is read separately, because the fields around it may be duplicated, or may not
+    // even be valid as a `Value`.
+    let string_at = |pointer: &str| -> Option<String> {
         let value = Pointer::new(pointer)?.find(record.get()).ok()?;
         serde_json::from_str(value.get()).ok()
     };
     let mut message = SqsMessage::default();
-    message.message_id = text("/messageId");
-    message.event_source_arn = text("/eventSourceARN");
-    let group = text(&format!("/attributes/{GROUP}"));
-    message
-        .attributes
-        .extend(group.map(|it| (GROUP.to_owned(), it)));
+    message.message_id = string_at("/messageId");
+    message.event_source_arn = string_at("/eventSourceARN");
+    if let Some(group) = string_at(&format!("/attributes/{GROUP}")) {
+        message.attributes.insert(GROUP.to_owned(), group);
+    }
     message
 }
 
-fn mend(mut record: Value) -> Value {
+/// Fixes the attributes of a record from an emulator or a hand-written event. These contain nulls
+/// where AWS omits a field, and numbers where AWS writes strings.
+fn repair(mut record: Value) -> Value {
     if let Some(fields) = record.as_object_mut() {
         for (name, value) in fields.iter_mut() {
             match (name.as_str(), value) {
@@ -86,14 +90,14 @@ fn mend(mut record: Value) -> Value {
                     attributes.retain(|_, value| !value.is_null());
                     for attribute in attributes.values_mut().filter_map(Value::as_object_mut) {
                         attribute.retain(|_, value| !value.is_null());
-                        // Sample events have a placeholder as the binaryValue of a text attribute.
+                        // Sample events put a placeholder in the binaryValue of a String attribute.
                         if attribute.contains_key("stringValue") {
                             attribute.remove("binaryValue");
                         }
-                        if let Some(text) = attribute.get_mut("stringValue")
-                            && (text.is_i64() || text.is_u64())
+                        if let Some(value) = attribute.get_mut("stringValue")
+                            && (value.is_i64() || value.is_u64())
                         {
-                            *text = Value::String(text.to_string());
+                            *value = Value::String(value.to_string());
                         }
                     }
                 }
@@ -104,59 +108,62 @@ fn mend(mut record: Value) -> Value {
     record
 }
 
-/// A record or its body is not valid. The text never quotes the body.
+/// The reason why a record or its body is invalid. The error message never quotes the body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum DecodeError {
-    /// The record has no `messageId`, so it cannot be reported by itself.
+    /// The record has no `messageId`, so the partial batch response cannot list it.
     #[error("the record has no messageId, so the whole invocation fails to get it back")]
     NoMessageId,
     /// The record is not an SQS message.
     #[error(
         "the record is not an SQS message{} (line {line}, column {column} of the record)",
-        blame(field)
+        field_suffix(field)
     )]
     Record {
-        /// Such as `messageAttributes.shop.binaryValue`; empty if no single field is the cause.
+        /// The path of the invalid field, such as `messageAttributes.shop.binaryValue`. It is empty
+        /// if no single field is the cause.
         field: String,
-        /// Line within the record's JSON.
+        /// The line within the record's JSON.
         line: usize,
-        /// Column within that line.
+        /// The column within that line.
         column: usize,
     },
-    /// The body is stored in S3, and the handler cannot take the pointer to it.
+    /// The body is a pointer to a payload in S3, and the handler's type does not accept a pointer.
     #[error("the body is an offloaded payload, a pointer to S3; set a payload resolver")]
     Offloaded,
-    /// The record has no body, or a null one.
+    /// The record's body is missing or null.
     #[error("the message has no body")]
     NoBody,
-    /// The body is no text, which a statement cannot take.
+    /// The body is not UTF-8, so it cannot be passed to an SQL statement.
     #[error("the body is not UTF-8 text; take Inbox::bytes_handler instead of a statement")]
     NoText,
-    /// The body has a NUL, which Postgres's `jsonb` cannot hold.
+    /// The body contains a NUL character, which Postgres's `jsonb` cannot store.
     #[error("the body has a NUL character in a text, which jsonb cannot hold")]
     Nul,
-    /// The body does not fit the handler's type.
-    #[error("the body is not the expected JSON: {problem}{}", place(*line, *column))]
+    /// The body does not match the handler's type.
+    #[error("the body is not the expected JSON: {problem}{}", position_suffix(*line, *column))]
     Body {
-        /// What is wrong, without quoting the body.
+        /// A description of the problem that does not quote the body.
         problem: String,
-        /// Line within the body.
+        /// The line within the body, or 0 if it is unknown.
         line: usize,
-        /// Column within that line.
+        /// The column within that line.
         column: usize,
     },
 }
 
-fn blame(field: &str) -> String {
+/// Formats the invalid field for an error message, if there is one.
+fn field_suffix(field: &str) -> String {
     match field {
         "" => String::new(),
         _ => format!(": its field {field:?} does not decode"),
     }
 }
 
-/// serde does not know the place if it has read the value before, as it does for tagged enums.
-fn place(line: usize, column: usize) -> String {
+/// Formats a position for an error message. serde reports line 0 if it buffered the value before
+/// deserializing it, as it does for tagged enums, and then the position is omitted.
+fn position_suffix(line: usize, column: usize) -> String {
     match line {
         0 => String::new(),
         _ => format!(" (line {line}, column {column})"),

@@ -1,7 +1,9 @@
-//! The event as Lambda delivers it, kept as text.
+//! The event as Lambda delivers it, still as JSON text.
 //!
-//! A typed event fails as a whole: one record that does not fit would send the other nine back too. So we check only
-//! the event's shape here, and decode each record on its own.
+//! Deserializing into a typed event fails as a whole, so one malformed record would cause the other
+//! nine to be redelivered too. The inbox therefore keeps the text. It first tries to decode all
+//! records in one pass ([`InboxEvent::messages`]). If that fails, it checks only the event's shape
+//! ([`records`]) and decodes each record separately.
 
 use super::raw::RawRecord;
 use crate::error::EventError;
@@ -11,57 +13,80 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
-/// An invocation's undecoded event. It deserialises from any JSON, so that [`InboxService`](crate::InboxService) can
-/// refuse a wrong event with a text that names the fix.
+/// The `eventSource` of an SQS record.
+const SQS_EVENT_SOURCE: &str = "aws:sqs";
+
+/// The undecoded event of an invocation.
+///
+/// It deserializes from any JSON, so that [`InboxService`](crate::InboxService) can reject the
+/// wrong kind of event with an error message that explains the fix.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(transparent)]
 pub struct InboxEvent(Box<RawValue>);
 
 impl InboxEvent {
-    /// Takes an event's JSON text, for example from a file.
+    /// Creates an event from JSON text, for example the contents of a file.
     ///
     /// # Errors
-    /// If `json` is not JSON.
+    /// If `json` is not valid JSON.
     pub fn from_json(json: impl Into<String>) -> Result<Self, serde_json::Error> {
         RawValue::from_string(json.into()).map(Self)
     }
 
-    /// The event's messages if all records are as SQS writes them. This reads the text once instead of twice.
-    /// `None` if we must decode them one by one.
+    /// Decodes all messages of a well-formed SQS event in one pass over the text, instead of two.
+    ///
+    /// Returns `None` if any record differs from what SQS writes, if there are no records, or if
+    /// the event has a `lambdaInbox` command. The caller must then inspect the event more closely.
     pub(crate) fn messages(&self) -> Option<Vec<Arc<RawRecord>>> {
         #[derive(Deserialize)]
-        struct Messages {
+        struct SqsEvent {
             #[serde(rename = "Records")]
             records: Vec<Arc<RawRecord>>,
             #[serde(rename = "lambdaInbox")]
             command: Option<IgnoredAny>,
         }
-        let Messages { records, command } = serde_json::from_str(self.object().ok()?).ok()?;
-        Some(records).filter(|it| !it.is_empty() && command.is_none())
+        let json = self.object().ok()?;
+        let SqsEvent { records, command } = serde_json::from_str(json).ok()?;
+        if records.is_empty() || command.is_some() {
+            return None;
+        }
+        Some(records)
     }
 
-    /// The event's text, if it is an object. serde also reads a struct from a list of its values.
+    /// Returns the event's JSON text if it is an object. The check is needed because serde would
+    /// also deserialize a struct from an array of its values.
     pub(crate) fn object(&self) -> Result<&str, EventError> {
-        let text = Some(self.0.get()).filter(|text| text.starts_with('{'));
-        text.ok_or(EventError::NotAnObject)
+        let json = self.0.get();
+        if !json.starts_with('{') {
+            return Err(EventError::NotAnObject);
+        }
+        Ok(json)
     }
 }
 
-/// The raw records of an SQS event.
+/// Returns the JSON of each record of an SQS event, without decoding it.
+///
+/// # Errors
+/// [`EventError`] if the event has no `Records` array, or if all records are from another service.
 pub(crate) fn records<'a>(event: &Object<'a>) -> Result<Vec<&'a RawValue>, EventError> {
-    let records = event.list("Records").ok_or_else(|| refusal(event))?;
-    match foreign_source(&records) {
+    let records = event
+        .list("Records")
+        .ok_or_else(|| no_records_error(event))?;
+    match non_sqs_source(&records) {
         Some(event_source) => Err(EventError::OtherSource { event_source }),
         None => Ok(records),
     }
 }
 
-fn refusal(event: &Object<'_>) -> EventError {
-    let what = if event.has("Records") {
+/// Returns the error for an event without a `Records` array, which says what the event looks like.
+fn no_records_error(event: &Object<'_>) -> EventError {
+    if event.has("Records") {
         return EventError::RecordsNotAList;
-    } else if event.has("records") {
+    }
+    if event.has("records") {
         return EventError::LowerCaseRecords;
-    } else if event.has("detail-type") {
+    }
+    let what = if event.has("detail-type") {
         "an EventBridge or schedule event"
     } else if event.has("requestContext") {
         "an HTTP request"
@@ -71,22 +96,21 @@ fn refusal(event: &Object<'_>) -> EventError {
     EventError::Unrecognised { what }
 }
 
-/// The event's source if none of its records is from SQS. SNS spells the field with a capital.
-fn foreign_source(records: &[&RawValue]) -> Option<String> {
-    let mut foreign = None;
+/// Returns the source of the last record, if every record names a source other than SQS.
+fn non_sqs_source(records: &[&RawValue]) -> Option<String> {
+    let mut last_source = None;
     for record in records {
         let record = Object::read(record.get());
-        let source = record.raw("eventSource").or(record.raw("EventSource"))?;
-        foreign = Some(
-            serde_json::from_str(source)
-                .ok()
-                .filter(|it: &String| it != SQS)?,
-        );
+        // SNS capitalizes the field's name.
+        let source_json = record.raw("eventSource").or(record.raw("EventSource"))?;
+        let source: String = serde_json::from_str(source_json).ok()?;
+        if source == SQS_EVENT_SOURCE {
+            return None;
+        }
+        last_source = Some(source);
     }
-    foreign
+    last_source
 }
-
-const SQS: &str = "aws:sqs";
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
-//! An id that a producer has forgotten to set.
+//! Recognizes the nil UUID, which a producer sends if it forgets to set an id.
 
-/// Whether a value is the all-zero UUID: with or without hyphens, in braces, or as a URN.
+/// Returns whether `value` is the all-zero UUID: with or without hyphens, in braces, or as a URN.
 pub(crate) fn is_nil(value: &str) -> bool {
     const URN: &str = "urn:uuid:";
     let value = value.trim().trim_matches(['{', '}']);

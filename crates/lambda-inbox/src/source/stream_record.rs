@@ -1,54 +1,59 @@
-//! A record of any source but SQS, in one form. A parked record is stored in this form, by the packages too.
+//! The common form of records from every source other than SQS.
+//!
+//! A parked record is stored in this form, which the Node and Python packages use too.
 
 use super::system::System;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// The attribute with the bytes of Kafka's key, in base64.
+/// The name of the attribute that holds the key of a Kafka record, in base64.
 pub(crate) const KAFKA_KEY: &str = "KafkaKey";
 
-/// The attribute that says how many equal parts of the same Kinesis record stand before this one in its batch.
+/// The name of the attribute that counts the identical parts of the same aggregated Kinesis record
+/// that precede this part in its batch.
 pub(crate) const EQUAL_PARTS: &str = "EqualPartsBefore";
 
+/// A record from a stream or a broker.
 #[derive(Clone, Default)]
 pub(crate) struct StreamRecord {
+    /// The kind of stream or broker that the record is from.
     pub(crate) system: System,
-    /// The source of the default key, such as `kafka:TOPIC`.
+    /// The source part of the default key, such as `kafka:TOPIC`.
     pub(crate) source: String,
-    /// The id of the default key. Only a message of RabbitMQ can lack one.
+    /// The id part of the default key. Only a RabbitMQ message can lack one.
     pub(crate) id: Option<String>,
     /// The name of the stream, table, topic or queue.
     pub(crate) queue: String,
+    /// The ARN of the event source, if the event has one.
     pub(crate) arn: Option<String>,
+    /// The equivalent of a FIFO message group, such as the partition key of a Kinesis record.
     pub(crate) group: Option<String>,
-    /// In milliseconds since 1970.
+    /// The record's timestamp, in milliseconds since the Unix epoch.
     pub(crate) sent_at: Option<u64>,
-    /// The body in base64; `None` if there is none, as in a tombstone.
+    /// The body in base64, or `None` if the record has no body, like a Kafka tombstone.
     pub(crate) data: Option<String>,
-    /// The values are in base64. If a name stands twice, the last counts.
+    /// The headers, with their values in base64. If a name occurs twice, the last value is used.
     pub(crate) headers: Vec<(String, String)>,
-    /// What only its source has. The handler gets them as system attributes. A stored record may lack the field.
+    /// The fields that are specific to the source, which the handler sees as system attributes. A
+    /// stored record may lack this field.
     pub(crate) attributes: Vec<(String, String)>,
-    /// The headers that an earlier release spelled otherwise, as text. They are not stored.
+    /// The headers whose values an earlier release formatted differently, in that format and not in
+    /// base64. They determine the legacy key, and are not stored.
     pub(crate) legacy_headers: Vec<(String, String)>,
 }
 
-/// What a [`RawRecord`](super::raw::Raw) has of a source other than SQS.
-pub(crate) struct Origin {
-    pub(crate) item: StreamRecord,
-    /// The body, if it is no text.
-    pub(crate) bytes: Option<Vec<u8>>,
-}
-
+/// Encodes bytes as base64.
 pub(crate) fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
+/// Decodes base64, or returns `None` if it is invalid.
 pub(crate) fn decode(base64: &str) -> Option<Vec<u8>> {
     STANDARD.decode(base64).ok()
 }
 
 impl StreamRecord {
+    /// Creates an empty record of the stream, table, topic or queue named `queue`.
     pub(crate) fn new(system: System, queue: String) -> Self {
         Self {
             system,
@@ -58,8 +63,8 @@ impl StreamRecord {
         }
     }
 
-    /// Whether its source gives it up after a few deliveries.
+    /// Returns whether the source stops redelivering this record after a few deliveries.
     pub(crate) fn is_given_up_soon(&self) -> bool {
-        self.system.gives_up_soon(&self.headers)
+        self.system.has_delivery_limit(&self.headers)
     }
 }

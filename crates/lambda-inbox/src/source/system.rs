@@ -1,7 +1,9 @@
-//! The sources other than SQS, and the rules in which they differ. Each `match` names all of them, so the compiler asks for
-//! each rule of a new source.
+//! The sources other than SQS, and the ways in which they differ.
+//!
+//! Each rule lists every source in its `match`, so that a new source does not compile until all
+//! rules cover it.
 
-/// Where a record is from, if not from SQS.
+/// The kind of stream or broker that a record is from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum System {
     Kinesis,
@@ -9,13 +11,13 @@ pub(crate) enum System {
     Kafka,
     RabbitMq,
     ActiveMq,
-    /// A parked record names a source that we do not know, or cannot be read at all.
+    /// The source of a parked record that names an unknown source, or cannot be read at all.
     #[default]
     Unknown,
 }
 
 impl System {
-    /// By the `eventSource` of an event, or of one of its records.
+    /// Returns the system that the `eventSource` field of an event or a record names.
     pub(crate) fn of_event(event_source: &str) -> Option<Self> {
         match event_source {
             "aws:kinesis" => Some(Self::Kinesis),
@@ -27,7 +29,8 @@ impl System {
         }
     }
 
-    /// By the [source of a default key](Self::key_source), which a parked record has.
+    /// Returns the system for the [source of a default key](Self::key_source), which is stored
+    /// with a parked record.
     pub(crate) fn of_key(key_source: &str) -> Self {
         let name = key_source.split(':').next();
         let all = [
@@ -38,11 +41,12 @@ impl System {
             Self::ActiveMq,
         ];
         all.into_iter()
-            .find(|it| Some(it.name()) == name)
+            .find(|system| Some(system.name()) == name)
             .unwrap_or_default()
     }
 
-    /// Its name in keys and spans. It never changes, because keys are stored with it.
+    /// Returns the name used in keys and spans. It must never change, because existing keys in the
+    /// database contain it.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kinesis => "kinesis",
@@ -54,8 +58,9 @@ impl System {
         }
     }
 
-    /// The source of the default key, for a record of this stream, table, topic or queue. A broker's has no queue in it, because
-    /// a dead letter keeps its id and is still the same message.
+    /// Returns the source part of the default key for a record of the stream, table, topic or queue
+    /// named `queue`. For a broker it omits the queue, because a message that moves to a
+    /// dead-letter queue keeps its id and is still the same message.
     pub(crate) fn key_source(self, queue: &str) -> String {
         match self {
             Self::Kinesis | Self::DynamoDb | Self::Kafka => format!("{}:{queue}", self.name()),
@@ -63,7 +68,7 @@ impl System {
         }
     }
 
-    /// Whether a record's time is AWS's, and not the producer's.
+    /// Returns whether a record's timestamp is set by AWS rather than by the producer.
     pub(crate) fn has_aws_timestamp(self) -> bool {
         match self {
             Self::Kinesis | Self::DynamoDb => true,
@@ -71,7 +76,8 @@ impl System {
         }
     }
 
-    /// Whether each record has an id of its own. If the producer sets it, two records may have the same, or none.
+    /// Returns whether the source assigns an id to each record. If the producer sets the id
+    /// instead, it may be missing or shared by two records.
     pub(crate) fn has_unique_ids(self) -> bool {
         match self {
             Self::Kinesis | Self::DynamoDb | Self::Kafka | Self::ActiveMq | Self::Unknown => true,
@@ -79,7 +85,7 @@ impl System {
         }
     }
 
-    /// Whether two different records can get the same default key.
+    /// Returns whether two different records can get the same default key.
     pub(crate) fn may_repeat_keys(self) -> bool {
         match self {
             Self::Kinesis | Self::Kafka | Self::RabbitMq => true,
@@ -87,7 +93,8 @@ impl System {
         }
     }
 
-    /// Whether each delivery of a record has the same body. If AWS writes the body, it may add a field between two.
+    /// Returns whether every delivery of a record has the same body. If AWS generates the body, it
+    /// may add a field between two deliveries.
     pub(crate) fn has_fixed_bodies(self) -> bool {
         match self {
             Self::Kinesis | Self::Kafka | Self::RabbitMq | Self::ActiveMq | Self::Unknown => true,
@@ -95,17 +102,18 @@ impl System {
         }
     }
 
-    /// Whether the source gives a record with these headers up after a few deliveries.
-    pub(crate) fn gives_up_soon(self, headers: &[(String, String)]) -> bool {
+    /// Returns whether the source stops redelivering a record with these headers after a few
+    /// deliveries.
+    pub(crate) fn has_delivery_limit(self, headers: &[(String, String)]) -> bool {
         match self {
             Self::Kinesis | Self::DynamoDb | Self::Kafka | Self::Unknown => false,
-            // Only quorum queues give up, and they count the deliveries in this header.
+            // Only quorum queues have a limit, and they count the deliveries in this header.
             Self::RabbitMq => headers.iter().any(|(name, _)| name == "x-delivery-count"),
             Self::ActiveMq => true,
         }
     }
 
-    /// The shard or partition of the record with this id; `None` if the id does not tell.
+    /// Returns the shard or partition of the record with this id, if the id contains it.
     pub(crate) fn shard(self, id: &str) -> Option<&str> {
         match self {
             Self::Kinesis | Self::Kafka => id.split(':').next(),

@@ -1,77 +1,92 @@
-//! Puts a record of another source into SQS's words, so that handlers and key strategies read every source in the same way.
+//! Converts a stream's record into the shape of an SQS message, so that handlers and key strategies
+//! read every source in the same way.
 
-use super::{RawRecord, Rest};
-use crate::source::stream_record::{Origin, StreamRecord, decode};
+use super::{OtherFields, RawRecord, StreamFields};
+use crate::source::stream_record::{StreamRecord, decode};
 use aws_lambda_events::encodings::Base64Data;
 use aws_lambda_events::sqs::SqsMessageAttribute;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// A producer's time that is further ahead is no time. Some producers write microseconds.
-const AHEAD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// How far in the future a producer's timestamp may be. A later one is ignored, because some
+/// producers write microseconds instead of milliseconds.
+const TIMESTAMP_AHEAD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl RawRecord {
-    /// It has neither a body nor bytes if the item's data is not base64.
+    /// Converts a stream's record. If it has no id, its `position` in the batch is used instead.
+    ///
+    /// If the data is not valid base64, the result has neither a text body nor a binary body, which
+    /// [`decode_error`](Self::decode_error) reports.
     #[cold]
-    pub(crate) fn from_stream(item: StreamRecord, position: usize) -> Self {
-        let attributes = system_attributes(&item);
-        let raw = Self::new(attributes.iter().map(|(name, value)| (&**name, &**value)));
-        let id = item.id.as_deref().map(without_nul);
-        let id = id.unwrap_or_else(|| format!("without-id-{position}"));
-        let (body, bytes) = match item
-            .data
-            .as_deref()
-            .map(|it| decode(it).map(String::from_utf8))
-        {
-            None => (Some("null".to_owned()), None),
-            Some(Some(Ok(text))) => (Some(text), None),
-            Some(Some(Err(no_text))) => (None, Some(no_text.into_bytes())),
-            Some(None) => (None, None),
+    pub(crate) fn from_stream(record: StreamRecord, position: usize) -> Self {
+        let attributes = system_attributes(&record);
+        let pairs = attributes
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
+        let base = Self::from_system_attributes(pairs);
+        let id = match &record.id {
+            Some(id) => without_nul(id),
+            None => format!("without-id-{position}"),
         };
-        let header = |(name, value): &(String, String)| {
-            (name.clone(), attribute(decode(value).unwrap_or_default()))
+        let (body, binary_body) = match record.data.as_deref().map(decode) {
+            // The record is a tombstone.
+            None => (Some("null".to_owned()), None),
+            // The data is not base64.
+            Some(None) => (None, None),
+            Some(Some(bytes)) => match String::from_utf8(bytes) {
+                Ok(text) => (Some(text), None),
+                Err(not_utf8) => (None, Some(not_utf8.into_bytes())),
+            },
+        };
+        let to_attribute = |(name, value): &(String, String)| {
+            let bytes = decode(value).unwrap_or_default();
+            (name.clone(), message_attribute(bytes))
         };
         Self {
             message_id: Some(id.into()),
             body,
-            event_source_arn: item.arn.clone(),
-            message_attributes: item.headers.iter().map(header).collect(),
-            rest: Rest::Attributes(item.system, attributes),
-            origin: Some(Box::new(Origin { item, bytes })),
-            ..raw
+            event_source_arn: record.arn.clone(),
+            message_attributes: record.headers.iter().map(to_attribute).collect(),
+            other_fields: OtherFields::Stream(record.system, attributes),
+            stream: Some(Box::new(StreamFields {
+                record,
+                binary_body,
+            })),
+            ..base
         }
     }
 }
 
-/// Postgres cannot take a NUL, and a statement gets the id and the group.
+/// Replaces NUL characters, which Postgres rejects. The id and the group need this, because they
+/// are passed to a handler that is an SQL statement.
 fn without_nul(text: &str) -> String {
     text.replace('\0', "\u{fffd}")
 }
 
-fn system_attributes(item: &StreamRecord) -> Vec<(String, String)> {
-    let group = item.group.as_deref().map(without_nul);
-    let latest = UNIX_EPOCH.elapsed().unwrap_or_default() + AHEAD_MAX;
-    let is_a_time =
-        |it: &u64| item.system.has_aws_timestamp() || Duration::from_millis(*it) < latest;
-    let sent_at = item.sent_at.filter(is_a_time);
-    let group = group.map(|it| ("MessageGroupId".to_owned(), it));
-    let sent_at = sent_at.map(|it| ("SentTimestamp".to_owned(), it.to_string()));
-    item.attributes
-        .iter()
-        .cloned()
-        .chain(group)
-        .chain(sent_at)
-        .collect()
+/// Returns the record's own attributes, plus its group and its timestamp under SQS's names.
+fn system_attributes(record: &StreamRecord) -> Vec<(String, String)> {
+    let group = record.group.as_deref().map(without_nul);
+    let latest = UNIX_EPOCH.elapsed().unwrap_or_default() + TIMESTAMP_AHEAD_MAX;
+    let is_plausible =
+        |millis: &u64| record.system.has_aws_timestamp() || Duration::from_millis(*millis) < latest;
+    let sent_at = record.sent_at.filter(is_plausible);
+    let group = group.map(|group| ("MessageGroupId".to_owned(), group));
+    let sent_at = sent_at.map(|millis| ("SentTimestamp".to_owned(), millis.to_string()));
+    let own_attributes = record.attributes.iter().cloned();
+    own_attributes.chain(group).chain(sent_at).collect()
 }
 
-fn attribute(value: Vec<u8>) -> SqsMessageAttribute {
+/// Converts a header's value into a `String` attribute, or a `Binary` one if it is not UTF-8.
+fn message_attribute(value: Vec<u8>) -> SqsMessageAttribute {
     let mut attribute = SqsMessageAttribute::default();
     let data_type = match String::from_utf8(value) {
         Ok(text) => {
             attribute.string_value = Some(text);
             "String"
         }
-        Err(no_text) => {
-            **attribute.binary_value.insert(Base64Data::default()) = no_text.into_bytes();
+        Err(not_utf8) => {
+            let mut binary = Base64Data::default();
+            *binary = not_utf8.into_bytes();
+            attribute.binary_value = Some(binary);
             "Binary"
         }
     };

@@ -1,11 +1,12 @@
-//! A record as it came.
+//! A message as Lambda delivered it, in a form that is cheap to build.
 //!
-//! An [`SqsMessage`] takes twenty allocations, and few handlers ask for one. So we keep the fields that the inbox reads, pack
-//! the others into one text, and make the `SqsMessage` if somebody asks.
+//! Building an [`SqsMessage`] needs twenty allocations, and few handlers ask for one. A
+//! [`RawRecord`] therefore has separate fields only for what the inbox reads, keeps the rest in a
+//! single string, and builds the `SqsMessage` on demand.
 
 mod from_stream;
 
-use super::stream_record::{Origin, StreamRecord};
+use super::stream_record::StreamRecord;
 use super::system::System;
 use crate::json::object::Fields;
 use aws_lambda_events::sqs::{SqsMessage, SqsMessageAttribute};
@@ -16,35 +17,67 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-/// It deserialises only from a record as AWS writes it. Any other is read as an [`SqsMessage`] and converted.
+/// The number of lines in [`OtherFields::Lines`] that precede the system attributes.
+const LINES_BEFORE_ATTRIBUTES: usize = 4;
+
+/// The line that stands for an absent field in [`OtherFields::Lines`]. No real value equals it,
+/// because the borrowed strings of a [`WellFormedRecord`] contain no control characters.
+const ABSENT: &str = "\0";
+
+/// The delivered data of one message, which processing never changes.
+///
+/// It deserializes only from a record exactly as AWS writes it. Any other SQS record is decoded as
+/// an [`SqsMessage`] and then converted.
 pub(crate) struct RawRecord {
+    /// The SQS MessageId, or the id of a stream's record.
     pub(crate) message_id: Option<Arc<str>>,
+    /// The body with its envelopes, or `None` if it is missing or not UTF-8.
     pub(crate) body: Option<String>,
+    /// The ARN of the queue or stream.
     pub(crate) event_source_arn: Option<String>,
+    /// The attributes that the producer set, or the headers of a stream's record.
     pub(crate) message_attributes: HashMap<String, SqsMessageAttribute>,
+    /// The `ApproximateReceiveCount`, or 1 if it is missing or invalid.
     pub(crate) receive_count: NonZeroU32,
+    /// The `SentTimestamp`, if it is present and valid.
     pub(crate) sent_at: Option<SystemTime>,
+    /// The `MessageGroupId`, which a message of a standard queue can have too.
     pub(crate) group_id: Option<String>,
+    /// The `AWSTraceHeader`, which holds the X-Ray trace context.
     pub(crate) trace_header: Option<String>,
-    /// `None` for SQS.
-    origin: Option<Box<Origin>>,
-    rest: Rest,
-    whole: OnceLock<Box<SqsMessage>>,
+    /// `None` for an SQS message.
+    stream: Option<Box<StreamFields>>,
+    other_fields: OtherFields,
+    /// The cached result of [`sqs_message`](Self::sqs_message).
+    sqs_message: OnceLock<Box<SqsMessage>>,
 }
 
-/// The fields that the inbox does not read for each record.
-enum Rest {
-    /// A line each for the receipt, the two hashes and the region, then for the name and the value of each attribute.
+/// The fields of a record that exist only for streams and brokers.
+struct StreamFields {
+    /// The record before it was converted.
+    record: StreamRecord,
+    /// The body, if it is not UTF-8.
+    binary_body: Option<Vec<u8>>,
+}
+
+/// The fields that are read only on demand. The variant depends on how the record was created.
+enum OtherFields {
+    /// The fields of a [`WellFormedRecord`], one per line: the receipt handle, the two MD5 hashes,
+    /// the region, and then the name and the value of each system attribute.
     Lines(String),
+    /// A decoded message, without the fields that were moved into the [`RawRecord`].
     Message(Box<SqsMessage>),
-    /// Another source has only these system attributes.
-    Attributes(System, Vec<(String, String)>),
+    /// The source and the system attributes of a stream's record.
+    Stream(System, Vec<(String, String)>),
 }
 
-/// A `&str` borrows from JSON that has no escape, so it has no line end either.
+/// An SQS record exactly as AWS writes it.
+///
+/// serde can borrow a `&str` only from a JSON string without escape sequences, and fails otherwise.
+/// The borrowed fields therefore contain no line breaks, and can safely be joined into lines.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Usual<'a> {
+struct WellFormedRecord<'a> {
     message_id: &'a str,
     receipt_handle: &'a str,
     body: String,
@@ -54,23 +87,22 @@ struct Usual<'a> {
     attributes: Fields<&'a str, &'a str>,
     message_attributes: HashMap<String, SqsMessageAttribute>,
     #[serde(rename = "eventSource")]
-    _event_source: Sqs,
+    _event_source: EventSource,
     #[serde(rename = "eventSourceARN")]
     event_source_arn: String,
     aws_region: &'a str,
 }
 
+/// An `eventSource` that fails to deserialize for any service other than SQS.
 #[derive(Deserialize)]
-enum Sqs {
+enum EventSource {
     #[serde(rename = "aws:sqs")]
     Sqs,
 }
 
-/// The line of a field that is absent. No borrowed text has a control character.
-const ABSENT: &str = "\0";
-
 impl RawRecord {
-    fn new<'a>(attributes: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
+    /// Creates a record in which only the fields that come from system attributes are set.
+    fn from_system_attributes<'a>(attributes: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let mut raw = Self {
             message_id: None,
             body: None,
@@ -80,9 +112,9 @@ impl RawRecord {
             sent_at: None,
             group_id: None,
             trace_header: None,
-            origin: None,
-            rest: Rest::Lines(String::new()),
-            whole: OnceLock::new(),
+            stream: None,
+            other_fields: OtherFields::Lines(String::new()),
+            sqs_message: OnceLock::new(),
         };
         for (name, value) in attributes {
             match name {
@@ -90,8 +122,9 @@ impl RawRecord {
                     raw.receive_count = value.parse().unwrap_or(NonZeroU32::MIN);
                 }
                 "SentTimestamp" => {
-                    let since = value.parse().ok().map(Duration::from_millis);
-                    raw.sent_at = since.and_then(|it| SystemTime::UNIX_EPOCH.checked_add(it));
+                    raw.sent_at = value.parse().ok().and_then(|millis| {
+                        SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis))
+                    });
                 }
                 "MessageGroupId" => raw.group_id = Some(value.to_owned()),
                 "AWSTraceHeader" => raw.trace_header = Some(value.to_owned()),
@@ -101,79 +134,94 @@ impl RawRecord {
         raw
     }
 
-    /// An attribute that SQS itself has set.
+    /// Returns a system attribute, such as `SenderId`, as opposed to a message attribute.
     pub(crate) fn system_attribute(&self, name: &str) -> Option<&str> {
-        let mut lines = match &self.rest {
-            Rest::Lines(lines) => lines.split('\n').skip(4),
-            Rest::Message(message) => return Some(message.attributes.get(name)?),
-            Rest::Attributes(_, all) => return Some(&all.iter().find(|it| it.0 == name)?.1),
-        };
-        std::iter::from_fn(|| lines.next().zip(lines.next()))
-            .find_map(|(it, value)| (it == name).then_some(value))
+        match &self.other_fields {
+            OtherFields::Lines(lines) => {
+                let mut lines = lines.split('\n').skip(LINES_BEFORE_ATTRIBUTES);
+                while let (Some(candidate), Some(value)) = (lines.next(), lines.next()) {
+                    if candidate == name {
+                        return Some(value);
+                    }
+                }
+                None
+            }
+            OtherFields::Message(message) => message.attributes.get(name).map(String::as_str),
+            OtherFields::Stream(_, attributes) => {
+                let (_, value) = attributes.iter().find(|(candidate, _)| candidate == name)?;
+                Some(value)
+            }
+        }
     }
 
-    /// Whether the record is from SQS, rather than from a stream or a broker.
+    /// Returns whether the record is from SQS, rather than from a stream or a broker.
     pub(crate) fn is_from_sqs(&self) -> bool {
-        self.origin.is_none()
+        self.stream.is_none()
     }
 
     /// Returns the record in its stream's own form, or `None` if it is from SQS.
     pub(crate) fn stream(&self) -> Option<&StreamRecord> {
-        self.origin.as_ref().map(|origin| &origin.item)
+        self.stream.as_ref().map(|stream| &stream.record)
     }
 
-    /// The body, if it is no text.
+    /// Returns the body if it is not UTF-8, which is possible only for a stream's record.
     pub(crate) fn binary_body(&self) -> Option<&[u8]> {
-        self.origin.as_ref()?.bytes.as_deref()
+        self.stream.as_ref()?.binary_body.as_deref()
     }
 
-    /// Whether the source has sent no body, which reads as JSON's `null`.
+    /// Returns whether this is a stream's record without data. Its `body` is then JSON's `null`.
     pub(crate) fn is_tombstone(&self) -> bool {
-        self.origin
-            .as_ref()
-            .is_some_and(|it| it.item.data.is_none())
+        self.stream().is_some_and(|record| record.data.is_none())
     }
 
+    /// Returns whether the record is from this kind of stream or broker.
     pub(crate) fn is_from(&self, system: System) -> bool {
-        self.origin
-            .as_ref()
-            .is_some_and(|it| it.item.system == system)
+        self.stream().is_some_and(|record| record.system == system)
     }
 
-    /// Why a record of another source cannot be read, if so.
+    /// Returns the reason why the data of a stream's record could not be decoded, if there is one.
     pub(crate) fn decode_error(&self) -> Option<&'static str> {
-        let reason = match self.is_from(System::Kafka) {
-            true => "the record's value is not base64",
-            false => "the record's data is not base64",
-        };
-        (self.body.is_none() && self.binary_body().is_none()).then_some(reason)
+        if self.body.is_some() || self.binary_body().is_some() {
+            None
+        } else if self.is_from(System::Kafka) {
+            Some("the record's value is not base64")
+        } else {
+            Some("the record's data is not base64")
+        }
     }
 
-    /// All of the record. The first call copies the body.
+    /// Returns the complete record as an [`SqsMessage`]. The first call builds it, which copies the
+    /// body.
     pub(crate) fn sqs_message(&self) -> &SqsMessage {
-        self.whole.get_or_init(|| {
-            let mut whole = match &self.rest {
-                Rest::Lines(lines) => Box::new(unpack(lines)),
-                Rest::Message(message) => message.clone(),
-                Rest::Attributes(system, all) => {
+        self.sqs_message.get_or_init(|| {
+            let mut message = match &self.other_fields {
+                OtherFields::Lines(lines) => Box::new(message_from_lines(lines)),
+                OtherFields::Message(message) => message.clone(),
+                OtherFields::Stream(system, attributes) => {
                     let mut message = Box::<SqsMessage>::default();
                     message.event_source = Some(system.name().to_owned());
-                    message.attributes.extend(all.iter().cloned());
+                    message.attributes.extend(attributes.iter().cloned());
                     message
                 }
             };
-            whole.message_id = self.message_id.as_deref().map(str::to_owned);
-            whole.body.clone_from(&self.body);
-            whole.event_source_arn.clone_from(&self.event_source_arn);
-            whole.message_attributes = self.message_attributes.clone();
-            whole
+            message.message_id = self.message_id.as_deref().map(str::to_owned);
+            message.body.clone_from(&self.body);
+            message.event_source_arn.clone_from(&self.event_source_arn);
+            message.message_attributes = self.message_attributes.clone();
+            message
         })
     }
 }
 
-fn unpack(lines: &str) -> SqsMessage {
+/// Builds a message with the fields that [`OtherFields::Lines`] holds.
+fn message_from_lines(lines: &str) -> SqsMessage {
     let mut lines = lines.split('\n');
-    let mut next = || lines.next().filter(|it| *it != ABSENT).map(str::to_owned);
+    let mut next = || {
+        lines
+            .next()
+            .filter(|line| *line != ABSENT)
+            .map(str::to_owned)
+    };
     let mut message = SqsMessage::default();
     message.event_source = Some("aws:sqs".to_owned());
     message.receipt_handle = next();
@@ -187,33 +235,32 @@ fn unpack(lines: &str) -> SqsMessage {
 }
 
 impl<'de> Deserialize<'de> for RawRecord {
-    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        Usual::deserialize(json).map(Self::from)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        WellFormedRecord::deserialize(deserializer).map(Self::from)
     }
 }
 
-impl From<Usual<'_>> for RawRecord {
-    fn from(usual: Usual<'_>) -> Self {
-        let attributes = || usual.attributes.0.iter().copied();
-        let mut lines = String::with_capacity(usual.receipt_handle.len() + 320);
-        lines.push_str(usual.receipt_handle);
-        let md5_of_attributes = usual.md5_of_message_attributes.unwrap_or(ABSENT);
-        let fields = [usual.md5_of_body, md5_of_attributes, usual.aws_region];
-        for line in fields
-            .into_iter()
-            .chain(attributes().flat_map(<[_; 2]>::from))
-        {
+impl From<WellFormedRecord<'_>> for RawRecord {
+    fn from(record: WellFormedRecord<'_>) -> Self {
+        let attributes = || record.attributes.0.iter().copied();
+        // The extra capacity is for the lines that follow the receipt handle.
+        let mut lines = String::with_capacity(record.receipt_handle.len() + 320);
+        lines.push_str(record.receipt_handle);
+        let md5_of_attributes = record.md5_of_message_attributes.unwrap_or(ABSENT);
+        let field_lines = [record.md5_of_body, md5_of_attributes, record.aws_region];
+        let attribute_lines = attributes().flat_map(|(name, value)| [name, value]);
+        for line in field_lines.into_iter().chain(attribute_lines) {
             lines.push('\n');
             lines.push_str(line);
         }
-        let raw = Self::new(attributes());
+        let base = Self::from_system_attributes(attributes());
         Self {
-            message_id: Some(usual.message_id.into()),
-            body: Some(usual.body),
-            event_source_arn: Some(usual.event_source_arn),
-            message_attributes: usual.message_attributes,
-            rest: Rest::Lines(lines),
-            ..raw
+            message_id: Some(record.message_id.into()),
+            body: Some(record.body),
+            event_source_arn: Some(record.event_source_arn),
+            message_attributes: record.message_attributes,
+            other_fields: OtherFields::Lines(lines),
+            ..base
         }
     }
 }
@@ -221,14 +268,15 @@ impl From<Usual<'_>> for RawRecord {
 impl From<SqsMessage> for RawRecord {
     fn from(mut message: SqsMessage) -> Self {
         let attributes = message.attributes.iter();
-        let raw = Self::new(attributes.map(|(name, value)| (&**name, &**value)));
+        let pairs = attributes.map(|(name, value)| (name.as_str(), value.as_str()));
+        let base = Self::from_system_attributes(pairs);
         Self {
             message_id: message.message_id.take().map(Arc::from),
             body: message.body.take(),
             event_source_arn: message.event_source_arn.take(),
             message_attributes: std::mem::take(&mut message.message_attributes),
-            rest: Rest::Message(Box::new(message)),
-            ..raw
+            other_fields: OtherFields::Message(Box::new(message)),
+            ..base
         }
     }
 }
@@ -291,7 +339,7 @@ mod tests {
     fn metadata_that_makes_no_sense_is_absent_and_harmless() {
         for (count, sent) in [("0", "-1"), ("x", "soon"), ("", "99999999999999999999")] {
             let attributes = [("ApproximateReceiveCount", count), ("SentTimestamp", sent)];
-            let raw = RawRecord::new(attributes.into_iter());
+            let raw = RawRecord::from_system_attributes(attributes.into_iter());
             assert_eq!((raw.receive_count.get(), raw.sent_at), (1, None));
         }
     }
