@@ -1,7 +1,7 @@
 //! Removes the envelopes around a message's body.
 //!
-//! SNS, EventBridge or S3 wraps most SQS messages. The user declares the envelopes; we never guess, because a
-//! producer's own body may look like an envelope.
+//! Most SQS messages are wrapped by SNS, EventBridge or S3. You declare the envelopes, and the
+//! inbox never guesses them, because a producer's own body may look like an envelope.
 
 mod event_bridge;
 mod offloaded;
@@ -21,14 +21,16 @@ use crate::source::raw::RawRecord;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Envelope {
-    /// An SNS notification; its content is its `Message`. Subscriptions with raw message delivery send no envelope.
+    /// An SNS notification, whose content is its `Message`. Subscriptions with raw message delivery
+    /// send no envelope.
     Sns,
-    /// An EventBridge event; its content is its `detail`. It may come `WITH_METADATA`; the content of a raw event is then
-    /// its `Data`.
+    /// An EventBridge event, whose content is its `detail`. The event may be delivered
+    /// `WITH_METADATA`, in which case the content of a raw event is its `Data`.
     EventBridge,
 }
 
 impl Envelope {
+    /// Returns the name of the service, for error messages.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Sns => "SNS",
@@ -37,16 +39,16 @@ impl Envelope {
     }
 }
 
-/// How many envelopes we look for in a body that was not what we expected. Real messages have two at most, and a hostile one
-/// with thousands must not keep the thread busy.
-const ADVISED_MAX: usize = 3;
+/// The maximum number of undeclared envelopes that [`advice`] looks for. Real messages have at most
+/// two, and a malicious one with thousands must not keep the thread busy.
+const UNDECLARED_ENVELOPES_MAX: usize = 3;
 
-/// Advice for a record whose body was not what we expected: it may be in an envelope that nobody declared. `declared` are
-/// the envelopes that were removed from `body` before.
+/// Returns advice on which envelopes to declare, if a body that could not be read is still inside
+/// an envelope. `declared` lists the envelopes that were already removed from `body`.
 pub(crate) fn advice(body: Option<&str>, declared: &[Envelope]) -> Option<String> {
     let mut envelopes = declared.to_vec();
     let mut inner = body?.to_owned();
-    for _ in 0..ADVISED_MAX {
+    for _ in 0..UNDECLARED_ENVELOPES_MAX {
         if let Ok((_, message)) = sns::parse(&inner) {
             envelopes.push(Envelope::Sns);
             inner = message;
@@ -68,7 +70,7 @@ pub(crate) fn advice(body: Option<&str>, declared: &[Envelope]) -> Option<String
     })
 }
 
-/// The text that was published, if the body is an SNS notification.
+/// Returns the published message if `body` is an SNS notification.
 pub(crate) fn sns_message(body: &str) -> Option<String> {
     sns::parse(body).ok().map(|(_, message)| message)
 }
@@ -76,59 +78,64 @@ pub(crate) fn sns_message(body: &str) -> Option<String> {
 /// The innermost body, and the envelopes that were removed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unwrapped {
-    /// The innermost body, if it is not the record's own.
+    /// The innermost body, if an envelope was removed or the body was fetched from S3.
     pub(crate) inner: Option<String>,
+    /// The innermost SNS envelope that was removed.
     pub(crate) sns: Option<SnsEnvelope>,
+    /// The innermost EventBridge envelope that was removed.
     pub(crate) event_bridge: Option<EventBridgeEnvelope>,
-    /// Set if the body is stored in S3 and was not fetched.
+    /// The location of the body, if it is stored in S3 and was not fetched.
     pub(crate) offloaded: Option<S3Pointer>,
 }
 
 impl Unwrapped {
-    /// The innermost body; `None` if the record has none.
+    /// Returns the innermost body, or `None` if the record has no text body.
     pub(crate) fn body<'a>(&'a self, record: &'a RawRecord) -> Option<&'a str> {
         self.inner.as_deref().or(record.body.as_deref())
     }
 }
 
-/// Removes the declared envelopes, outermost first. If there is a resolver, also fetches bodies that are stored in S3.
+/// Removes the declared envelopes, outermost first. If there is a resolver, it also fetches the
+/// body from S3 at every level where it finds a pointer.
 pub(crate) async fn unwrap(
     record: &RawRecord,
     envelopes: &[Envelope],
     resolver: Option<&Resolver>,
 ) -> Result<Unwrapped, ContentError> {
     let mut content = Unwrapped::default();
-    fetch(&mut content, record, resolver).await?;
+    resolve_offloaded(&mut content, record, resolver).await?;
     for envelope in envelopes {
-        let failed = |problem| EnvelopeError {
+        let envelope_error = |problem| EnvelopeError {
             envelope: *envelope,
             problem,
         };
         if content.offloaded.is_some() {
-            return Err(failed(EnvelopeProblem::Offloaded).into());
+            return Err(envelope_error(EnvelopeProblem::Offloaded).into());
         }
         let body = content
             .body(record)
-            .ok_or_else(|| failed(EnvelopeProblem::NoBody))?;
+            .ok_or_else(|| envelope_error(EnvelopeProblem::NoBody))?;
         let inner = match envelope {
             Envelope::Sns => {
-                let (sns, message) = sns::parse(body).map_err(failed)?;
+                let (sns, message) = sns::parse(body).map_err(envelope_error)?;
                 content.sns = Some(sns);
                 message
             }
             Envelope::EventBridge => {
-                let (event, detail) = event_bridge::parse(body).map_err(failed)?;
+                let (event, detail) = event_bridge::parse(body).map_err(envelope_error)?;
                 content.event_bridge = Some(event);
                 detail
             }
         };
         content.inner = Some(inner);
-        fetch(&mut content, record, resolver).await?;
+        resolve_offloaded(&mut content, record, resolver).await?;
     }
     Ok(content)
 }
 
-async fn fetch(
+/// If the current body is a pointer to S3, replaces it with the payload. Without a resolver, only
+/// records the pointer in `content.offloaded`.
+async fn resolve_offloaded(
     content: &mut Unwrapped,
     record: &RawRecord,
     resolver: Option<&Resolver>,
@@ -146,7 +153,7 @@ async fn fetch(
     Ok(())
 }
 
-/// We could not get a record's content.
+/// The reason why a record's innermost body is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ContentError {
     #[error(transparent)]
@@ -155,7 +162,7 @@ pub(crate) enum ContentError {
     Resolve(#[from] ResolveError),
 }
 
-/// A body does not have the declared envelope. The text never quotes the body.
+/// The error for a body that lacks a declared envelope. Its message never quotes the body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the body is not an envelope of {}: {problem}", envelope.name())]
 pub(crate) struct EnvelopeError {
@@ -163,13 +170,14 @@ pub(crate) struct EnvelopeError {
     problem: EnvelopeProblem,
 }
 
+/// The way in which a body differs from the declared envelope.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EnvelopeProblem {
     #[error("there is no body")]
     NoBody,
     #[error(
-        "it is an offloaded payload, a pointer to S3; set a payload resolver, or key by MessageId or \
-         Attribute without unwrapping"
+        "it is an offloaded payload, a pointer to S3; set a payload resolver, or key by \
+         MessageId or Attribute without unwrapping"
     )]
     Offloaded,
     #[error("it is not a JSON object")]
@@ -193,6 +201,9 @@ mod tests {
             body = format!(r#"{{"id":"e","source":"s","detail-type":"t","detail":{body}}}"#);
         }
         let advice = advice(Some(&body), &[]).unwrap();
-        assert_eq!(advice.matches("Envelope::EventBridge").count(), ADVISED_MAX);
+        assert_eq!(
+            advice.matches("Envelope::EventBridge").count(),
+            UNDECLARED_ENVELOPES_MAX
+        );
     }
 }

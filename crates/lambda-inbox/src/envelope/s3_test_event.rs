@@ -1,10 +1,13 @@
-//! S3 sends a test message when notifications are set up. There is nothing to do for it. If a consumer fails on it, SQS
-//! delivers it again until it lands in the dead-letter queue.
+//! Recognizes the test message that S3 sends when event notifications are configured.
+//!
+//! The message needs no processing. If a consumer fails on it, SQS redelivers it until it moves to
+//! the dead-letter queue.
 //!
 //! Source: S3 User Guide, "Event message structure".
 
 use serde::Deserialize;
 
+/// The fields that identify S3's test message, and those of an SNS notification around it.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Fields {
@@ -14,30 +17,31 @@ struct Fields {
     message: Option<String>,
 }
 
-/// Whether a body is S3's test message, bare or inside an SNS notification.
+/// Returns whether `body` is S3's test message, either by itself or inside an SNS notification.
 pub(crate) fn is_s3_test_event(body: &str) -> bool {
-    // A quick check, so that we do not parse most bodies.
+    // This check avoids parsing most bodies.
     if !body.contains("s3:TestEvent") {
         return false;
     }
-    let Some(fields) = read(body) else {
+    let Some(fields) = parse_object(body) else {
         return false;
     };
     match (fields.r#type.as_deref(), &fields.message) {
         (Some("Notification"), Some(message)) => {
-            read(message).is_some_and(|fields| is_test(&fields))
+            parse_object(message).is_some_and(|inner| is_test_message(&inner))
         }
-        _ => is_test(&fields),
+        _ => is_test_message(&fields),
     }
 }
 
-/// serde also reads a struct from a list of its values, and a list is never S3's message.
-fn read(json: &str) -> Option<Fields> {
+/// Parses `json` if it is an object. serde would also deserialize a struct from an array of its
+/// values, but an array is never S3's message.
+fn parse_object(json: &str) -> Option<Fields> {
     let fields = serde_json::from_str(json).ok();
     fields.filter(|_| json.trim_start().starts_with('{'))
 }
 
-fn is_test(fields: &Fields) -> bool {
+fn is_test_message(fields: &Fields) -> bool {
     fields.service.as_deref() == Some("Amazon S3")
         && fields.event.as_deref() == Some("s3:TestEvent")
 }

@@ -1,4 +1,4 @@
-//! The default key.
+//! The default key strategy, which uses the id that SQS or an outbox assigned to the message.
 
 use super::{KeyProblem, Keyed, Subject, content};
 use crate::source::raw::RawRecord;
@@ -6,32 +6,38 @@ use lambda_inbox_store::{Fingerprint, Key};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
-/// Not the queue's ARN, because a message read from its dead-letter queue is still the same message.
+/// The source part of a key by MessageId. It is not the queue's ARN, because a message that is read
+/// from the dead-letter queue is still the same message.
 const SOURCE: &str = "sqs";
 
 /// The attribute in which a redrive stores the message's original id.
 const STAMP: &str = "inbox-redrive";
 
-/// The attribute with the identity that an outbox has given the message.
+/// The attribute that holds the id that an outbox assigned to the message.
 pub(crate) const OUTBOX_ID: &str = "inbox-id";
 
-/// The source of keys that an outbox has given.
+/// The source part of a key by outbox id.
 pub(crate) const OUTBOX: &str = "outbox";
 
-/// In seconds since 1970. A lasting id has a later time, which means nothing: see `migrations/0013_publish.sql`.
+/// The start of the year 10000, measured from the Unix epoch. The timestamp in a lasting outbox id
+/// is later than this, and is not a real time (see `migrations/0013_publish.sql`).
 const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 
-/// Keys by the SQS MessageId, with source `sqs`. If the message comes from an [outbox](crate::outbox), which may send it
-/// twice, the key is the id in its attribute `inbox-id`, with source `outbox`. Other sources have ids of their own: see
-/// "Other sources" in the guide.
+/// Keys by the SQS MessageId, with source `sqs`.
 ///
-/// Covers every redelivery by SQS, also of a message read from its dead-letter queue. Does not cover a producer that
-/// sends twice. AWS's own redrive (StartMessageMoveTask) makes new MessageIds, so a message that had committed runs
-/// again after it. A redrive that stamps its messages keeps the key.
+/// If the message comes from an [outbox](crate::outbox), which may send it twice, the key is the id
+/// in its `inbox-id` attribute, with source `outbox`. Other sources have their own ids, which
+/// "Other sources" in the guide describes.
 ///
-/// The stamp is a String attribute `inbox-redrive` = `v1;<message id>;<sent_at in ms>`. A malformed stamp is a key
-/// failure. Anyone who may send to the queue can forge both attributes, and so suppress a message whose id they know. Use
-/// [`MessageId::ignoring_attributes`] if strangers can send to the queue.
+/// This strategy detects every redelivery by SQS, even if the message is read from its dead-letter
+/// queue. It does not detect a producer that sends twice. AWS's own redrive (StartMessageMoveTask)
+/// assigns new MessageIds, so a message that had already committed is processed again afterwards. A
+/// redrive that stamps its messages preserves the key.
+///
+/// The stamp is a String attribute `inbox-redrive` = `v1;<message id>;<sent_at in ms>`. A malformed
+/// stamp is a key failure. Anyone with permission to send to the queue can forge both attributes,
+/// and so suppress a message whose id they know. Use [`MessageId::ignoring_attributes`] if
+/// untrusted parties can send to the queue.
 #[derive(Clone, Debug, Default)]
 pub struct MessageId {
     ignores_attributes: bool,
@@ -39,32 +45,37 @@ pub struct MessageId {
 }
 
 impl MessageId {
-    /// Uses redrive stamps and the ids of an outbox.
+    /// Creates the default strategy, which honors redrive stamps and outbox ids.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Uses nothing but the MessageId.
+    /// Ignores redrive stamps and outbox ids, and uses only the MessageId.
     #[must_use]
     pub fn ignoring_attributes(mut self) -> Self {
         self.ignores_attributes = true;
         self
     }
 
-    /// On Kinesis, Kafka and RabbitMQ, the key is a hash of the record's id and its content. So two records with one id are
-    /// both booked, and a message of RabbitMQ needs no id. Two equal messages without an id count as one. Other sources keep
-    /// their keys. See "A key from the content" in the guide "Other sources".
+    /// Keys the records of Kinesis, Kafka and RabbitMQ by a hash of their id and their content.
+    ///
+    /// Two different records with the same id are then both processed, and a RabbitMQ message needs
+    /// no id. Two identical messages without an id count as one. The keys of other sources do not
+    /// change. See "A key from the content" in the guide "Other sources".
     #[must_use]
     pub fn with_content(mut self) -> Self {
         self.has_content = true;
         self
     }
 
+    /// Returns the first key that applies: content hash, outbox id, redrive stamp or MessageId.
     pub(super) fn find(&self, message: &Subject<'_>) -> Result<Keyed, KeyProblem> {
-        let item = message.record.stream();
-        if let Some(item) = item.filter(|it| self.has_content && it.system.may_repeat_keys()) {
-            let id = content::id(message.record, item);
-            return Keyed::new(item.source.clone(), &id, || "the source".to_owned());
+        if let Some(stream) = message.record.stream()
+            && self.has_content
+            && stream.system.may_repeat_keys()
+        {
+            let id = content::id(message.record, stream);
+            return Keyed::new(stream.source.clone(), &id, || "the source".to_owned());
         }
         if self.ignores_attributes {
             return by_message_id(message.record);
@@ -73,26 +84,27 @@ impl MessageId {
             return by_outbox_id(id);
         }
         if message.record.message_attributes.contains_key(STAMP) {
-            return stamped(message.record);
+            return by_redrive_stamp(message.record);
         }
         by_message_id(message.record)
     }
 }
 
-/// The key by MessageId, without redrive stamps.
+/// Returns the key by MessageId, or by the id of a stream's record. Attributes are ignored.
 pub(crate) fn by_message_id(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     let field = || "messageId".to_owned();
-    if let Some(item) = record.stream() {
+    if let Some(stream) = record.stream() {
         let missing = || KeyProblem::NotAnIdentity {
             field: field(),
-            problem: "is missing; let the producer set it, or take a key from a header, from the body, or \
-                      MessageId::new().with_content()",
+            problem: "is missing; let the producer set it, or take a key from a header, from the \
+                      body, or MessageId::new().with_content()",
         };
-        let id = item.id.as_deref().ok_or_else(missing)?;
+        let id = stream.id.as_deref().ok_or_else(missing)?;
+        // A body that may change between deliveries must not make a duplicate look like a mismatch.
+        let body_may_change = !stream.system.has_fixed_bodies();
         return Ok(Keyed {
-            fingerprint: (!item.system.has_fixed_bodies())
-                .then(|| Fingerprint::of_bytes(id.as_bytes())),
-            ..Keyed::new(item.source.clone(), id, field)?
+            fingerprint: body_may_change.then(|| Fingerprint::of_bytes(id.as_bytes())),
+            ..Keyed::new(stream.source.clone(), id, field)?
         });
     }
     let id = record
@@ -102,44 +114,46 @@ pub(crate) fn by_message_id(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     Keyed::new(SOURCE, id, field)
 }
 
-/// The id that the sender's outbox has given the message; through SNS it may be in the envelope.
+/// Returns the id that the sender's outbox assigned to the message. If the message went through
+/// SNS, the attribute may be in the envelope.
 pub(super) fn outbox_id<'a>(message: &Subject<'a>) -> Option<&'a str> {
-    let own = message.record.message_attributes.get(OUTBOX_ID);
-    let sns = message.content.sns.as_ref();
-    let outer = || Some(sns?.attributes.get(OUTBOX_ID)?.value.as_str());
-    match own {
-        Some(attribute) => Some(attribute.string_value.as_deref().unwrap_or_default()),
-        None => outer(),
+    if let Some(attribute) = message.record.message_attributes.get(OUTBOX_ID) {
+        return Some(attribute.string_value.as_deref().unwrap_or_default());
     }
+    let sns = message.content.sns.as_ref()?;
+    Some(sns.attributes.get(OUTBOX_ID)?.value.as_str())
 }
 
+/// Returns the key for an outbox id, which must be a UUID with a timestamp.
 pub(super) fn by_outbox_id(id: &str) -> Result<Keyed, KeyProblem> {
     let field = || format!("message attribute {:?}", OUTBOX_ID);
-    let published = time_in(id).ok_or_else(|| KeyProblem::NotAnIdentity {
+    let published = uuid_timestamp(id).ok_or_else(|| KeyProblem::NotAnIdentity {
         field: field(),
         problem: "is no UUID of version 7, as an outbox sends it",
     })?;
     Ok(Keyed {
-        // A copy has another SentTimestamp, so the time comes from the id if it has a true one.
+        // Each copy has a different SentTimestamp, so the id's timestamp is used if it is real.
         sent_at: (published < YEAR_10000).then(|| SystemTime::UNIX_EPOCH + published),
         ..Keyed::new(OUTBOX, id, field)?
     })
 }
 
-/// The time in the key, if the key is a [lasting id](crate::OutboxIds::Lasting) of an outbox. It is not when anything was sent.
+/// Returns the timestamp in `key` if the key is a [lasting id](crate::OutboxIds::Lasting) of an
+/// outbox. That timestamp is not the time at which anything was sent.
 pub(crate) fn lasting_id_time(key: &Key) -> Option<SystemTime> {
     let id = (key.source() == OUTBOX).then(|| key.id())?;
-    let time = time_in(id).filter(|time| *time >= YEAR_10000)?;
+    let time = uuid_timestamp(id).filter(|time| *time >= YEAR_10000)?;
     SystemTime::UNIX_EPOCH.checked_add(time)
 }
 
-/// The time in a UUID, since 1970.
-fn time_in(id: &str) -> Option<Duration> {
+/// Returns the timestamp in a UUID, measured from the Unix epoch.
+fn uuid_timestamp(id: &str) -> Option<Duration> {
     let (seconds, nanoseconds) = Uuid::try_parse(id.trim()).ok()?.get_timestamp()?.to_unix();
     Some(Duration::new(seconds, nanoseconds))
 }
 
-pub(super) fn stamped(record: &RawRecord) -> Result<Keyed, KeyProblem> {
+/// Returns the key and the send time that the message had before it was redriven.
+pub(super) fn by_redrive_stamp(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     let field = || format!("message attribute {STAMP:?}");
     let malformed = || KeyProblem::NotAnIdentity {
         field: field(),
@@ -156,7 +170,7 @@ pub(super) fn stamped(record: &RawRecord) -> Result<Keyed, KeyProblem> {
     else {
         return Err(malformed());
     };
-    if id.is_empty() || !milliseconds.bytes().all(|b| b.is_ascii_digit()) {
+    if id.is_empty() || !milliseconds.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(malformed());
     }
     let milliseconds = milliseconds.parse().map_err(|_| malformed())?;

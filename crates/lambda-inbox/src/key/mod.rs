@@ -1,6 +1,6 @@
-//! Decides which messages count as the same.
+//! Key strategies, which decide whether two messages count as the same.
 //!
-//! | strategy | catches, besides redeliveries by SQS | source | message id |
+//! | strategy | duplicates detected, besides SQS redeliveries | source | message id |
 //! |---|---|---|---|
 //! | [`MessageId`] | a redrive that stamps its messages | `sqs` | redrive stamp, else MessageId |
 //! | [`Attribute`] | a producer's retry, any redrive | a declared scope | the attribute |
@@ -11,13 +11,16 @@
 //! | `Edi` (feature `edi`) | a partner's resend, any redrive | parties | control number |
 //! | [`Custom`] | depends on your function | yours | yours |
 //!
-//! Without a key there is no claim. If a key is missing, blank, of another type, too long or has a NUL, that record fails
-//! permanently. It never gets a shared key, and no other strategy is tried. Keys are compared byte for byte, but a UUID is
-//! trimmed and lower-cased. Only a Kafka tombstone gets the default key if it lacks yours, because it has no body to hold one.
+//! A message cannot be claimed without a key. If the key is missing, blank, of the wrong type, too
+//! long or contains a NUL, the record fails permanently. It never gets a shared key, and no other
+//! strategy is tried. The only exception is a Kafka tombstone, which gets the default key if it
+//! lacks yours, because it has no body that could hold one. Keys are compared byte for byte, except
+//! that a UUID is trimmed and lower-cased.
 //!
-//! An id that is an all-zero UUID does not tell messages apart. Such a message is keyed by the first id that it has of these: its
-//! outbox's, a declared EventBridge or SNS envelope's, its redrive stamp's, its MessageId. The log has a warning, and the claim
-//! takes up to four more round trips. An all-zero `inbox-id` is poison.
+//! An all-zero UUID does not distinguish messages. A message with that id is keyed by the first of
+//! these that it has: its outbox id, the id of a declared EventBridge or SNS envelope, the id in
+//! its redrive stamp, or its MessageId. The inbox logs a warning, and the claim needs up to four
+//! more round trips. A message with an all-zero `inbox-id` is poison.
 //!
 //! ```no_run
 //! use lambda_inbox::Inbox;
@@ -73,27 +76,27 @@ use lambda_inbox_store::{Fingerprint, LegacyKey};
 use std::borrow::Cow;
 use std::time::SystemTime;
 
-/// How a message's [`Key`] is found. Each strategy converts into this type, so
-/// [`InboxBuilder::key`](crate::InboxBuilder::key) takes any of them.
+/// A way to find the [`Key`] of a message. Each strategy converts into this type, so
+/// [`InboxBuilder::key`](crate::InboxBuilder::key) accepts any of them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum KeyStrategy {
-    /// By the SQS MessageId.
+    /// Keys by the SQS MessageId.
     MessageId(MessageId),
-    /// By a message attribute.
+    /// Keys by a message attribute.
     Attribute(Attribute),
-    /// By the id of the SNS envelope.
+    /// Keys by the id of the SNS envelope.
     Sns(Sns),
-    /// By the id of the EventBridge envelope.
+    /// Keys by the id of the EventBridge envelope.
     EventBridge(EventBridge),
-    /// By the deduplication id of a FIFO queue.
+    /// Keys by the deduplication id of a FIFO queue.
     DeduplicationId(DeduplicationId),
-    /// By a value in a JSON body.
+    /// Keys by a value in a JSON body.
     JsonPointer(JsonPointer),
-    /// By the header of an EDI interchange.
+    /// Keys by the header of an EDI interchange.
     #[cfg(feature = "edi")]
     Edi(Edi),
-    /// By your own function.
+    /// Keys by the result of your own function.
     Custom(Custom),
 }
 
@@ -103,6 +106,7 @@ impl Default for KeyStrategy {
     }
 }
 
+/// Implements the conversion from each strategy into [`KeyStrategy`], and the dispatch to `find`.
 macro_rules! strategies {
     ($($(#[$attribute:meta])* $name:ident),* $(,)?) => {
         $(
@@ -147,10 +151,11 @@ impl KeyStrategy {
         JsonPointer::new(pointer).into()
     }
 
-    /// The key of a message, for tests and tools. `envelopes` are those around it, outermost first.
+    /// Returns the key of a message, for tests and tools. `envelopes` lists the envelopes around
+    /// its body, outermost first.
     ///
     /// # Errors
-    /// If the message has no such key. The text says why.
+    /// If the message has no such key. The error message says why.
     pub async fn key_of(
         &self,
         record: &SqsMessage,
@@ -159,26 +164,30 @@ impl KeyStrategy {
         self.key_of_raw(&record.clone().into(), envelopes).await
     }
 
+    /// Removes `envelopes` and the strategy's own envelope, and returns the key.
     async fn key_of_raw(
         &self,
         record: &RawRecord,
         envelopes: &[Envelope],
     ) -> Result<Key, BoxError> {
-        let own = self.envelope().filter(|own| !envelopes.contains(own));
-        let envelopes: Vec<Envelope> = envelopes.iter().copied().chain(own).collect();
+        let implied = self
+            .envelope()
+            .filter(|envelope| !envelopes.contains(envelope));
+        let envelopes: Vec<Envelope> = envelopes.iter().copied().chain(implied).collect();
         let content = unwrap(record, &envelopes, None).await?;
         Ok(self.key(record, &content)?.key)
     }
 
+    /// Returns the key of a record whose envelopes have been removed. A [`Weak`] id is replaced.
     pub(crate) fn key(&self, record: &RawRecord, content: &Unwrapped) -> Result<Keyed, KeyFailure> {
         let subject = Subject { record, content };
-        let is_tombstone = record.is_tombstone() && record.is_from(System::Kafka);
-        self.find(&subject)
-            .or_else(|problem| match is_tombstone {
-                true => by_message_id(record),
-                false => Err(problem),
-            })
-            .and_then(|keyed| weak::replace(keyed, &subject))
+        let is_kafka_tombstone = record.is_tombstone() && record.is_from(System::Kafka);
+        let mut result = self.find(&subject);
+        if result.is_err() && is_kafka_tombstone {
+            result = by_message_id(record);
+        }
+        result
+            .and_then(|keyed| weak::replace_if_weak(keyed, &subject))
             .map_err(|problem| KeyFailure {
                 problem,
                 strategy: self.name(),
@@ -186,12 +195,13 @@ impl KeyStrategy {
             })
     }
 
-    /// Whether a key always comes with the same send time.
+    /// Returns whether all messages with the same key have the same send time, which the
+    /// time-ordered layout requires.
     pub(crate) fn has_a_send_time(&self) -> bool {
         matches!(self, Self::MessageId(_))
     }
 
-    /// How errors name the strategy.
+    /// Returns the name of the strategy, for error messages.
     fn name(&self) -> String {
         match self {
             Self::MessageId(_) => "MessageId".to_owned(),
@@ -206,7 +216,8 @@ impl KeyStrategy {
         }
     }
 
-    /// The envelope whose id is the key. It is removed from the body too.
+    /// Returns the envelope whose id is the key. That envelope is removed from the body even if the
+    /// user has not declared it.
     pub(crate) fn envelope(&self) -> Option<Envelope> {
         match self {
             Self::Sns(_) => Some(Envelope::Sns),
@@ -221,7 +232,7 @@ impl KeyStrategy {
         }
     }
 
-    /// Checks what the user declared.
+    /// Validates the strategy's configuration.
     pub(crate) fn check(&self) -> Result<(), StrategyError> {
         match self {
             Self::Attribute(attribute) => attribute.check(),
@@ -237,14 +248,14 @@ impl KeyStrategy {
     }
 }
 
-/// What a strategy reads.
+/// The message in which a strategy looks for the key.
 struct Subject<'a> {
     record: &'a RawRecord,
     content: &'a Unwrapped,
 }
 
 impl Subject<'_> {
-    /// The innermost body, for strategies that read it.
+    /// Returns the innermost body, or an error if it is missing or was not fetched from S3.
     fn body(&self) -> Result<&str, KeyProblem> {
         if self.content.offloaded.is_some() {
             return Err(KeyProblem::Offloaded);
@@ -255,22 +266,24 @@ impl Subject<'_> {
     }
 }
 
-/// A key, and what else the strategy knows about the message.
+/// The result of a strategy: a key, and what else the strategy learned about the message.
 #[derive(Debug)]
 pub(crate) struct Keyed {
     pub(crate) key: Key,
-    /// When the message was first sent, if the strategy knows better than the record.
+    /// The time at which the message was first sent. If set, it overrides the `SentTimestamp`.
     pub(crate) sent_at: Option<SystemTime>,
-    /// The body's fingerprint, if the strategy knows which differences do not count.
+    /// A fingerprint that overrides the default one, if the strategy knows which differences
+    /// between two bodies are irrelevant.
     pub(crate) fingerprint: Option<Fingerprint>,
-    /// The key that an earlier release gave the message, if it is another one.
+    /// The key that an earlier release gave the message, if it differs from `key`.
     pub(crate) legacy: Option<Box<LegacyKey>>,
-    /// Set if the id that the strategy found does not tell messages apart.
+    /// The reason why the id that the strategy found does not distinguish messages, if any.
     pub(crate) weak: Option<Weak>,
 }
 
 impl Keyed {
-    /// Makes a key from a value found in `field`. A value that is a UUID is trimmed and lower-cased.
+    /// Creates a key whose id is `value`. A UUID is trimmed and lower-cased. `field` describes
+    /// where the value was found, and is called only to build an error.
     pub(crate) fn new(
         source: impl Into<Cow<'static, str>>,
         value: &str,
@@ -282,10 +295,13 @@ impl Keyed {
                 error,
             }
         })?;
-        // The packages have left it to Postgres to trim a UUID, and Postgres may know only the white space of ASCII.
-        let is_padded = key.id() != value && !value.is_ascii();
+        // The Node and Python packages used to let Postgres trim a UUID, and Postgres may recognize
+        // only ASCII white space. An id with other white space may therefore be stored untrimmed.
+        let has_unicode_padding = key.id() != value && !value.is_ascii();
         Ok(Self {
-            legacy: is_padded.then(|| legacy_key(&key, value)).flatten(),
+            legacy: has_unicode_padding
+                .then(|| legacy_key(&key, value))
+                .flatten(),
             key,
             sent_at: None,
             fingerprint: None,
@@ -294,7 +310,8 @@ impl Keyed {
     }
 }
 
-/// The same key with its id in another spelling, under which an earlier release may have stored the message.
+/// Returns `key` with another spelling of its id, under which an earlier release may have committed
+/// the message.
 fn legacy_key(key: &Key, id: &str) -> Option<Box<LegacyKey>> {
     Some(Box::new(LegacyKey {
         key: Key::new(key.source().to_owned(), id).ok()?,

@@ -1,72 +1,80 @@
-//! Some ids are the same for different events. As keys they would lose the second event, and refusing them would turn a
-//! running consumer's messages into dead letters. So we take the id that the message got on its way, and warn.
+//! Replaces weak ids, which are ids that different events can share.
+//!
+//! Using such an id as the key would lose the second event, and rejecting it would send the
+//! messages of a running consumer to the dead-letter queue. The inbox therefore uses an id that the
+//! message was assigned in transit, and logs a warning.
 
-use super::message_id::{by_message_id, by_outbox_id, outbox_id, stamped};
+use super::message_id::{by_message_id, by_outbox_id, by_redrive_stamp, outbox_id};
 use super::{EventBridge, KeyProblem, Keyed, Sns, Subject};
 use lambda_inbox_store::LegacyKey;
 
-/// Why an id does not tell messages apart.
+/// The reason why an id does not distinguish messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Weak {
-    /// The all-zero UUID, which a producer sends if it forgets to set the field.
+    /// The id is the all-zero UUID, which a producer sends if it forgets to set the field.
     Nil,
-    /// A hash of the body.
+    /// The id is a hash of the body, so two events with the same body share it.
     BodyHash,
 }
 
 impl Weak {
+    /// Returns the warning to log, which explains the consequence and the fix.
     pub(crate) fn advice(self) -> &'static str {
         match self {
             Self::Nil => {
-                "the id is an all-zero UUID, which does not tell messages apart; such messages are keyed by the id that \
-                 AWS gave them, so a producer's retry is booked again: let the producer set a new id for each event"
+                "the id is an all-zero UUID, which does not tell messages apart; such messages are \
+                 keyed by the id that AWS gave them, so a producer's retry is booked again: let \
+                 the producer set a new id for each event"
             }
             Self::BodyHash => {
-                "MessageDeduplicationId is a hash of the body, which does not tell equal events apart; such messages are \
-                 keyed by the id that AWS gave them, so a producer's retry after five minutes is booked again: let the \
-                 producer set a new id for each event, or use DeduplicationId::new().asserted_unique() if bodies never repeat"
+                "MessageDeduplicationId is a hash of the body, which does not tell equal events \
+                 apart; such messages are keyed by the id that AWS gave them, so a producer's \
+                 retry after five minutes is booked again: let the producer set a new id for each \
+                 event, or use DeduplicationId::new().asserted_unique() if bodies never repeat"
             }
         }
     }
 }
 
-/// Replaces a weak key, and leaves any other as it is.
-pub(super) fn replace(found: Keyed, message: &Subject<'_>) -> Result<Keyed, KeyProblem> {
-    if found.weak.is_none() {
-        return Ok(found);
+/// Replaces a weak key, and returns any other key unchanged.
+///
+/// The weak key becomes the legacy key, because an earlier release may have committed the message
+/// under it.
+pub(super) fn replace_if_weak(keyed: Keyed, message: &Subject<'_>) -> Result<Keyed, KeyProblem> {
+    if keyed.weak.is_none() {
+        return Ok(keyed);
     }
     let record = message.record;
-    // The earlier on its way the message got an id, the more of its copies have it.
-    let given = [
+    // The candidates are in the order in which a message is assigned them. The earlier an id was
+    // assigned, the more copies of the message share it.
+    let candidates = [
         outbox_id(message).and_then(|id| by_outbox_id(id).ok()),
         EventBridge::new().find(message).ok(),
         Sns::new().find(message).ok(),
-        stamped(record).ok(),
+        by_redrive_stamp(record).ok(),
     ];
-    let given = given.into_iter().flatten().find(|id| id.weak.is_none());
-    let Some(given) = given.or_else(|| by_message_id(record).ok()) else {
-        // Only a tool asks for the key of a body without a record.
+    let mut candidates = candidates.into_iter().flatten();
+    let first_strong = candidates.find(|candidate| candidate.weak.is_none());
+    let Some(replacement) = first_strong.or_else(|| by_message_id(record).ok()) else {
+        // This happens only if a tool asks for the key of a body that has no record around it.
         return Err(KeyProblem::NotAnIdentity {
             field: "the id".to_owned(),
-            problem: "is all zeros or a hash of the body; let the producer set a new id for each event",
+            problem: "is all zeros or a hash of the body; let the producer set a new id for each \
+                      event",
         });
     };
-    let first = stamped(record).ok().map(|first| first.key.id().to_owned());
+    // Other messages share the weak key, so its row counts only if this message wrote it.
+    let stamp = by_redrive_stamp(record).ok();
+    let id_before_redrive = stamp.map(|stamp| stamp.key.id().to_owned());
+    let current_id = record.message_id.iter().map(ToString::to_string);
     let legacy = LegacyKey {
-        key: found.key,
-        deliveries: Some(
-            record
-                .message_id
-                .iter()
-                .map(ToString::to_string)
-                .chain(first)
-                .collect(),
-        ),
+        key: keyed.key,
+        deliveries: Some(current_id.chain(id_before_redrive).collect()),
     };
     Ok(Keyed {
-        // A hand-made event may have zeros as its MessageId, and then there is no other key.
-        legacy: (legacy.key != given.key).then(|| Box::new(legacy)),
-        key: given.key,
-        ..found
+        // A hand-written event may have an all-zero MessageId, and then both keys are the same.
+        legacy: (legacy.key != replacement.key).then(|| Box::new(legacy)),
+        key: replacement.key,
+        ..keyed
     })
 }
