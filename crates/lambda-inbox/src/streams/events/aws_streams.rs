@@ -1,4 +1,4 @@
-//! Kinesis and DynamoDB streams.
+//! Parses the events of Kinesis and DynamoDB Streams.
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html>,
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-ddb.html>
@@ -10,78 +10,89 @@ use crate::source::system::System;
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// Parts of a packed record share its `eventID`, also if Lambda has unpacked them. So those after the first get a number.
+/// The base64 form of the magic bytes with which an aggregated record begins.
+const AGGREGATED_PREFIX: &str = "84maw";
+
+/// Parses the records of a Kinesis event, and splits aggregated records into their parts.
+///
+/// The parts of an aggregated record share its `eventID`, even if Lambda has already split them. To
+/// keep the ids distinct, every part after the first gets a suffix: `/1`, `/2` and so on.
 pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<StreamRecord>, Lacks> {
-    let mut items = Vec::with_capacity(records.len());
-    let (mut previous, mut number) = (String::new(), 0_u32);
-    let mut seen = HashMap::new();
+    let mut parsed = Vec::with_capacity(records.len());
+    let mut previous_id = String::new();
+    let mut part_number = 0_u32;
+    // How often each pair of partition key and data has occurred under the current `eventID`.
+    let mut occurrences = HashMap::new();
     for record in records {
-        let (id, kinesis) = (record.needed("eventID")?, record.object("kinesis"));
-        let whole = StreamRecord {
+        let id = record.needed("eventID")?;
+        let kinesis = record.object("kinesis");
+        let template = StreamRecord {
             sent_at: kinesis.time("approximateArrivalTimestamp", 1000.0),
-            ..of_stream(System::Kinesis, record)?
+            ..base_record(System::Kinesis, record)?
         };
-        if id != previous {
-            number = 0;
-            seen.clear();
+        if id != previous_id {
+            part_number = 0;
+            occurrences.clear();
         }
         let data = kinesis.text("data").ok_or("data")?;
-        let parts = match data.starts_with(PACKED) {
-            true => decode(&data).and_then(|bytes| unpack(&bytes)),
-            false => None,
+        let unpacked = if data.starts_with(AGGREGATED_PREFIX) {
+            decode(&data).and_then(|bytes| unpack(&bytes))
+        } else {
+            None
         };
-        let parts = match parts {
+        let parts = match unpacked {
             Some(parts) => parts
                 .into_iter()
                 .map(|(key, data)| (Some(key), encode(&data)))
                 .collect(),
-            // If the stream distributes records by itself, a producer may leave the key out.
+            // If the stream distributes records by itself, a producer may omit the partition key.
             None => vec![(kinesis.text("partitionKey"), data)],
         };
         for (group, data) in parts {
-            let equal = seen.entry((group.clone(), data.clone())).or_insert(0_u32);
-            let attribute = (*equal > 0).then(|| (EQUAL_PARTS.to_owned(), equal.to_string()));
-            *equal += 1;
-            items.push(StreamRecord {
-                id: Some(match number {
+            let count = occurrences
+                .entry((group.clone(), data.clone()))
+                .or_insert(0_u32);
+            let attribute = (*count > 0).then(|| (EQUAL_PARTS.to_owned(), count.to_string()));
+            *count += 1;
+            parsed.push(StreamRecord {
+                id: Some(match part_number {
                     0 => id.clone(),
-                    _ => format!("{id}/{number}"),
+                    _ => format!("{id}/{part_number}"),
                 }),
                 group,
                 attributes: attribute.into_iter().collect(),
                 data: Some(data),
-                ..whole.clone()
+                ..template.clone()
             });
-            number += 1;
+            part_number += 1;
         }
-        previous = id;
+        previous_id = id;
     }
-    Ok(items)
+    Ok(parsed)
 }
 
-/// How a packed record begins in base64.
-const PACKED: &str = "84maw";
-
-/// The body is the whole record, because the handler needs `eventName` too.
+/// Parses a record of DynamoDB Streams. Its group is the primary key of the changed item, and its
+/// body is the whole record, because the handler needs `eventName` too.
 pub(super) fn dynamodb(record: &Object<'_>) -> Result<StreamRecord, Lacks> {
     let change = record.object("dynamodb");
     let keys = change.raw("Keys").ok_or("Keys")?;
-    // The order of the fields must not make two groups of one item.
-    let sorted = serde_json::from_str(keys).map(|mut keys: Value| {
+    // Sorting keeps all changes of an item in one group, whatever the order of the key's fields.
+    let sorted_keys = serde_json::from_str(keys).map(|mut keys: Value| {
         keys.sort_all_objects();
         keys.to_string()
     });
     Ok(StreamRecord {
         id: Some(record.needed("eventID")?),
-        group: Some(sorted.unwrap_or_else(|_| keys.to_owned())),
+        group: Some(sorted_keys.unwrap_or_else(|_| keys.to_owned())),
         sent_at: change.time("ApproximateCreationDateTime", 1000.0),
         data: Some(encode(record.json.as_bytes())),
-        ..of_stream(System::DynamoDb, record)?
+        ..base_record(System::DynamoDb, record)?
     })
 }
 
-/// The name is the second part of `stream/NAME/consumer/..` and of `table/NAME/stream/..`.
-fn of_stream(system: System, record: &Object<'_>) -> Result<StreamRecord, Lacks> {
+/// Returns a record with only the fields that follow from the ARN. The name of the stream or table
+/// is the second part of `stream/NAME/consumer/..` or `table/NAME/stream/..`.
+fn base_record(system: System, record: &Object<'_>) -> Result<StreamRecord, Lacks> {
     let arn = record.needed("eventSourceARN")?;
     let queue = arn.split('/').nth(1).unwrap_or(&arn).to_owned();
     Ok(StreamRecord {

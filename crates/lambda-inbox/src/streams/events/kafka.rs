@@ -1,4 +1,4 @@
-//! Kafka, on MSK or self-managed.
+//! Parses the events of Kafka, whether on Amazon MSK or self-managed.
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-msk.html>
 
@@ -6,53 +6,54 @@ use crate::json::object::{Lacks, Object};
 use crate::source::stream_record::{KAFKA_KEY, StreamRecord, decode, encode};
 use crate::source::system::System;
 
+/// Parses the records of all partitions in the event.
+///
+/// A record's group is its key. If `partition_order` is set, the records without a key form one
+/// group per partition. Otherwise they have no group.
 pub(super) fn items(event: &Object<'_>, partition_order: bool) -> Result<Vec<StreamRecord>, Lacks> {
     let partitions = event.object("records");
     if !partitions.json.starts_with('{') {
         return Err("records");
     }
-    let mut items = Vec::new();
+    let mut parsed = Vec::new();
     for name in partitions.names() {
         for record in partitions.objects(name).ok_or("records")? {
-            items.push(item(
-                &record,
-                event.text("eventSourceArn"),
-                partition_order,
-            )?);
+            let arn = event.text("eventSourceArn");
+            parsed.push(parse_record(&record, arn, partition_order)?);
         }
     }
-    Ok(items)
+    Ok(parsed)
 }
 
-fn item(
+fn parse_record(
     record: &Object<'_>,
     arn: Option<String>,
     partition_order: bool,
 ) -> Result<StreamRecord, Lacks> {
-    let (topic, partition) = (record.needed("topic")?, record.needed("partition")?);
-    // An offset alone is no key: a topic that is made anew starts at 0 again.
-    let (offset, time) = (record.needed("offset")?, record.needed("timestamp")?);
-    // A key that is no text stays in base64.
+    let topic = record.needed("topic")?;
+    let partition = record.needed("partition")?;
+    let offset = record.needed("offset")?;
+    // The id includes the timestamp, because the offsets of a recreated topic start at 0 again.
+    let timestamp = record.needed("timestamp")?;
+    // A key that is not UTF-8 stays in base64.
     let key = record.text("key").filter(|key| !key.is_empty());
-    let key = key.map(|key| {
-        decode(&key)
-            .and_then(|it| String::from_utf8(it).ok())
-            .unwrap_or(key)
+    let key = key.map(|base64| {
+        decode(&base64)
+            .and_then(|bytes| String::from_utf8(bytes).ok())
+            .unwrap_or(base64)
     });
     let mut headers = Vec::new();
-    // A name may stand twice. The last one counts, as in Kafka's own client.
+    // If a name occurs twice, the last value is used, as in Kafka's own client.
     for header in record.objects("headers").unwrap_or_default() {
         for name in header.names() {
             headers.retain(|(earlier, _)| earlier != name);
-            headers.extend(
-                header
-                    .bytes(name)
-                    .map(|value| (name.to_owned(), encode(&value))),
-            );
+            if let Some(value) = header.bytes(name) {
+                headers.push((name.to_owned(), encode(&value)));
+            }
         }
     }
     Ok(StreamRecord {
-        id: Some(format!("{partition}:{offset}:{time}")),
+        id: Some(format!("{partition}:{offset}:{timestamp}")),
         group: key.or_else(|| partition_order.then(|| format!("{topic}-{partition}"))),
         arn,
         sent_at: record.time("timestamp", 1.0),
@@ -63,19 +64,20 @@ fn item(
     })
 }
 
-/// With a schema registry, Lambda takes the schema's id out of the bytes.
+/// Returns the record's key and its schema metadata as attributes. With a schema registry, Lambda
+/// removes the schema id from the bytes, so a handler can find it only here.
 /// <https://docs.aws.amazon.com/lambda/latest/dg/services-consume-kafka-events.html>
 fn attributes(record: &Object<'_>) -> Vec<(String, String)> {
-    let key = record.object("keySchemaMetadata");
-    let value = record.object("valueSchemaMetadata");
-    let places = [
+    let key_schema = record.object("keySchemaMetadata");
+    let value_schema = record.object("valueSchemaMetadata");
+    let mappings = [
         (KAFKA_KEY, record, "key"),
-        ("KeySchemaId", &key, "schemaId"),
-        ("KeyDataFormat", &key, "dataFormat"),
-        ("ValueSchemaId", &value, "schemaId"),
-        ("ValueDataFormat", &value, "dataFormat"),
+        ("KeySchemaId", &key_schema, "schemaId"),
+        ("KeyDataFormat", &key_schema, "dataFormat"),
+        ("ValueSchemaId", &value_schema, "schemaId"),
+        ("ValueDataFormat", &value_schema, "dataFormat"),
     ];
-    places
+    mappings
         .into_iter()
         .filter_map(|(name, object, field)| Some((name.to_owned(), object.text(field)?)))
         .collect()

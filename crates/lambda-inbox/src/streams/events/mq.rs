@@ -1,4 +1,4 @@
-//! RabbitMQ and ActiveMQ, through Amazon MQ.
+//! Parses the events of RabbitMQ and ActiveMQ on Amazon MQ.
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-mq.html>
 
@@ -7,105 +7,123 @@ use crate::source::is_nil;
 use crate::source::stream_record::{StreamRecord, encode};
 use crate::source::system::System;
 
+/// Parses the messages of a RabbitMQ event. A blank or all-zero `messageId` counts as missing.
 pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
     const QUEUES: &str = "rmqMessagesByQueue";
     let queues = event.object(QUEUES);
     if !queues.json.starts_with('{') {
         return Err(QUEUES);
     }
-    let mut items = Vec::new();
+    let mut parsed = Vec::new();
     for name in queues.names() {
+        // The name has the form `QUEUE::VIRTUAL_HOST`.
         let queue = name.split("::").next().unwrap_or_default();
         for message in queues.objects(name).ok_or(QUEUES)? {
             let properties = message.object("basicProperties");
             let id = properties.needed("messageId").ok();
-            let item = StreamRecord::new(System::RabbitMq, queue.to_owned());
-            items.push(StreamRecord {
+            let record = StreamRecord::new(System::RabbitMq, queue.to_owned());
+            parsed.push(StreamRecord {
                 id: id.filter(|id| !is_nil(id)),
                 arn: event.text("eventSourceArn"),
                 data: message.text("data"),
-                ..with_headers(item, &properties, "headers")
+                ..with_headers(record, &properties, "headers")
             });
         }
     }
-    Ok(items)
+    Ok(parsed)
 }
 
+/// Parses the messages of an ActiveMQ event.
 pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
-    let item = |message: &Object<'_>| {
+    let parse_message = |message: &Object<'_>| {
         let queue = message.object("destination").text("physicalName");
-        let item = StreamRecord::new(System::ActiveMq, queue.unwrap_or_default());
+        let record = StreamRecord::new(System::ActiveMq, queue.unwrap_or_default());
         Ok(StreamRecord {
             id: Some(message.needed("messageID")?),
             arn: event.text("eventSourceArn"),
             sent_at: message.time("timestamp", 1.0),
             data: message.text("data"),
-            ..with_headers(item, message, "properties")
+            ..with_headers(record, message, "properties")
         })
     };
-    event
-        .objects("messages")
-        .ok_or("messages")?
-        .iter()
-        .map(item)
-        .collect()
+    let messages = event.objects("messages").ok_or("messages")?;
+    messages.iter().map(parse_message).collect()
 }
 
-/// Adds the producer's own headers, and the standard properties that handlers look at.
-fn with_headers(mut item: StreamRecord, properties: &Object<'_>, own: &str) -> StreamRecord {
-    let own = properties.object(own);
-    // For ActiveMQ, Lambda writes `correlationID`, and the text "null" if there is no `replyTo`.
+/// Adds headers to `record`: first the standard properties that handlers commonly read, and then
+/// the producer's custom headers, which are in the field `custom_field` of `properties`.
+fn with_headers(
+    mut record: StreamRecord,
+    properties: &Object<'_>,
+    custom_field: &str,
+) -> StreamRecord {
+    let custom = properties.object(custom_field);
+    // For ActiveMQ, Lambda writes `correlationID`, and the string "null" if there is no `replyTo`.
     let has_no_reply =
-        item.system == System::ActiveMq && properties.raw("replyTo") == Some("\"null\"");
-    let standard = ["type", "correlationId", "contentType", "replyTo"]
+        record.system == System::ActiveMq && properties.raw("replyTo") == Some("\"null\"");
+    // Each mapping consists of an object, one of its fields, and the name of the resulting header.
+    let mappings = ["type", "correlationId", "contentType", "replyTo"]
         .into_iter()
         .filter(|name| !(has_no_reply && *name == "replyTo"))
-        .map(|name| (properties, name, name));
-    for (object, field, name) in standard
+        .map(|name| (properties, name, name))
         .chain([(properties, "correlationID", "correlationId")])
-        .chain(own.names().map(|name| (&own, name, name)))
-    {
+        .chain(custom.names().map(|name| (&custom, name, name)));
+    for (object, field, name) in mappings {
         let json = object.raw(field).unwrap_or_default();
-        let float = float(json).filter(|it| it != json);
-        if float.is_some() {
-            item.legacy_headers.push((name.to_owned(), json.to_owned()));
+        let reformatted = format_float_like_javascript(json).filter(|float| float != json);
+        if reformatted.is_some() {
+            record
+                .legacy_headers
+                .push((name.to_owned(), json.to_owned()));
         }
-        let text = || Some(float.or_else(|| object.text(field))?.into_bytes());
-        if let Some(value) = object.object(field).bytes("bytes").or_else(text) {
-            item.headers.push((name.to_owned(), encode(&value)));
+        let as_text = || Some(reformatted.or_else(|| object.text(field))?.into_bytes());
+        if let Some(value) = object.object(field).bytes("bytes").or_else(as_text) {
+            record.headers.push((name.to_owned(), encode(&value)));
         }
     }
-    item
+    record
 }
 
-/// A float as JavaScript writes it, because Node never sees how the event spelled it: `17.0` is `17`, and `1.0E21` is `1e+21`.
-/// `None` also for a decimal with more digits than a float holds, because two of those would become one key.
-fn float(json: &str) -> Option<String> {
-    let value = json.parse::<f64>().ok();
-    // Adding zero takes the sign off -0.0.
-    let value = value.filter(|_| json.contains(['.', 'e', 'E']))? + 0.0;
-    let written = significant_digits(json);
-    // No float needs more than 17 digits.
-    let precision = written.len().clamp(1, 17) - 1;
-    if written != significant_digits(&format!("{value:.precision$e}")) {
+/// Formats a JSON float as JavaScript does: `17.0` becomes `17`, and `1.0E21` becomes `1e+21`. A
+/// header can be a key, and the Node package never sees how the event spelled the number.
+///
+/// Returns `None` if `json` is not a float, or has more digits than an `f64` holds, because two
+/// such numbers could become the same key.
+fn format_float_like_javascript(json: &str) -> Option<String> {
+    let value: f64 = json.parse().ok()?;
+    if !json.contains(['.', 'e', 'E']) {
         return None;
     }
-    let (shortest, is_plain) = match value.abs() {
-        0.0 | 1e-6..1e21 => (value.to_string(), true),
-        _ => (format!("{value:e}"), false),
+    // Adding zero turns -0.0 into 0.0.
+    let value = value + 0.0;
+    let written_digits = significant_digits(json);
+    // No `f64` needs more than 17 digits.
+    let precision = written_digits.len().clamp(1, 17) - 1;
+    if written_digits != significant_digits(&format!("{value:.precision$e}")) {
+        return None;
+    }
+    let (shortest, has_exponent) = match value.abs() {
+        0.0 | 1e-6..1e21 => (value.to_string(), false),
+        _ => (format!("{value:e}"), true),
     };
-    // If two last digits are equally near, JavaScript takes the even one. Rust does so only if it is given a precision.
+    // If two final digits are equally close, JavaScript chooses the even one. Rust does so only
+    // when it formats with an explicit precision.
     let fraction = shortest.split(['.', 'e']).nth(1);
-    let digits = fraction.filter(|_| shortest.contains('.')).map(str::len);
-    let even = digits.map(|digits| match is_plain {
-        true => format!("{value:.digits$}"),
-        false => format!("{value:.digits$e}"),
+    let decimals = fraction.filter(|_| shortest.contains('.')).map(str::len);
+    let rounded_to_even = decimals.map(|decimals| {
+        if has_exponent {
+            format!("{value:.decimals$e}")
+        } else {
+            format!("{value:.decimals$}")
+        }
     });
-    let text = even.filter(|it| it.parse() == Ok(value));
-    let text = text.unwrap_or(shortest);
+    let text = rounded_to_even
+        .filter(|rounded| rounded.parse() == Ok(value))
+        .unwrap_or(shortest);
     Some(text.replace('e', "e+").replace("+-", "-"))
 }
 
+/// Returns the digits of a number's mantissa, without leading and trailing zeros.
 fn significant_digits(number: &str) -> String {
     let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
     mantissa

@@ -1,20 +1,23 @@
-//! Records that the Kinesis Producer Library has packed into one: four magic bytes, a protobuf message, and its MD5.
+//! Splits an aggregated record, into which the Kinesis Producer Library has packed several records.
 //!
+//! The format is four magic bytes, a protobuf message, and the MD5 digest of that message.
 //! <https://github.com/awslabs/amazon-kinesis-producer/blob/master/aggregation-format.md>
 
 use md5::{Digest, Md5};
 
 const MAGIC: [u8; 4] = [0xF3, 0x89, 0x9A, 0xC2];
 
-/// The partition key and the data of each part. `None` if it is no packed record, or a damaged one; it then counts as one
-/// record, as in AWS's own client.
+/// Returns the partition key and the data of each part, or `None` if the record is not aggregated
+/// or is damaged. The caller then treats it as a single record, as AWS's own client does.
 pub(super) fn unpack(record: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
     let (message, digest) = record.strip_prefix(&MAGIC)?.split_last_chunk::<16>()?;
     if Md5::digest(message)[..] != digest[..] {
         return None;
     }
-    let (mut keys, mut parts) = (Vec::new(), Vec::new());
-    for field in fields(message)? {
+    // The message has a table of partition keys, and each part refers to its key by index.
+    let mut keys = Vec::new();
+    let mut parts = Vec::new();
+    for field in protobuf_fields(message)? {
         match field {
             (1, _, key) => keys.push(key),
             (3, _, part) => parts.push(part),
@@ -23,8 +26,9 @@ pub(super) fn unpack(record: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
     }
     let mut unpacked = Vec::with_capacity(parts.len());
     for part in parts {
-        let (mut key, mut data) = (None, None);
-        for field in fields(part)? {
+        let mut key = None;
+        let mut data = None;
+        for field in protobuf_fields(part)? {
             match field {
                 (1, index, _) => key = keys.get(usize::try_from(index).ok()?),
                 (3, _, bytes) => data = Some(bytes),
@@ -36,12 +40,15 @@ pub(super) fn unpack(record: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
     Some(unpacked).filter(|parts| !parts.is_empty())
 }
 
-/// Each field's number, and its integer or its bytes. The format has no other types.
-fn fields(mut message: &[u8]) -> Option<Vec<(u64, u64, &[u8])>> {
+/// Returns the number, the integer and the bytes of each field of a protobuf message. The format
+/// uses only two wire types: a varint (0), which has no bytes, and a length followed by bytes (2).
+fn protobuf_fields(mut message: &[u8]) -> Option<Vec<(u64, u64, &[u8])>> {
     let mut fields = Vec::new();
     while !message.is_empty() {
-        let (tag, integer) = (varint(&mut message)?, varint(&mut message)?);
-        let bytes = match tag & 7 {
+        let tag = read_varint(&mut message)?;
+        let integer = read_varint(&mut message)?;
+        let wire_type = tag & 7;
+        let bytes = match wire_type {
             0 => &[],
             2 => message.split_off(..usize::try_from(integer).ok()?)?,
             _ => return None,
@@ -51,7 +58,8 @@ fn fields(mut message: &[u8]) -> Option<Vec<(u64, u64, &[u8])>> {
     Some(fields)
 }
 
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
+/// Reads a protobuf varint from the start of `bytes`, and advances past it.
+fn read_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
         let byte = *bytes.split_off_first()?;
