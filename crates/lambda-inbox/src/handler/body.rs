@@ -1,4 +1,4 @@
-//! Turns a message's body into the type that the handler takes.
+//! Decodes a message's body into the type that the handler accepts.
 
 use crate::json::misfit::misfit;
 use crate::source::decode::DecodeError;
@@ -6,10 +6,11 @@ use crate::source::raw::RawRecord;
 use lambda_inbox_store::without_bom;
 use serde::de::DeserializeOwned;
 
-/// Takes a record and its innermost body. A failure is permanent, because the same bytes fail again.
+/// A function that decodes a record from its innermost body, which is the body without envelopes.
+/// An error is permanent, because the same bytes would fail again.
 pub(crate) type Decode<T> = fn(&RawRecord, Option<&str>) -> Result<T, DecodeError>;
 
-/// A JSON body, as any type that serde can read.
+/// Deserializes a JSON body.
 pub(crate) fn json<T: DeserializeOwned>(
     _: &RawRecord,
     body: Option<&str>,
@@ -22,16 +23,17 @@ pub(crate) fn json<T: DeserializeOwned>(
     })
 }
 
-/// The innermost body, byte for byte.
+/// Returns the innermost body as a string, unchanged.
 pub(crate) fn text(_: &RawRecord, body: Option<&str>) -> Result<String, DecodeError> {
     body.map(str::to_owned).ok_or(DecodeError::NoBody)
 }
 
-/// The innermost body, also if it is no text. A tombstone's is empty.
+/// Returns the innermost body as bytes, even if it is not UTF-8. A Kafka tombstone yields no bytes.
 pub(crate) fn bytes(record: &RawRecord, body: Option<&str>) -> Result<Vec<u8>, DecodeError> {
     Ok(innermost(record, body).unwrap_or_default().to_vec())
 }
 
+/// Borrows the bytes of the innermost body. Returns `None` for a missing body or a tombstone.
 pub(crate) fn innermost<'a>(record: &'a RawRecord, body: Option<&'a str>) -> Option<&'a [u8]> {
     let text = body.filter(|_| !record.is_tombstone());
     record.binary_body().or(text.map(str::as_bytes))

@@ -4,28 +4,28 @@ use super::error::HandlerError;
 use super::message::Message;
 use crate::error::BoxError;
 
-/// Why a batch was not handled. Any error converts into [`BulkError::Whole`].
+/// The error of a bulk handler. Any error converts into [`BulkError::Whole`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum BulkError {
-    /// The batch failed as a whole. It is halved and runs again, down to single messages, so that every message that
-    /// can be handled is.
+    /// The batch failed as a whole. It is split in half and retried, down to single messages, so
+    /// that every message that can succeed does.
     Whole(HandlerError),
-    /// These messages failed, by their SQS MessageIds. They are reported, and the others run again without them.
+    /// The messages with these SQS MessageIds failed. They are reported as failures, and the other
+    /// messages are retried without them.
     Messages(Vec<(String, HandlerError)>),
 }
 
 impl BulkError {
-    /// Names the messages that failed, for example those whose account does not exist.
+    /// Creates an error that lists the failed messages, for example those whose account does not
+    /// exist.
     pub fn messages<'m, T: 'm>(
         failed: impl IntoIterator<Item = (&'m Message<T>, HandlerError)>,
     ) -> Self {
-        let named = failed.into_iter();
-        Self::Messages(
-            named
-                .map(|(m, error)| (m.message_id().to_owned(), error))
-                .collect(),
-        )
+        let errors_by_id = failed
+            .into_iter()
+            .map(|(message, error)| (message.message_id().to_owned(), error));
+        Self::Messages(errors_by_id.collect())
     }
 }
 

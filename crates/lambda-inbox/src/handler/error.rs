@@ -1,4 +1,4 @@
-//! Why a handler has failed, and what that says about trying again.
+//! The error of a handler, and its classification: whether and when the message is retried.
 
 use crate::error::BoxError;
 use lambda_inbox_connect::{chain, sources};
@@ -9,18 +9,22 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-/// Why a handler failed. Any error converts into one, so `?` works on all of them and means "try again". If trying
-/// again is of no use, write `.map_err(HandlerError::permanent)?`, or let your error type say so with [`Permanent`].
+/// The error of a handler. Any error converts into it, so `?` works on every error and means that
+/// the message should be retried. If a retry cannot succeed, write
+/// `.map_err(HandlerError::permanent)?`, or mark the case in your error type with [`Permanent`].
 ///
-/// Its text is logged. We never log a body, so do not quote one in it.
+/// The error message is logged. The inbox never logs a message body, so do not quote one in it.
 pub struct HandlerError {
     source: BoxError,
+    /// The advice from the constructor, which overrides any advice among the sources.
     advice: Option<Advice>,
 }
 
 impl HandlerError {
-    /// Trying again is of no use: the message counts as poison. It is reported like any failure, and goes to the
-    /// dead-letter queue after its receives are used up. To be done with the message, store the refusal and return `Ok`.
+    /// Creates an error for a message that cannot succeed, and which therefore counts as poison.
+    /// The message is reported like any failure, and moves to the dead-letter queue when it reaches
+    /// the maximum receive count. To acknowledge the message instead, store the rejection and
+    /// return `Ok`.
     pub fn permanent(error: impl Into<BoxError>) -> Self {
         Self {
             source: error.into(),
@@ -28,7 +32,8 @@ impl HandlerError {
         }
     }
 
-    /// The same as converting with `?`: the message is reported, and SQS delivers it again.
+    /// Creates an error that is reported as a failure, so that SQS redelivers the message. This is
+    /// the same as converting with `?`.
     pub fn retry(error: impl Into<BoxError>) -> Self {
         Self {
             source: error.into(),
@@ -36,32 +41,34 @@ impl HandlerError {
         }
     }
 
-    /// The message is reported, and SQS delivers it again after this time, eleven hours at most: for a remote service that
-    /// is down or asks for patience. Each delivery counts, so the queue's `maxReceiveCount` must be high enough. On a FIFO
-    /// queue the whole message group waits.
+    /// Creates an error after which SQS redelivers the message once `delay` has passed, up to
+    /// eleven hours. Use it if a remote service is down or asks you to back off. Every delivery
+    /// increases the receive count, so the queue's `maxReceiveCount` must be high enough. On a FIFO
+    /// queue, the whole message group waits.
     ///
-    /// Works if [`InboxBuilder::retry_pause_max`](crate::InboxBuilder::retry_pause_max) is set. If not, or if SQS cannot be
-    /// reached, the message comes back after the queue's visibility timeout. Other sources than SQS ignore the pause.
+    /// This requires [`InboxBuilder::retry_pause_max`](crate::InboxBuilder::retry_pause_max). If
+    /// that is not set, or if SQS cannot be reached, the message is redelivered after the queue's
+    /// visibility timeout. Sources other than SQS ignore the delay.
     #[cfg(feature = "sqs")]
-    pub fn retry_after(pause: Duration, error: impl Into<BoxError>) -> Self {
+    pub fn retry_after(delay: Duration, error: impl Into<BoxError>) -> Self {
         Self {
             source: error.into(),
-            advice: Some(Advice::After(pause)),
+            advice: Some(Advice::After(delay)),
         }
     }
 
-    /// Whether trying again is of no use: it was made by [`HandlerError::permanent`], or has [`Permanent`] among its
-    /// sources.
+    /// Returns whether a retry cannot succeed, because the error was created by
+    /// [`HandlerError::permanent`] or has [`Permanent`] among its sources.
     pub fn is_permanent(&self) -> bool {
         self.advice() == Some(Advice::Never)
     }
 
-    /// When to try again, if the handler has said so.
+    /// Returns the retry delay that the handler asked for, if any.
     pub(crate) fn retry_delay(&self) -> Option<Duration> {
         match self.advice()? {
             Advice::Never | Advice::AtOnce => None,
             #[cfg(feature = "sqs")]
-            Advice::After(pause) => Some(pause),
+            Advice::After(delay) => Some(delay),
         }
     }
 
@@ -71,79 +78,74 @@ impl HandlerError {
             .or_else(|| sources.find_map(|error| error.downcast_ref::<Advice>().copied()))
     }
 
-    /// The error itself, with its sources.
+    /// Returns the underlying error, with its sources.
     pub fn error(&self) -> &(dyn Error + Send + Sync + 'static) {
         &*self.source
     }
 
-    /// Whether a second run within the same invocation may succeed: after a serialisation failure, a deadlock, a
-    /// message group that was in use, a savepoint that sqlx has lost (after a nested `begin()` that was cancelled), or [a problem of the
-    /// session](Self::is_caused_by_session).
+    /// Returns whether a retry within the same invocation may succeed. That is the case after a
+    /// serialization failure (40001), a deadlock (40P01), an outbox message group that was in use,
+    /// a savepoint that sqlx lost when a nested `begin()` was cancelled (3B001), or [a problem with
+    /// the session](Self::is_caused_by_session).
     pub(crate) fn is_transient(&self) -> bool {
-        self.has_sqlstate(&["40001", "40P01", "3B001"])
+        has_sqlstate(self.error(), &["40001", "40P01", "3B001"])
             || self.advice() == Some(Advice::AtOnce)
             || self.is_caused_by_session()
     }
 
-    /// Whether the session's prepared statements are the problem: it has one that it should not have, has lost one, or
-    /// a migration has changed the result of one. A new session solves all three.
+    /// Returns whether the session's prepared statements caused the error: one is missing (26000),
+    /// one exists that should not (42P05), or a migration has changed the result type of one. A new
+    /// session solves all three.
     pub(crate) fn is_caused_by_session(&self) -> bool {
-        self.has_sqlstate(&["26000", "42P05"]) || self.answers().any(is_outdated_plan)
+        has_sqlstate(self.error(), &["26000", "42P05"])
+            || database_errors(self.error()).any(is_outdated_plan)
     }
 
-    /// Whether the cause may be a type that a migration has replaced. sqlx remembers a type's OID for the life of its
-    /// connection. If the old type is gone, the server reports an internal error, and otherwise a mismatch of types.
+    /// Returns whether the cause may be a type that a migration has replaced, because sqlx caches a
+    /// type's OID for the life of the connection. The server reports an internal error if the old
+    /// type was dropped, and a type mismatch otherwise.
     pub(crate) fn may_be_caused_by_replaced_type(&self) -> bool {
-        self.has_sqlstate(&["XX000", "42704", "42804", "42846", "42883"])
+        has_sqlstate(self.error(), &["XX000", "42704", "42804", "42846", "42883"])
     }
 
-    /// Whether it is a [`ReplacedType`].
+    /// Returns whether the error is a [`ReplacedType`].
     pub(crate) fn is_replaced_type_in_nested(&self) -> bool {
         self.source.is::<ReplacedType>()
     }
 
-    /// Whether a query failed only because sqlx has looked a type up: see [`is_lost_statement`].
+    /// Returns whether a query failed only because sqlx looked up a type. See
+    /// [`is_lost_statement`].
     pub(crate) fn is_caused_by_type_lookup(&self) -> bool {
         self.source.is::<NewType>() || is_lost_statement(&*self.source)
     }
 
-    /// Whether an earlier error had aborted the transaction, and the handler went on.
+    /// Returns whether the handler continued after an earlier error had aborted the transaction.
     pub(crate) fn is_in_aborted_transaction(&self) -> bool {
-        self.has_sqlstate(&["25P02"])
+        has_sqlstate(self.error(), &["25P02"])
     }
 
-    /// Whether a transaction was read-only. The inbox's session is, if the handler has ended the inbox's transaction.
+    /// Returns whether a write failed in a read-only transaction. The inbox's session is read-only
+    /// once the handler has ended the inbox's transaction.
     pub(crate) fn is_read_only(&self) -> bool {
-        self.has_sqlstate(&["25006"])
+        has_sqlstate(self.error(), &["25006"])
     }
 
-    /// Whether the handler tried to commit. The server's text says what to do.
+    /// Returns whether the handler tried to commit. The server's error message explains the fix.
     pub(crate) fn is_rejected_commit(&self) -> bool {
         let constraint = Some("only_the_inbox_commits");
-        self.answers()
-            .any(|answer| answer.constraint() == constraint)
+        database_errors(self.error()).any(|error| error.constraint() == constraint)
     }
 
-    fn has_sqlstate(&self, codes: &[&str]) -> bool {
-        self.sqlstates().any(|code| codes.contains(&code.as_str()))
-    }
-
-    /// The server's codes in the error and its sources, outermost first.
+    /// Returns the SQLSTATEs of the error and its sources, outermost first.
     pub(crate) fn sqlstates(&self) -> impl Iterator<Item = String> {
-        let codes = self.answers().filter_map(DatabaseError::code);
+        let codes = database_errors(self.error()).filter_map(DatabaseError::code);
         codes.map(Cow::into_owned)
-    }
-
-    /// The server's errors among the sources. A wrapper such as `#[error(transparent)]` may hide the [`sqlx::Error`],
-    /// but not its source.
-    fn answers(&self) -> impl Iterator<Item = &dyn DatabaseError> {
-        let answers = sources(&*self.source);
-        answers.filter_map(|error| Some(&**error.downcast_ref::<Box<dyn DatabaseError>>()?))
     }
 }
 
-/// Marks a failure as permanent: trying again is of no use. Make it the source of your error's permanent cases. It is
-/// found through `anyhow`, boxes and other errors around it.
+/// Marks a failure as permanent, which means that a retry cannot succeed. Make it the source of the
+/// permanent cases of your error type. It is found even if `anyhow`, a box or another error wraps
+/// it.
 ///
 /// ```
 /// use lambda_inbox::{HandlerError, Permanent, sqlx};
@@ -174,8 +176,9 @@ impl Error for Permanent {
     }
 }
 
-/// Says when the message should be tried again: see [`HandlerError::retry_after`]. Make it the source of your error's
-/// cases that need patience. Like [`Permanent`], it is found through other errors around it.
+/// Specifies when the message should be retried, like [`HandlerError::retry_after`]. Make it the
+/// source of those cases of your error type that need a delay. Like [`Permanent`], it is found even
+/// if other errors wrap it.
 #[cfg(feature = "sqs")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -183,13 +186,14 @@ pub struct RetryAfter(#[source] Advice);
 
 #[cfg(feature = "sqs")]
 impl RetryAfter {
-    /// The message is delivered again after `pause`.
-    pub fn new(pause: Duration) -> Self {
-        Self(Advice::After(pause))
+    /// Creates a marker that asks for redelivery after `delay`.
+    pub fn new(delay: Duration) -> Self {
+        Self(Advice::After(delay))
     }
 }
 
-/// The source of [`Permanent`] and `RetryAfter`. `anyhow` hides the outermost error's type, but never that of a source.
+/// When to retry a message. This is the source of [`Permanent`] and `RetryAfter`, because `anyhow`
+/// hides the type of the outermost error but never that of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Advice {
     #[error("trying again is of no use")]
@@ -201,35 +205,56 @@ pub(crate) enum Advice {
     After(Duration),
 }
 
-/// The handler has gone on after [`is_lost_statement`].
+/// A `nested` call failed because of a [type lookup](is_lost_statement), and the handler may have
+/// ignored the error.
 #[derive(Debug, thiserror::Error)]
 #[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
 pub(crate) struct NewType;
 
-/// A `nested` call failed with an error that a replaced type causes, and the handler may have ignored it.
+/// A `nested` call failed with an error that is typical of a replaced type, and the handler may
+/// have ignored it.
 #[derive(Debug, thiserror::Error)]
 #[error("a query in nested() failed, probably because a migration has replaced a type")]
 pub(crate) struct ReplacedType;
 
-/// Whether the server lacked the statement that sqlx had just prepared. Behind a plain pooler that happens once for each new
-/// type: see `connection/types.rs` in the store. A handler's own EXECUTE fails with the same code, but in another function.
-pub(super) fn is_lost_statement(error: &(dyn Error + 'static)) -> bool {
-    let answers = sources(error).filter_map(|it| it.downcast_ref::<Box<dyn DatabaseError>>());
-    answers
-        .filter_map(|it| it.try_downcast_ref::<PgDatabaseError>())
-        .any(|it| it.code() == "26000" && it.routine() == Some("exec_bind_message"))
+/// Returns the Postgres errors among `error` and its sources. A wrapper such as
+/// `#[error(transparent)]` may hide the [`sqlx::Error`], but not its source.
+fn database_errors<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a dyn DatabaseError> {
+    sources(error).filter_map(|source| Some(&**source.downcast_ref::<Box<dyn DatabaseError>>()?))
 }
 
-/// Whether a migration changed a prepared statement's result. SQLSTATE 0A000 also means statements that can never work,
-/// and the text is translated. But only one function of the server raises this error.
-fn is_outdated_plan(answer: &dyn DatabaseError) -> bool {
-    let answer = answer.try_downcast_ref::<PgDatabaseError>();
-    answer.is_some_and(|answer| {
-        answer.code() == "0A000" && answer.routine() == Some("RevalidateCachedQuery")
+/// Returns whether `error` or one of its sources has one of these SQLSTATEs.
+pub(super) fn has_sqlstate(error: &(dyn Error + 'static), codes: &[&str]) -> bool {
+    database_errors(error)
+        .filter_map(DatabaseError::code)
+        .any(|code| codes.contains(&code.as_ref()))
+}
+
+/// Returns whether the server did not have the statement that sqlx had just prepared.
+///
+/// Behind a plain pooler, this happens once for each new type (see `connection/types.rs` in the
+/// store). A handler's own EXECUTE can fail with the same SQLSTATE, but in another server routine.
+pub(super) fn is_lost_statement(error: &(dyn Error + 'static)) -> bool {
+    database_errors(error)
+        .filter_map(|error| error.try_downcast_ref::<PgDatabaseError>())
+        .any(|error| error.code() == "26000" && error.routine() == Some("exec_bind_message"))
+}
+
+/// Returns whether a migration has changed the result type of a prepared statement.
+///
+/// SQLSTATE 0A000 also covers statements that can never work, and the message may be translated, so
+/// the error is identified by the only server routine that raises it.
+fn is_outdated_plan(error: &dyn DatabaseError) -> bool {
+    let error = error.try_downcast_ref::<PgDatabaseError>();
+    error.is_some_and(|error| {
+        error.code() == "0A000" && error.routine() == Some("RevalidateCachedQuery")
     })
 }
 
-// `HandlerError` is not an `Error` itself, because this conversion would then collide with `From<T> for T`.
+// `HandlerError` does not implement `Error`, because this conversion would then conflict with
+// `From<T> for T`.
 impl<E: Into<BoxError>> From<E> for HandlerError {
     fn from(error: E) -> Self {
         Self::retry(error)

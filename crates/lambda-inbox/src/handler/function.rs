@@ -1,17 +1,19 @@
-//! How functions and closures become handlers, on each engine.
+//! Lets plain functions and closures serve as handlers, on every engine.
 
 use futures_util::TryFutureExt;
 use futures_util::future::ErrInto;
 
-/// A function or closure that takes `Arguments`, and returns a future that is `Send`. Its error converts into that of `Output`.
+/// A function or closure that accepts `Arguments` and returns a `Send` future, whose error converts
+/// into the error of `Output`.
 ///
-/// Every such function implements it, so you never do. It exists because a handler's future borrows the arguments, and a bound
-/// on `Fn` cannot say that.
+/// Every such function implements this trait, so you never need to implement it. It exists because
+/// a handler's future borrows the arguments, which a bound on `Fn` cannot express.
 ///
-/// `Body` has no effect on the call. The handlers' traits ask for this trait with and without it. With it, the compiler lets you
-/// implement them for `Arc<YourType>`. Without it, it lets you implement them for a wrapper that takes any body.
+/// `Body` has no effect on the call. The handler traits require this trait both with and without
+/// it. The bound with `Body` lets you implement them for `Arc<YourType>`, and the bound without it
+/// lets you implement them for a wrapper that accepts any body.
 pub trait HandlerFn<Arguments, Output, Body = ()> {
-    /// What the call returns.
+    /// The future that the call returns.
     type Future: Future<Output = Output> + Send;
 
     /// Calls the function.
@@ -44,8 +46,11 @@ where
     }
 }
 
-/// An async closure that is cloned for each call. If such a closure captures something, it is no `Fn`, and stable Rust cannot
-/// require the future of an `AsyncFn` to be `Send`. But it is an `FnOnce`, whose future we can name.
+/// An async closure that is cloned for each call.
+///
+/// An async closure that captures something does not implement `Fn`, and stable Rust cannot require
+/// the future of an `AsyncFn` to be `Send`. It does implement `FnOnce`, whose future can be named
+/// in a bound.
 pub(crate) struct Cloned<F>(pub(crate) F);
 
 impl<F, Arguments, Output, Body> HandlerFn<Arguments, Output, Body> for &Cloned<F>

@@ -1,4 +1,4 @@
-//! A decoded record: the typed body and everything that came with it.
+//! The message that a handler receives: the decoded body and its metadata.
 
 use super::body;
 use crate::envelope::{EventBridgeEnvelope, SnsEnvelope, Unwrapped};
@@ -12,17 +12,20 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// The namespace of idempotency keys. Changing it would make remote services run requests twice.
+/// The UUID namespace of idempotency keys. Changing it would make remote services execute requests
+/// twice.
 const IDEMPOTENCY_KEYS: Uuid = Uuid::from_u128(0x6c61_6d62_6461_5d69_8e62_6f78_0000_0001);
 
-/// One message as the handler sees it.
+/// A message as the handler receives it, with its decoded body and its metadata.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Message<T> {
     /// The decoded body.
     pub body: T,
+    /// The message's row in the inbox table.
     entry: Arc<Entry>,
     record: Arc<RawRecord>,
+    /// The result of removing the envelopes from the record's body.
     content: Arc<Unwrapped>,
     receives: u32,
     handler_deadline: Option<Instant>,
@@ -34,7 +37,7 @@ impl<T> Message<T> {
         entry: Arc<Entry>,
         record: Arc<RawRecord>,
         content: Arc<Unwrapped>,
-        receives: u32,
+        receive_count: u32,
         handler_deadline: Option<Instant>,
     ) -> Self {
         Self {
@@ -42,13 +45,13 @@ impl<T> Message<T> {
             entry,
             record,
             content,
-            receives,
+            receives: receive_count,
             handler_deadline,
         }
     }
 
-    /// A message for unit tests of your own functions, without a database or an event. Its MessageId and key are
-    /// `test-message`.
+    /// Creates a message for unit tests of your own functions, without a database or an event. Its
+    /// MessageId and key are `test-message`.
     ///
     /// ```
     /// use lambda_inbox::Message;
@@ -65,7 +68,8 @@ impl<T> Message<T> {
         Self::for_test_with(record, body)
     }
 
-    /// Like [`Message::for_test`], with the MessageId, the attributes and the receive count of `record`.
+    /// Like [`Message::for_test`], with the MessageId, the attributes and the receive count of
+    /// `record`.
     #[expect(clippy::expect_used, reason = "the names are constants")]
     pub fn for_test_with(record: SqsMessage, body: T) -> Self {
         let record = RawRecord::from(record);
@@ -89,13 +93,13 @@ impl<T> Message<T> {
         }
     }
 
-    /// The SQS MessageId of this delivery. A redrive from a dead-letter queue changes it. For other sources it is the id of the
-    /// default key.
+    /// Returns the SQS MessageId of this delivery, which changes in a redrive from a dead-letter
+    /// queue. For other sources, it returns the id of the default key.
     pub fn message_id(&self) -> &str {
         self.record.message_id.as_deref().unwrap_or_default()
     }
 
-    /// The key by which the inbox identifies the message.
+    /// Returns the key by which the inbox identifies the message.
     pub fn key(&self) -> &Key {
         &self.entry.key
     }
@@ -108,98 +112,107 @@ impl<T> Message<T> {
         &self.entry
     }
 
-    /// A UUID for remote services that take an idempotency key. It is the same for every delivery of this message to
-    /// this consumer, and depends only on the consumer's name and the key.
+    /// Returns a UUID for remote services that accept an idempotency key. It depends only on the
+    /// consumer's name and the message's key, so it is the same in every delivery of this message
+    /// to this consumer.
     ///
-    /// With the default key, a redrive from the dead-letter queue changes it, because it changes the MessageId. Use a key
-    /// from the producer if the remote service moves money. And look up how long that service remembers keys.
+    /// With the default key, a redrive from the dead-letter queue changes the UUID, because it
+    /// changes the MessageId. If the remote service moves money, use a key from the producer, and
+    /// check how long the service remembers idempotency keys.
     pub fn idempotency_key(&self) -> String {
         idempotency_key(&self.entry).to_string()
     }
 
-    /// How often SQS has delivered the message, including this time; 1 if the record does not say. Receives that never
-    /// reached the function count too. For other sources it is one more than the record's failures.
+    /// Returns how many times SQS has delivered the message, including this delivery, or 1 if the
+    /// record has no receive count. Receives that never reached the function count too. For other
+    /// sources, it is the number of the record's failures plus one.
     pub fn receive_count(&self) -> NonZeroU32 {
         NonZeroU32::new(self.receives).unwrap_or(NonZeroU32::MIN)
     }
 
-    /// When the source took the message. For Kafka and ActiveMQ it is usually the producer's time; RabbitMQ has none.
+    /// Returns when the source accepted the message. For Kafka and ActiveMQ, this is usually the
+    /// producer's timestamp. RabbitMQ has none.
     pub fn sent_at(&self) -> Option<SystemTime> {
         self.record.sent_at
     }
 
-    /// The message group: the unit of order on FIFO queues, the tenant on fair queues. On streams it is the partition key,
-    /// the item's key, or Kafka's key. On SQS we keep a group's order only if the queue's ARN ends in `.fifo`.
+    /// Returns the message group, which is the unit of ordering on FIFO queues and the tenant on
+    /// fair queues. On streams, it is the partition key, the item's key or the Kafka key. On SQS,
+    /// the inbox preserves a group's order only if the queue's ARN ends in `.fifo`.
     pub fn group_id(&self) -> Option<&str> {
         self.record.group_id.as_deref()
     }
 
-    /// The key of a Kafka record, byte for byte. `None` if it has none, or if it was parked by a release that did not store it.
+    /// Returns the exact bytes of a Kafka record's key. Returns `None` if the record has no key, or
+    /// if it was parked by a release that did not store the key.
     pub fn kafka_key(&self) -> Option<Vec<u8>> {
         decode(self.system_attribute(KAFKA_KEY)?)
     }
 
-    /// The deduplication id of a FIFO message.
+    /// Returns the deduplication id of a FIFO message.
     pub fn deduplication_id(&self) -> Option<&str> {
         self.system_attribute("MessageDeduplicationId")
     }
 
-    /// The producer's trace, as X-Ray writes it.
+    /// Returns the producer's trace header, in X-Ray's format.
     pub fn trace_header(&self) -> Option<&str> {
         self.record.trace_header.as_deref()
     }
 
-    /// One of the producer's message attributes, or headers. Names are case-sensitive.
+    /// Returns a message attribute or header that the producer set. Names are case-sensitive.
     pub fn attribute(&self, name: &str) -> Option<&SqsMessageAttribute> {
         self.record.message_attributes.get(name)
     }
 
-    /// The text of a message attribute; `None` if it is absent or binary. On Amazon MQ there are also `type`,
-    /// `correlationId`, `contentType` and `replyTo`.
+    /// Returns the string value of a message attribute, or `None` if the attribute is absent or
+    /// binary. Amazon MQ also provides `type`, `correlationId`, `contentType` and `replyTo`.
     pub fn attribute_text(&self, name: &str) -> Option<&str> {
         self.attribute(name)?.string_value.as_deref()
     }
 
-    /// An attribute that SQS itself set, such as `SenderId`. If a mapping of Kafka has a schema registry, there are
-    /// `ValueSchemaId`, `ValueDataFormat`, `KeySchemaId` and `KeyDataFormat`.
+    /// Returns an attribute that SQS itself set, such as `SenderId`. A Kafka event source mapping
+    /// with a schema registry provides `ValueSchemaId`, `ValueDataFormat`, `KeySchemaId` and
+    /// `KeyDataFormat`.
     pub fn system_attribute(&self, name: &str) -> Option<&str> {
         self.record.system_attribute(name)
     }
 
-    /// The innermost body, byte for byte, also if it is no text. `None` if there is none, as in a Kafka tombstone.
+    /// Returns the exact bytes of the innermost body, even if they are not UTF-8. Returns `None` if
+    /// there is no body, as in a Kafka tombstone.
     pub fn bytes(&self) -> Option<&[u8]> {
         body::innermost(&self.record, self.content.body(&self.record))
     }
 
-    /// The SNS envelope that was removed.
+    /// Returns the SNS envelope that was removed from the body.
     pub fn sns(&self) -> Option<&SnsEnvelope> {
         self.content.sns.as_ref()
     }
 
-    /// The EventBridge envelope that was removed.
+    /// Returns the EventBridge envelope that was removed from the body.
     pub fn event_bridge(&self) -> Option<&EventBridgeEnvelope> {
         self.content.event_bridge.as_ref()
     }
 
-    /// How much time the handler has left at most; `None` for a message of [`for_test`](Message::for_test). It is stopped earlier if other
-    /// messages of the batch wait: see "When time runs out" in the guide.
+    /// Returns the maximum time that the handler has left, or `None` for a message from
+    /// [`for_test`](Message::for_test). The handler is stopped earlier if other messages of the
+    /// batch are waiting. See "When time runs out" in the guide.
     pub fn remaining_time(&self) -> Option<Duration> {
-        Some(
-            self.handler_deadline?
-                .saturating_duration_since(Instant::now()),
-        )
+        let deadline = self.handler_deadline?;
+        Some(deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// The whole record as it came, including envelopes. One of another source is put into SQS's words.
+    /// Returns the whole record as it was received, including its envelopes. A record from another
+    /// source is converted to the SQS format.
     pub fn record(&self) -> &SqsMessage {
         self.record.sqs_message()
     }
 }
 
+/// Derives the UUID of [`Message::idempotency_key`] from the consumer's name and the key.
 pub(crate) fn idempotency_key(entry: &Entry) -> Uuid {
     let mut name = Vec::new();
     for part in [entry.consumer.as_str(), entry.key.source(), entry.key.id()] {
-        // The length comes first, to tell ("ab", "c") from ("a", "bc").
+        // The length prefix distinguishes ("ab", "c") from ("a", "bc").
         name.extend_from_slice(&(part.len() as u64).to_be_bytes());
         name.extend_from_slice(part.as_bytes());
     }

@@ -1,4 +1,4 @@
-//! The user's code, and the message that it gets.
+//! The [`Handler`] trait that the user's code implements, with its message and error types.
 
 pub(crate) mod body;
 mod bulk_error;
@@ -20,13 +20,13 @@ use self::message::Message;
 use sqlx::PgConnection;
 use std::future::Future;
 
-/// Handles one message on the connection that holds its claim.
+/// Handles one message, on the connection whose open transaction has inserted the message's key.
 ///
-/// Any `async fn(&Message<T>, &mut PgConnection) -> Result<(), E>` is one. `E` may be [`HandlerError`],
-/// `anyhow::Error`, [`sqlx::Error`] or an error type of your own.
+/// Any `async fn(&Message<T>, &mut PgConnection) -> Result<(), E>` is a handler. `E` may be
+/// [`HandlerError`], `anyhow::Error`, [`sqlx::Error`] or an error type of your own.
 ///
-/// If the handler needs an HTTP client or settings, pass a closure to [`handler_fn`]. You can also implement this trait, for
-/// example to wrap any other handler:
+/// If the handler needs an HTTP client or settings, pass a closure to [`handler_fn`]. You can also
+/// implement this trait, for example to wrap another handler:
 ///
 /// ```
 /// use lambda_inbox::{Handler, Message, sqlx::PgConnection};
@@ -45,38 +45,46 @@ use std::future::Future;
 /// }
 /// ```
 ///
-/// What a handler does on `connection` is committed together with the message's key, after it has returned `Ok`. It
-/// cannot end that transaction: its own COMMIT fails, and after its own ROLLBACK nothing can be stored. An SQL error
-/// that it ignores and a nested transaction that it leaves open are detected too. Each is logged as a bug, and the
-/// message fails. Run a statement that may fail in [`nested`](crate::nested()).
-/// Pass `&mut *connection` to a statement, so that you can use the connection again.
+/// A handler's writes on `connection` are committed together with the message's key after the
+/// handler has returned `Ok`. The handler cannot end that transaction: its own COMMIT fails, and
+/// after its own ROLLBACK nothing can be stored. The inbox also detects an ignored SQL error and a
+/// nested transaction that was left open. Each of these is logged as a bug and fails the message.
+/// If a statement is allowed to fail, run it in [`nested`](crate::nested()). Pass
+/// `&mut *connection` to a statement, so that you can use the connection again.
 ///
-/// Behind RDS Proxy or PgBouncer ([`Connector::pooled`](crate::Connector::pooled)) send no SET,
-/// because other clients share the session.
+/// Behind RDS Proxy or PgBouncer ([`Connector::pooled`](crate::Connector::pooled)), do not send
+/// SET, because other clients share the session.
 ///
-/// Effects elsewhere (HTTP, other connections) happen at least once: give remote services the message's
-/// [`idempotency_key`](Message::idempotency_key).
+/// Effects outside of the transaction, such as HTTP requests and writes on other connections,
+/// happen at least once. Pass the message's [`idempotency_key`](Message::idempotency_key) to remote
+/// services.
 ///
 /// # Traps
-/// - **Do not let a `timeout` or `select!` cancel a transaction of `connection.begin()`.** If it cancels the `commit()`, sqlx 0.9.1
-///   can also undo all writes since an earlier nested transaction that was rolled back. The inbox cannot see that, and the message
-///   commits without those writes. [`nested`](crate::nested()) may be cancelled.
-/// - End a transaction of `connection.begin()` with `commit()` or `rollback()`. If you drop it and run another statement, its work
-///   is rolled back silently.
-/// - End a COPY with `finish()` or `abort()`, and a `PgAdvisoryLockGuard` with `release_now()`. A dropped one counts as a
-///   nested transaction left open.
-/// - A timeout in Rust does not stop a statement, and the next one waits for it: use `SET LOCAL statement_timeout = '2s'`.
-/// - A statement fails if it waits too long for a lock. Set `lock_timeout` for the role, or with `SET LOCAL`. Keep it below
-///   the function's timeout, or the log cannot tell that it was a lock.
-/// - Postgres refuses `SET CONSTRAINTS ALL IMMEDIATE`, because it runs the inbox's trigger too early. Name your constraints.
-/// - Settings, the role, temporary tables, cursors and advisory locks do not reach the next message, except behind a pooler.
-/// - If a handler breaks the transaction and then returns a later statement's error, the log names the bug, but the metric
-///   `boundary_violations` does not count it.
+/// - **Do not let a `timeout` or `select!` cancel a transaction from `connection.begin()`.** If the
+///   `commit()` is cancelled, sqlx 0.9.1 can also undo all writes since an earlier nested
+///   transaction that was rolled back. The inbox cannot detect this, so the message commits without
+///   those writes. [`nested`](crate::nested()) is safe to cancel.
+/// - End a transaction from `connection.begin()` with `commit()` or `rollback()`. If you drop it
+///   and run another statement, its work is rolled back silently.
+/// - End a COPY with `finish()` or `abort()`, and a `PgAdvisoryLockGuard` with `release_now()`.
+///   Dropping either counts as leaving a nested transaction open.
+/// - A timeout in Rust does not stop a statement, and the next statement waits for it. Use
+///   `SET LOCAL statement_timeout = '2s'` instead.
+/// - A statement fails if it waits too long for a lock. Set `lock_timeout` for the role or with
+///   `SET LOCAL`, and keep it below the function's timeout, or the log cannot show that a lock was
+///   the cause.
+/// - `SET CONSTRAINTS ALL IMMEDIATE` fails, because it fires the inbox's trigger too early. List
+///   your constraints by name instead.
+/// - Settings, the role, temporary tables, cursors and advisory locks do not carry over to the next
+///   message, except behind a pooler.
+/// - If a handler breaks the transaction and then returns the error of a later statement, the log
+///   message describes the bug, but the `boundary_violations` metric does not count it.
 ///
 /// # Cancellation
-/// If its time is up, the future is dropped and its work is rolled back. That may be long before Lambda's deadline if
-/// other messages wait. A usual batch should fit into half of the function's time with one connection, and into all of it
-/// with two. Each handler that is stopped in the database also costs a new connection.
+/// When a handler runs out of time, its future is dropped and its work is rolled back. That can
+/// happen long before Lambda's deadline if other messages are waiting. A typical batch should fit
+/// into half of the function's timeout with one connection, and into the whole timeout with two.
+/// Each handler that is stopped during a statement also costs a new connection.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle messages with a body of type `{T}`",
     label = "not a handler",
@@ -89,7 +97,8 @@ pub trait Handler<T>: Send + Sync + 'static {
     /// The error of this handler: [`HandlerError`], or any other error type.
     type Error: Into<HandlerError>;
 
-    /// Handles one message. `Ok` commits its effect; `Err` rolls it back and reports the message.
+    /// Handles one message. `Ok` commits its effect, and `Err` rolls the effect back and reports
+    /// the message as failed.
     fn handle(
         &self,
         message: &Message<T>,
@@ -114,7 +123,8 @@ where
     }
 }
 
-/// Makes a [`Handler`] of an async closure, which may capture an HTTP client, settings or other state.
+/// Creates a [`Handler`] from an async closure, which may capture an HTTP client, settings or other
+/// state.
 ///
 /// ```no_run
 /// use lambda_inbox::{Inbox, Message, handler_fn, sqlx};
@@ -134,9 +144,11 @@ where
 /// }
 /// ```
 ///
-/// Write `async move |..| { .. }`, and not `|..| async move { .. }`, whose future cannot borrow the arguments.
+/// Write `async move |..| { .. }` rather than `|..| async move { .. }`, whose future cannot borrow
+/// the arguments.
 ///
-/// The closure is cloned for each message. Put state into an `Arc` if it is large, is not `Clone`, or must be shared.
+/// The closure is cloned for each message, so put its state into an `Arc` if the state is large, is
+/// not `Clone`, or must be shared.
 pub fn handler_fn<T: Sync, F>(closure: F) -> impl Handler<T>
 where
     F: AsyncFn(&Message<T>, &mut PgConnection) -> Result<(), HandlerError>,

@@ -1,7 +1,7 @@
-//! A part of a handler's work that may fail or be cancelled.
+//! Nested transactions, for the parts of a handler's work that may fail or be cancelled.
 
 use super::bulk_error::BulkError;
-use super::error::{HandlerError, NewType, ReplacedType, is_lost_statement};
+use super::error::{HandlerError, NewType, ReplacedType, has_sqlstate, is_lost_statement};
 use crate::error::BoxError;
 use lambda_inbox_connect::{Pooler, sources};
 use sqlx::PgConnection;
@@ -16,7 +16,8 @@ task_local! {
     static CALLS: NestedCalls;
 }
 
-/// Runs `work` in a nested transaction. If it returns `Err`, its writes are undone, and the handler can go on.
+/// Runs `work` in a nested transaction. If `work` returns `Err`, its writes are rolled back and the
+/// handler can continue.
 ///
 /// ```
 /// use lambda_inbox::{nested, sqlx::{self, PgConnection}};
@@ -32,17 +33,20 @@ task_local! {
 ///
 /// If the closure uses `?`, name its error type: `async |tx| -> sqlx::Result<()> { .. }`.
 ///
-/// `connection` is a handler's, or is in a transaction of sqlx's `begin()`. This takes four round trips besides those of `work`.
-/// If any call fails or is cancelled, the message takes one more.
+/// `connection` must be a handler's connection, or be in a transaction from sqlx's `begin()`. A
+/// call costs four round trips in addition to those of `work`. If any call fails or is cancelled,
+/// the message costs one more.
 ///
 /// # Errors
-/// The error of `work`, or that of the database. If `work` ignores an SQL error and returns `Ok`, that is an error too.
-/// If `work` leaves a COPY unfinished, the message fails, even if the handler goes on.
+/// Returns the error of `work` or of the database. It is also an error if `work` ignores an SQL
+/// error and returns `Ok`. If `work` leaves a COPY unfinished, the message fails even if the
+/// handler continues.
 ///
 /// # Cancellation
-/// If a `timeout` or `select!` drops the future, the writes of `work` are undone, or all kept if `work` had already returned `Ok`.
-/// No other write is affected. A statement that is running is not stopped, and the next one waits for it. If it then fails, that
-/// next statement gets its error, unless it is in a `nested` too.
+/// If a `timeout` or `select!` drops the future, the writes of `work` are rolled back, or are all
+/// kept if `work` had already returned `Ok`. No other write is affected. A running statement is not
+/// stopped, so the next statement waits for it. If the running statement then fails, the next one
+/// receives its error, unless that one is also inside a `nested` call.
 pub async fn nested<T, E>(
     connection: &mut PgConnection,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, E>,
@@ -50,30 +54,33 @@ pub async fn nested<T, E>(
 where
     E: From<sqlx::Error> + 'static,
 {
-    let notes_lookups = CALLS.try_with(NestedCalls::begin).unwrap_or(false);
-    let mut has_looked_up = false;
-    let lookups = notes_lookups.then_some(&mut has_looked_up);
+    let must_track_lookups = CALLS.try_with(NestedCalls::begin).unwrap_or(false);
+    let mut has_looked_up_type = false;
+    let lookups = must_track_lookups.then_some(&mut has_looked_up_type);
     let result = lambda_inbox_store::nested_noting_type_lookups(connection, work, lookups).await;
-    // Outside of a handler there is nothing to note.
+    // Outside of a handler, calls are not tracked.
     let _ = CALLS.try_with(|calls| match &result {
-        Ok(_) => calls.succeeded(),
-        Err(error) => calls.failed(as_error(error), has_looked_up),
+        Ok(_) => calls.record_success(),
+        Err(error) => calls.record_failure(as_error(error), has_looked_up_type),
     });
     result
 }
 
-/// What has happened in one handler's calls of [`nested`].
+/// A summary of one handler's calls of [`nested`]. A handler may ignore their errors, so the inbox
+/// tracks those that make the handler's result unreliable.
 #[derive(Default)]
 pub(crate) struct NestedCalls {
     is_behind_plain_pooler: bool,
-    /// How many calls have begun and not succeeded.
-    unsuccessful: Cell<u32>,
+    /// The number of calls that have begun and not succeeded, which includes cancelled calls.
+    unsuccessful_count: Cell<u32>,
+    /// Whether a call failed because sqlx had to look up a type behind a plain pooler.
     has_met_new_type: Cell<bool>,
+    /// Whether a call failed with an error that is typical of a type that a migration replaced.
     has_met_replaced_type: Cell<bool>,
 }
 
 impl NestedCalls {
-    /// Runs a handler, and returns its result together with its calls.
+    /// Runs a handler, and returns its result together with the summary of its calls.
     pub(crate) async fn track<T>(handler: impl Future<Output = T>, pooler: Pooler) -> (T, Self) {
         let calls = Self {
             is_behind_plain_pooler: pooler == Pooler::Plain,
@@ -84,57 +91,58 @@ impl NestedCalls {
         (output, scoped.take_value().unwrap_or_default())
     }
 
-    /// Whether a call has failed or was cancelled, so that it may have left a COPY unfinished.
+    /// Returns whether a call failed or was cancelled, and so may have left a COPY unfinished.
     pub(crate) fn has_failed_or_cancelled(&self) -> bool {
-        self.unsuccessful.get() > 0
+        self.unsuccessful_count.get() > 0
     }
 
-    /// Returns an error if the handler must run again, regardless of its result, because sqlx's cache of types has made a
-    /// call fail. `is_used` is true if an earlier handler has used this session.
-    pub(crate) fn reason_to_retry(&self, is_used: bool) -> Option<HandlerError> {
+    /// Returns an error if the handler must run again regardless of its result, because sqlx's type
+    /// cache made a call fail. The cache can only be outdated in a session that an earlier handler
+    /// has used.
+    pub(crate) fn reason_to_retry(&self, is_reused_session: bool) -> Option<HandlerError> {
         if self.has_met_new_type.get() {
             return Some(NewType.into());
         }
-        (is_used && self.has_met_replaced_type.get()).then(|| ReplacedType.into())
+        (is_reused_session && self.has_met_replaced_type.get()).then(|| ReplacedType.into())
     }
 
-    /// Returns whether the call must note sqlx's look-ups of types.
+    /// Records the start of a call, and returns whether the call must track sqlx's type lookups.
     fn begin(&self) -> bool {
-        self.unsuccessful.set(self.unsuccessful.get() + 1);
+        self.unsuccessful_count
+            .set(self.unsuccessful_count.get() + 1);
         self.is_behind_plain_pooler
     }
 
-    fn succeeded(&self) {
-        self.unsuccessful
-            .set(self.unsuccessful.get().saturating_sub(1));
+    fn record_success(&self) {
+        self.unsuccessful_count
+            .set(self.unsuccessful_count.get().saturating_sub(1));
     }
 
-    fn failed(&self, error: Option<&(dyn Error + 'static)>, has_looked_up: bool) {
-        // After 25P02, the error that has aborted the nested transaction is unknown.
+    /// Records whether the type cache caused a failure. If the SQL error is unknown, any type
+    /// lookup during the call counts as the cause.
+    fn record_failure(&self, error: Option<&(dyn Error + 'static)>, has_looked_up_type: bool) {
+        // SQLSTATE 25P02 only says that an earlier, unknown error aborted the transaction.
         let sql_error =
             error.filter(|error| is_from_sqlx(*error) && !has_sqlstate(*error, &["25P02"]));
-        if self.is_behind_plain_pooler && sql_error.map_or(has_looked_up, is_lost_statement) {
+        if self.is_behind_plain_pooler && sql_error.map_or(has_looked_up_type, is_lost_statement) {
             self.has_met_new_type.set(true);
         }
-        // A handler may expect the other codes of a replaced type, such as that of a missing function.
+        // The other SQLSTATEs of a replaced type are omitted because a handler may expect them, for
+        // example that of a missing function.
         if sql_error.is_some_and(|error| has_sqlstate(error, &["XX000", "42804"])) {
             self.has_met_replaced_type.set(true);
         }
     }
 }
 
-/// A wrapper such as `#[error(transparent)]` may hide the [`sqlx::Error`], but not the server's error within it.
+/// Returns whether the error originates from sqlx. A wrapper such as `#[error(transparent)]` may
+/// hide the [`sqlx::Error`], but not the server's error within it.
 fn is_from_sqlx(error: &(dyn Error + 'static)) -> bool {
     sources(error).any(|source| source.is::<sqlx::Error>() || source.is::<Box<dyn DatabaseError>>())
 }
 
-fn has_sqlstate(error: &(dyn Error + 'static), codes: &[&str]) -> bool {
-    sources(error)
-        .filter_map(|source| source.downcast_ref::<Box<dyn DatabaseError>>()?.code())
-        .any(|code| codes.contains(&&*code))
-}
-
-/// We cannot look into other error types, because `E` need not be an `Error`.
+/// Returns the error as a `dyn Error` if it has one of the known types. Other types cannot be
+/// inspected, because the `E` of [`nested`] does not have to implement `Error`.
 fn as_error(error: &dyn Any) -> Option<&(dyn Error + 'static)> {
     match error {
         _ if let Some(error) = error.downcast_ref::<sqlx::Error>() => Some(error),
