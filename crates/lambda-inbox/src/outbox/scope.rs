@@ -1,4 +1,5 @@
-//! What [`publish`](super::publish) knows about the handler that calls it.
+//! The task-local context from which [`publish`](super::publish) learns which handler is calling
+//! it, and for which message.
 
 use super::dated::Cause;
 use crate::settings::OutboxIds;
@@ -18,7 +19,8 @@ task_local! {
     static INVOCATION_TRACE: Option<String>;
 }
 
-/// Runs an invocation with the trace of its context. If invocations run at once, no variable of the process can hold that.
+/// Runs an invocation with the trace header from its Lambda context. An environment variable cannot
+/// hold the header if several invocations call concurrently.
 pub(crate) fn with_trace<F: Future>(
     trace: Option<String>,
     invocation: F,
@@ -26,7 +28,8 @@ pub(crate) fn with_trace<F: Future>(
     INVOCATION_TRACE.scope(trace, invocation)
 }
 
-/// What the handlers of one invocation have published. What was rolled back is in it too, but not in the table.
+/// The ids of the messages that the handlers of one invocation have published. This includes
+/// messages that were rolled back, and which are therefore not in the outbox table.
 #[derive(Debug)]
 pub(crate) struct Published {
     schema: Schema,
@@ -41,6 +44,7 @@ impl Published {
         })
     }
 
+    /// Removes and returns all ids.
     pub(crate) fn take(&self) -> Vec<String> {
         std::mem::take(&mut *lock(&self.ids))
     }
@@ -50,36 +54,39 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The surroundings of a handler, or of other code.
+/// The context of the code that publishes a message.
 #[derive(Clone)]
 pub(crate) struct Scope {
     published: Arc<Published>,
-    run: Option<Arc<Run>>,
+    /// The current call of a handler, or `None` outside of a handler.
+    call: Option<Arc<HandlerCall>>,
 }
 
-/// One run of a handler.
-struct Run {
-    /// The address of the connection with its transaction. What it publishes on others is not taken back if it fails.
-    connection: usize,
+/// One call of a handler.
+struct HandlerCall {
+    /// The address of the connection that holds the handler's transaction. Messages that the
+    /// handler publishes on other connections are not rolled back if it fails.
+    connection_address: usize,
     /// Whether that connection has no pooler.
     is_direct: bool,
-    /// What the handler works on, if it is a single message.
+    /// The message that is being handled, if the transaction has only one.
     message: Option<(Arc<Entry>, Arc<RawRecord>)>,
-    rule: OutboxIds,
-    takes_many: bool,
+    id_rule: OutboxIds,
+    is_bulk: bool,
+    /// How many messages the handler has published so far in each series.
     counts: Mutex<HashMap<Series, u32>>,
 }
 
-/// Publications that are numbered together.
+/// The published messages that share a counter: those with the same origin and destination.
 #[derive(PartialEq, Eq, Hash)]
 struct Series {
     key: Key,
     destination: String,
-    /// Dated ids have other numbers if the handler names their cause.
-    is_apart: bool,
+    /// Dated ids use a separate counter if the handler specifies their origin explicitly.
+    is_numbered_separately: bool,
 }
 
-/// The message that a publication follows from.
+/// The incoming message that caused an outgoing one, and from which the outgoing id is derived.
 #[derive(Clone, Debug)]
 pub(super) struct Origin {
     entry: Arc<Entry>,
@@ -87,7 +94,7 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    /// A message that the handler names.
+    /// Creates the origin for a message that the handler specifies with `caused_by`.
     pub(super) fn named(entry: &Arc<Entry>, record: &RawRecord) -> Self {
         Self {
             entry: Arc::clone(entry),
@@ -96,43 +103,43 @@ impl Origin {
     }
 }
 
-/// The id of a publication, or how to get it.
+/// The id of an outgoing message, or the inputs from which the database derives it.
 pub(super) enum NextId {
     Known(Uuid),
-    /// The database makes it from the handled message and the number of the publication.
+    /// The database derives the id from the handled message and this sequence number.
     Lasting(Arc<Entry>, u32),
 }
 
 impl Scope {
-    /// The scope of a handler that is about to run in this claim's transaction.
+    /// Creates the scope of a handler that is about to run in this claim's transaction.
     pub(crate) fn new(
         published: &Arc<Published>,
         claim: &mut Claim,
         message: Option<(Arc<Entry>, Arc<RawRecord>)>,
-        rule: OutboxIds,
-        takes_many: bool,
+        id_rule: OutboxIds,
+        is_bulk: bool,
     ) -> Self {
-        let run = Run {
-            connection: address(claim.connection()),
+        let call = HandlerCall {
+            connection_address: address(claim.connection()),
             is_direct: claim.pooler() == Pooler::None,
             message,
-            rule,
-            takes_many,
+            id_rule,
+            is_bulk,
             counts: Mutex::default(),
         };
         Self {
             published: Arc::clone(published),
-            run: Some(Arc::new(run)),
+            call: Some(Arc::new(call)),
         }
     }
 
     /// Runs a handler within this scope.
-    pub(crate) fn run<F: Future>(self, handler: F) -> impl Future<Output = F::Output> {
+    pub(crate) fn enter<F: Future>(self, handler: F) -> impl Future<Output = F::Output> {
         SCOPE.scope(self, handler)
     }
 
-    /// The scope of the handler that runs now. Elsewhere, one of the environment: we do not know the connection there, so it
-    /// may be behind a pooler.
+    /// Returns the scope of the running handler. Outside of a handler, it builds a scope from
+    /// environment variables, which assumes that the unknown connection may be behind a pooler.
     pub(super) fn current() -> Self {
         SCOPE.try_with(Clone::clone).unwrap_or_else(|_| {
             let schema = SCHEMA.in_env();
@@ -140,31 +147,32 @@ impl Scope {
             let published = Published::new(schema.unwrap_or_default());
             Self {
                 published,
-                run: None,
+                call: None,
             }
         })
     }
 
-    /// The id of the handler's next message to this destination. `None` if it follows from no single message.
+    /// Returns the id of the handler's next message to `destination`. Returns `None` if the message
+    /// has no single origin, or is not published on the handler's connection.
     pub(super) fn next_id(
         &self,
         connection: &PgConnection,
-        named: Option<Origin>,
+        explicit_origin: Option<Origin>,
         destination: &str,
     ) -> Option<NextId> {
-        let run = self.run.as_deref();
-        let run = run.filter(|run| run.connection == address(connection))?;
-        let is_apart = named.is_some() && run.rule == OutboxIds::Dated;
-        let Origin { entry, dated } = named.or_else(|| run.origin())?;
+        let call = self.call.as_deref();
+        let call = call.filter(|call| call.connection_address == address(connection))?;
+        let is_numbered_separately = explicit_origin.is_some() && call.id_rule == OutboxIds::Dated;
+        let Origin { entry, dated } = explicit_origin.or_else(|| call.default_origin())?;
         let series = Series {
             key: entry.key.clone(),
             destination: destination.to_owned(),
-            is_apart,
+            is_numbered_separately,
         };
-        let mut counts = lock(&run.counts);
+        let mut counts = lock(&call.counts);
         let count = counts.entry(series).or_default();
         *count += 1;
-        Some(match run.rule {
+        Some(match call.id_rule {
             OutboxIds::Dated => NextId::Known(dated.id(destination, *count)),
             OutboxIds::Lasting => NextId::Lasting(entry, *count),
         })
@@ -174,31 +182,38 @@ impl Scope {
         &self.published.schema
     }
 
-    /// Whether the session may keep prepared statements.
+    /// Returns whether prepared statements may be used, which requires a connection without a
+    /// pooler.
     pub(super) fn is_prepared(&self) -> bool {
-        self.run.as_ref().is_some_and(|run| run.is_direct)
+        self.call.as_ref().is_some_and(|call| call.is_direct)
     }
 
-    /// The trace of the message that is handled, or else of the invocation. It keeps Lambda's count of invocations,
-    /// because each round of a loop has a new key: only Lambda can stop a handler that publishes to itself for ever.
+    /// Returns the trace header of the handled message, or else that of the invocation.
+    ///
+    /// The header carries Lambda's count of invocations, which must be passed on. If a handler
+    /// publishes to its own queue in an endless loop, each message has a new key, so only Lambda
+    /// can stop the loop.
     pub(super) fn trace(&self) -> Option<String> {
-        let message = self.run.as_ref().and_then(|run| run.message.as_ref());
+        let message = self.call.as_ref().and_then(|call| call.message.as_ref());
         let header = message.and_then(|(_, raw)| raw.trace_header.clone());
         let header = header.or_else(|| INVOCATION_TRACE.try_with(Clone::clone).ok()?);
         let header = header.or_else(|| TRACE_ID.in_env());
         header.filter(|header| !header.is_empty())
     }
 
+    /// Records the id of a published message, so that it can be sent after the commit.
     pub(super) fn add(&self, id: String) {
         lock(&self.published.ids).push(id);
     }
 }
 
-impl Run {
-    /// What a publication follows from if the handler names nothing.
-    fn origin(&self) -> Option<Origin> {
-        // It would take a number only if the message is alone in its batch, and so change the ids of the named ones.
-        if self.takes_many && self.rule == OutboxIds::Lasting {
+impl HandlerCall {
+    /// Returns the origin of an outgoing message for which the handler specifies none.
+    fn default_origin(&self) -> Option<Origin> {
+        // With a bulk handler, a default origin exists only if the set happens to have one message.
+        // It would then use up a sequence number, and so change the lasting ids of the messages
+        // with an explicit origin.
+        if self.is_bulk && self.id_rule == OutboxIds::Lasting {
             return None;
         }
         let (entry, record) = self.message.as_ref()?;

@@ -1,4 +1,4 @@
-//! One inbox's database: its connections, and what the process remembers between invocations.
+//! The state of a Postgres inbox that outlives an invocation.
 
 use crate::process::connections::{Connections, register};
 use crate::settings::Settings;
@@ -11,38 +11,41 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-static OWN_NAMES: Mutex<Vec<Consumer>> = Mutex::new(Vec::new());
+static CONSUMER_NAMES: Mutex<Vec<Consumer>> = Mutex::new(Vec::new());
 
-/// The consumer names of all inboxes that this process has built.
-pub(super) fn own_names() -> Vec<Consumer> {
-    OWN_NAMES
+/// Returns the consumer names of all Postgres inboxes that this process has built.
+pub(super) fn consumer_names() -> Vec<Consumer> {
+    CONSUMER_NAMES
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .clone()
 }
 
+/// The connections and settings of one inbox, which all of its invocations share.
 pub(crate) struct Database {
     pub(crate) settings: Arc<Settings>,
     pub(crate) store: Store,
-    /// For each queue, when we last asked whether another function uses the consumer's name.
-    pub(super) name_checked: Mutex<BTreeMap<String, SystemTime>>,
+    /// When the post-commit deployment check last ran, for each queue.
+    pub(super) last_checks: Mutex<BTreeMap<String, SystemTime>>,
 }
 
 impl Database {
-    /// Does not connect.
+    /// Creates the state and registers it with the process. No connection is opened yet.
     pub(crate) fn new(
         connector: Connector,
         settings: Arc<Settings>,
         connections: NonZeroUsize,
     ) -> Arc<Self> {
-        let mut names = OWN_NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = CONSUMER_NAMES
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if !names.contains(&settings.consumer) {
             names.push(settings.consumer.clone());
         }
         let database = Arc::new(Self {
             store: Store::new(connector, settings.table.clone(), connections),
             settings,
-            name_checked: Mutex::default(),
+            last_checks: Mutex::default(),
         });
         register(&database);
         database
@@ -58,8 +61,8 @@ impl Connections for Database {
     fn check(&self, until: tokio::time::Instant) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let connected = self.store.connect(until).await;
-            let reason = connected.map_err(|error| lambda_inbox_connect::chain(&error));
-            reason.map_err(|reason| format!("the database cannot be used: {reason}"))
+            let connected = connected.map_err(|error| lambda_inbox_connect::chain(&error));
+            connected.map_err(|reason| format!("the database cannot be used: {reason}"))
         })
     }
 

@@ -1,4 +1,5 @@
-//! Looks for messages that an earlier delivery has finished, before any handler runs.
+//! Looks up keys without claiming them, to find the messages that an earlier delivery has committed
+//! before any handler runs.
 
 use super::worker::Worker;
 use crate::batch::Batch;
@@ -10,27 +11,32 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_store::{RowClaim, Store};
 use std::sync::Arc;
 
-/// On SQS: see [`Batch::acknowledge_first`]. The connection is kept for the batch's first worker.
+/// Looks up all keys of an SQS batch for [`Batch::acknowledge_first`]. The connection stays open
+/// for the batch's first worker.
 pub(crate) async fn acknowledge_first(store: &Store, batch: &Batch) -> Result<(), Outage> {
     let Some(mut worker) = Worker::single(store, batch).await else {
         return Ok(());
     };
     worker.connect(true).await?;
-    batch.acknowledge_first(&look_up(&mut worker).await);
+    batch.acknowledge_first(&look_up_keys(&mut worker).await);
     worker.finish().await;
     Ok(())
 }
 
-/// A source that repeats whole batches needs all records proven in one invocation. If duplicates took their turns in many small sets,
-/// a large batch might never end. If this fails, they do take them.
+/// Sets the verdict of every duplicate in the batch with a single lookup. If the lookup fails, the
+/// duplicates are found later by their claims.
+///
+/// A source that retries whole batches needs all records to be proven in one invocation. If the
+/// duplicates were claimed in many small sets, a large batch might never finish.
 pub(crate) async fn skip_duplicates(worker: &mut Worker<'_>) {
-    for (position, found) in look_up(worker).await.into_iter().enumerate() {
-        if found == KeyStatus::Duplicate {
+    for (position, status) in look_up_keys(worker).await.into_iter().enumerate() {
+        if status == KeyStatus::Duplicate {
             worker.batch.set_verdict(position, Verdict::duplicate());
         }
     }
 }
 
+/// Returns whether the key of `record` has committed, or `false` if there is no time to find out.
 pub(super) async fn has_key(store: &Store, batch: &Batch, record: &Record) -> Result<bool, Outage> {
     let Some(mut worker) = Worker::single(store, batch).await else {
         return Ok(false);
@@ -45,21 +51,27 @@ pub(super) async fn has_key(store: &Store, batch: &Batch, record: &Record) -> Re
     Ok(matches!(rows[..], [RowClaim::Existing { .. }]))
 }
 
-/// Reads the key of each record, and waits until those that exist are on disk. If that fails, nothing is found.
-async fn look_up(worker: &mut Worker<'_>) -> Vec<KeyStatus> {
+/// Returns the status of each record's key, after waiting until the existing keys are on disk. If
+/// the query fails, all keys count as absent.
+async fn look_up_keys(worker: &mut Worker<'_>) -> Vec<KeyStatus> {
     let batch = worker.batch;
-    let keyed = batch.records.iter().enumerate();
-    let (positions, entries): (Vec<_>, Vec<_>) = keyed
-        .filter_map(|(at, it)| Some((at, it.entry.clone()?)))
+    let (positions, entries): (Vec<_>, Vec<_>) = batch
+        .records
+        .iter()
+        .enumerate()
+        .filter_map(|(position, record)| Some((position, record.entry.clone()?)))
         .unzip();
     let rows = worker
         .read_keys(entries, batch.deadline.before_handler())
         .await;
-    let mut found = vec![KeyStatus::Absent; batch.records.len()];
+    let mut statuses = vec![KeyStatus::Absent; batch.records.len()];
     for (position, row) in positions.into_iter().zip(rows.unwrap_or_default()) {
         if let RowClaim::Existing { other_body, .. } = row {
-            found[position] = other_body.map_or(KeyStatus::Duplicate, |_| KeyStatus::Mismatch);
+            statuses[position] = match other_body {
+                None => KeyStatus::Duplicate,
+                Some(_) => KeyStatus::Mismatch,
+            };
         }
     }
-    found
+    statuses
 }

@@ -1,4 +1,5 @@
-//! A handler has failed, panicked, run out of time or broken its transaction. We roll back, and say what may follow.
+//! Rolls back after a handler has failed, panicked or run out of time, and classifies the failure
+//! so that [`retry`](super::retry) can decide what follows.
 
 use super::record_set::RecordSet;
 use super::retry::AttemptError;
@@ -15,13 +16,18 @@ use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// We wait for the roll-back of a stopped handler for the time that it ran divided by this, but at least
-/// [`ROLL_BACK_MIN`], which is about what a new connection costs.
-const ROLL_BACK_PART: u32 = 10;
-const ROLL_BACK_MIN: Duration = Duration::from_millis(20);
+/// The rollback of a stopped handler may take the handler's running time divided by this.
+const ROLLBACK_WAIT_DIVISOR: u32 = 10;
 
+/// The minimum wait for that rollback, which is about the cost of opening a new connection.
+const ROLLBACK_WAIT_MIN: Duration = Duration::from_millis(20);
+
+/// The server's error message for a query that failed because sqlx looked up a type behind a
+/// pooler.
 const LOST_STATEMENT: &str = "unnamed prepared statement does not exist";
 
+/// Rolls back the transaction of a handler that did not succeed, and returns the attempt's error.
+/// The worker keeps the connection only if it is safe to reuse.
 pub(super) async fn roll_back(
     worker: &mut Worker<'_>,
     claim: Claim,
@@ -30,54 +36,61 @@ pub(super) async fn roll_back(
     turn: Turn,
 ) -> AttemptError {
     let batch = worker.batch;
-    let is_used = claim.has_reused_session();
+    let is_reused_session = claim.has_reused_session();
     let until = batch.deadline.settle_until();
     if claim.pooler() == Pooler::Plain
-        && let Some(reason) = new_type(&fault)
+        && let Some(reason) = type_lookup_failure(&fault)
     {
-        // We keep the connection, because it knows the type now.
+        // The connection is reused, because it has now cached the type.
         worker.return_connection(claim.roll_back(until).await);
         return AttemptError::NewType(reason);
     }
     let needs_new_session = |error: &HandlerError| {
-        error.is_caused_by_session() || is_used && error.may_be_caused_by_replaced_type()
+        error.is_caused_by_session()
+            || (is_reused_session && error.may_be_caused_by_replaced_type())
     };
     match fault {
         Fault::Failed(BulkError::Whole(error)) => {
             let connection = claim.roll_back(until).await;
             worker.return_connection(connection.filter(|_| !needs_new_session(&error)));
-            whole(batch, &error, is_used)
+            classify_handler_error(batch, &error, is_reused_session)
         }
         Fault::Failed(BulkError::Messages(failed)) => {
-            // If the session may be the cause, we close it. Otherwise each later delivery would fail in it too.
-            let is_suspect = failed.iter().any(|(_, error)| {
-                needs_new_session(error) || is_used && error.is_in_aborted_transaction()
+            // Close a session that may be the cause, or each redelivery would fail in it too.
+            let must_close = failed.iter().any(|(_, error)| {
+                needs_new_session(error) || (is_reused_session && error.is_in_aborted_transaction())
             });
-            worker.return_connection(claim.roll_back(until).await.filter(|_| !is_suspect));
-            named(batch, set, &failed.into_iter().collect())
+            let connection = claim.roll_back(until).await;
+            worker.return_connection(connection.filter(|_| !must_close));
+            fail_listed_messages(batch, set, &failed.into_iter().collect())
         }
-        Fault::Panicked(text) => {
-            // If the handler has panicked on a new type, we keep the connection: it knows the type now, and a new one would fail
-            // again. A panic has no SQLSTATE, so we match its text.
-            let knows_new_type = claim.pooler() == Pooler::Plain && text.contains(LOST_STATEMENT);
-            worker.return_connection(claim.roll_back(until).await.filter(|_| knows_new_type));
-            AttemptError::Failed(Verdict::panicked(&text))
+        Fault::Panicked(message) => {
+            // After a panic, the connection is reused only if a type lookup was the cause: this
+            // connection has now cached the type, whereas a new one would fail again. A panic has
+            // no SQLSTATE, so its message is matched instead.
+            let knows_new_type =
+                claim.pooler() == Pooler::Plain && message.contains(LOST_STATEMENT);
+            let connection = claim.roll_back(until).await;
+            worker.return_connection(connection.filter(|_| knows_new_type));
+            AttemptError::Failed(Verdict::panicked(&message))
         }
         Fault::Stopped => {
-            let ran = turn.began.elapsed();
-            let verdict = Verdict::stopped(batch, ran);
+            let running_time = turn.began.elapsed();
+            let verdict = Verdict::stopped(batch, running_time);
             batch.turns.stopped();
-            // If its statement still runs, no answer comes, and waiting for one takes the time of the other messages.
-            // So we soon close the connection, and the server rolls back.
-            let soon = Instant::now() + (ran / ROLL_BACK_PART).max(ROLL_BACK_MIN);
-            worker.return_connection(claim.roll_back(soon.min(until)).await);
+            // If the handler's statement is still running, the ROLLBACK has to wait for it, which
+            // uses up the other messages' time. The connection is therefore closed after a short
+            // wait, and the server then rolls back.
+            let wait = (running_time / ROLLBACK_WAIT_DIVISOR).max(ROLLBACK_WAIT_MIN);
+            let wait_until = Instant::now() + wait;
+            worker.return_connection(claim.roll_back(wait_until.min(until)).await);
             AttemptError::Failed(verdict)
         }
     }
 }
 
-/// The reason, if a query has failed only because sqlx had to look a type up.
-fn new_type(fault: &Fault<BulkError>) -> Option<String> {
+/// Returns the error message if a query failed only because sqlx had to look up a type.
+fn type_lookup_failure(fault: &Fault<BulkError>) -> Option<String> {
     let reason = |error: &HandlerError| {
         error
             .is_caused_by_type_lookup()
@@ -85,49 +98,67 @@ fn new_type(fault: &Fault<BulkError>) -> Option<String> {
     };
     match fault {
         Fault::Failed(BulkError::Whole(error)) => reason(error),
-        Fault::Failed(BulkError::Messages(failed)) => failed.iter().find_map(|it| reason(&it.1)),
+        Fault::Failed(BulkError::Messages(failed)) => {
+            failed.iter().find_map(|(_, error)| reason(error))
+        }
         Fault::Panicked(_) | Fault::Stopped => None,
     }
 }
 
-/// The handler returned `Ok`, but the proof failed. `is_used` if another handler had the session before.
-pub(super) fn violated(batch: &Batch, violation: BoundaryViolation, is_used: bool) -> AttemptError {
-    let verdict = verdicts::violated(&violation.to_string(), &batch.settings.consumer);
-    match is_used && violation == BoundaryViolation::SwallowedError {
-        true => AttemptError::DirtySession(verdict),
-        false => AttemptError::Failed(verdict),
-    }
-}
-
-/// The handler returned an error for the whole set.
-fn whole(batch: &Batch, error: &HandlerError, is_used: bool) -> AttemptError {
-    let verdict = verdicts::failed(error, &batch.settings.consumer);
-    if error.is_permanent() {
-        AttemptError::Failed(verdict)
-    } else if error.is_transient() {
-        AttemptError::Conflict(chain(error.error()))
-    } else if is_used && error.is_in_aborted_transaction() || error.is_replaced_type_in_nested() {
+/// Classifies a handler that returned `Ok` although it had ended or aborted its transaction.
+///
+/// If an earlier handler used the session, an ignored SQL error may be due to the state that it
+/// left behind, so the attempt may be repeated on a new connection.
+pub(super) fn boundary_violation(
+    batch: &Batch,
+    violation: BoundaryViolation,
+    is_reused_session: bool,
+) -> AttemptError {
+    let verdict = verdicts::boundary_violation(&violation.to_string(), &batch.settings.consumer);
+    if is_reused_session && violation == BoundaryViolation::SwallowedError {
         AttemptError::DirtySession(verdict)
     } else {
         AttemptError::Failed(verdict)
     }
 }
 
-/// The handler named the messages that failed, and the others run again.
-fn named(
+/// Classifies an error that the handler returned for the whole set.
+fn classify_handler_error(
+    batch: &Batch,
+    error: &HandlerError,
+    is_reused_session: bool,
+) -> AttemptError {
+    let verdict = verdicts::handler_failed(error, &batch.settings.consumer);
+    if error.is_permanent() {
+        AttemptError::Failed(verdict)
+    } else if error.is_transient() {
+        AttemptError::Conflict(chain(error.error()))
+    } else if (is_reused_session && error.is_in_aborted_transaction())
+        || error.is_replaced_type_in_nested()
+    {
+        AttemptError::DirtySession(verdict)
+    } else {
+        AttemptError::Failed(verdict)
+    }
+}
+
+/// Sets the verdicts of the messages that a bulk handler listed as failed. The other records stay
+/// in the set, so that they can run again.
+fn fail_listed_messages(
     batch: &Batch,
     set: &mut RecordSet,
     failed: &HashMap<String, HandlerError>,
 ) -> AttemptError {
-    let all = set.positions.len();
+    let original_len = set.positions.len();
     set.set_verdicts(batch, |record| {
         let error = failed.get(record.id()?)?;
-        Some(verdicts::failed(error, &batch.settings.consumer))
+        Some(verdicts::handler_failed(error, &batch.settings.consumer))
     });
-    match set.positions.len() < all {
-        true => AttemptError::RolledBackWithOthers,
-        false => AttemptError::Failed(Verdict::failed(
+    if set.positions.len() < original_len {
+        AttemptError::RolledBackWithOthers
+    } else {
+        AttemptError::Failed(Verdict::failed(
             "the handler named no message of the batch as failed",
-        )),
+        ))
     }
 }

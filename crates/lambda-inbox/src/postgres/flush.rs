@@ -1,8 +1,10 @@
-//! Verdicts that wait for the disk. Nobody learns of a verdict before a flush has followed the row on which it rests.
+//! Delays verdicts until their rows are on disk. With the one flush feature, a COMMIT may return
+//! before it is durable, and no verdict may be reported until a flush has followed its row.
 //!
-//! They wait as long as the worker holds an open transaction that began right behind their COMMIT, or that has found their
-//! rows. If it commits with a flush, the server cannot have crashed in between, and they are given. If it ends in any other
-//! way, the worker reads the rows again, on any connection, before it claims anything else.
+//! A verdict waits as long as the worker holds an open transaction that began directly after the
+//! verdict's COMMIT, or that found its row. If that transaction commits with a flush, the server
+//! cannot have crashed in between, so the verdict becomes final. If it ends in any other way, the
+//! worker reads the rows again, on any connection, before it claims anything else.
 
 use super::worker::{Unflushed, Worker};
 use crate::batch::span;
@@ -12,58 +14,63 @@ use lambda_inbox_store::{Entry, ErrorKind, Limits, RowClaim, StoreError};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-const TAKEN_BACK: &str = "it had committed, but its key is gone, as after a crash or a failover of the database; the next \
-                          delivery runs it again";
+const COMMIT_LOST: &str = "it had committed, but its key is gone, as after a crash or a failover \
+                           of the database; the next delivery runs it again";
 
 impl Worker<'_> {
-    /// A COMMIT has waited for the disk, so the verdicts that waited hold.
+    /// Makes all waiting verdicts final, after a later COMMIT was flushed to disk.
     pub(super) fn complete_unflushed(&mut self) {
-        for it in std::mem::take(&mut self.unflushed) {
-            self.give(it);
+        for unflushed in std::mem::take(&mut self.unflushed) {
+            self.set_final_verdict(unflushed);
         }
     }
 
-    /// Asks the server about the verdicts that wait, and gives them. A message whose row is not found goes back.
+    /// Reads the rows of the waiting verdicts again, and makes the verdicts final. If a row cannot
+    /// be confirmed, the outcome is unknown and the message is redelivered.
     pub(crate) async fn confirm_unflushed(&mut self) {
         if self.unflushed.is_empty() {
             return;
         }
         let batch = self.batch;
-        let entry = |it: &Unflushed| Arc::clone(batch.records[it.position].entry());
-        let entries = self.unflushed.iter().map(entry).collect();
-        // This is the last part of a COMMIT, so it may use the time that is kept for one.
+        let entries = self
+            .unflushed
+            .iter()
+            .map(|unflushed| Arc::clone(batch.records[unflushed.position].entry()))
+            .collect();
+        // This completes a COMMIT, so it may use the time that is reserved for settling.
         let rows = self.read_keys(entries, batch.deadline.settle_until()).await;
-        for (index, mut it) in std::mem::take(&mut self.unflushed).into_iter().enumerate() {
-            let is_mismatch = it.verdict.outcome == Outcome::Mismatch;
-            it.verdict = match rows.as_ref().map(|rows| rows.get(index)) {
+        for (index, mut unflushed) in std::mem::take(&mut self.unflushed).into_iter().enumerate() {
+            let is_mismatch = unflushed.verdict.outcome == Outcome::Mismatch;
+            unflushed.verdict = match rows.as_ref().map(|rows| rows.get(index)) {
                 Ok(Some(RowClaim::Existing { other_body, .. }))
                     if other_body.is_some() == is_mismatch =>
                 {
-                    it.verdict
+                    unflushed.verdict
                 }
-                Ok(_) => Verdict::new(Outcome::Unknown, TAKEN_BACK),
+                Ok(_) => Verdict::new(Outcome::Unknown, COMMIT_LOST),
                 Err(error) => unconfirmed(error),
             };
-            self.give(it);
+            self.set_final_verdict(unflushed);
         }
     }
 
-    /// Reads the rows of `entries`, and waits until those that are there are on disk. If the connection fails, we try a new one.
+    /// Reads the rows of `entries`, and waits until those that exist are on disk. After a
+    /// connection error, it retries once on a new connection.
     pub(super) async fn read_keys(
         &mut self,
         entries: Vec<Arc<Entry>>,
         until: Instant,
     ) -> Result<Vec<RowClaim>, StoreError> {
-        match Box::pin(self.read_once(entries.clone(), until)).await {
+        match Box::pin(self.read_keys_once(entries.clone(), until)).await {
             Err(error) if error.kind() == ErrorKind::Connection => {
                 self.require_new_connection();
-                Box::pin(self.read_once(entries, until)).await
+                Box::pin(self.read_keys_once(entries, until)).await
             }
-            rows => rows,
+            result => result,
         }
     }
 
-    async fn read_once(
+    async fn read_keys_once(
         &mut self,
         entries: Vec<Arc<Entry>>,
         until: Instant,
@@ -81,20 +88,26 @@ impl Worker<'_> {
         Ok(rows)
     }
 
-    fn give(&mut self, it: Unflushed) {
-        let record = &self.batch.records[it.position];
-        it.span
-            .in_scope(|| self.batch.set_verdict(it.position, it.verdict));
-        span::record_outcome(&it.span, record);
+    /// Reports a verdict in its message's span, and blocks the group if the message needs
+    /// redelivery.
+    fn set_final_verdict(&mut self, unflushed: Unflushed) {
+        let record = &self.batch.records[unflushed.position];
+        unflushed.span.in_scope(|| {
+            self.batch
+                .set_verdict(unflushed.position, unflushed.verdict)
+        });
+        span::record_outcome(&unflushed.span, record);
         if record.needs_redelivery() {
             self.block_group(record);
         }
     }
 }
 
+/// Returns the verdict for a committed message whose row could not be read again.
 fn unconfirmed(error: &StoreError) -> Verdict {
     let reason = format!(
-        "it had committed, but the database did not confirm that it is on disk; the next delivery finds out ({})",
+        "it had committed, but the database did not confirm that it is on disk; the next delivery \
+         finds out ({})",
         chain(error)
     );
     Verdict::new(Outcome::Unknown, reason)

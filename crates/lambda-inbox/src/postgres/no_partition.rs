@@ -1,4 +1,5 @@
-//! What to do about a message for which the time-ordered table has no partition. That depends on the message's age.
+//! Explains the failure of a message for which the time-ordered table has no partition. The remedy
+//! depends on the message's age.
 
 use super::record_set::RecordSet;
 use crate::batch::Batch;
@@ -6,31 +7,30 @@ use lambda_inbox_store::DAYS_BACK;
 use std::time::{Duration, SystemTime};
 use time::{Date, OffsetDateTime};
 
-/// The prune and the migrate function create no partition for a message that is older than this.
+/// The prune and migrate functions create no partition for messages older than this.
 const AGE_MAX: Duration = Duration::from_secs(DAYS_BACK as u64 * 24 * 60 * 60);
 
-/// The reason for the verdict, with the fix.
+/// Returns the verdict's reason, which includes the remedy if the set has a single record.
 pub(super) fn reason(batch: &Batch, set: &RecordSet) -> String {
     let [position] = set.positions[..] else {
         return "there is no partition for the send time of one message in its transaction"
             .to_owned();
     };
-    let is_old = |sent_at: &SystemTime| sent_at.elapsed().is_ok_and(|age| age > AGE_MAX);
+    let is_too_old = |sent_at: &SystemTime| sent_at.elapsed().is_ok_and(|age| age > AGE_MAX);
     let sent_at = batch.records[position].entry().sent_at;
-    match sent_at.filter(is_old).and_then(day) {
+    match sent_at.filter(is_too_old).and_then(utc_date) {
         Some(day) => format!(
-            "there is no partition for the message's send time: the keys of {day} are no longer kept, so the inbox \
-             cannot tell whether it was booked; if your own tables show that it was not, run `inboxctl reopen {day}`, \
-             and then redrive it if it is a dead letter"
+            "there is no partition for the message's send time: the keys of {day} are no longer \
+             kept, so the inbox cannot tell whether it was booked; if your own tables show that it \
+             was not, run `inboxctl reopen {day}`, and then redrive it if it is a dead letter"
         ),
-        None => "there is no partition for the message's send time; run the prune or the migrate function, which create \
-                 the partitions of the next days"
+        None => "there is no partition for the message's send time; run the prune or the migrate \
+                 function, which create the partitions of the next days"
             .to_owned(),
     }
 }
 
-/// In UTC.
-fn day(time: SystemTime) -> Option<Date> {
+fn utc_date(time: SystemTime) -> Option<Date> {
     let seconds = time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
     let time = OffsetDateTime::from_unix_timestamp(seconds.try_into().ok()?);
     Some(time.ok()?.date())

@@ -1,10 +1,15 @@
-//! One attempt: claim, handler, settle. The same code runs one message or many.
+//! One attempt at a record with a Rust handler: claim, handle, settle.
+//!
+//! The code works on a [`RecordSet`], so that it also serves handlers that process several messages
+//! in one transaction.
 
 use super::record_set::RecordSet;
 use super::retry::{AttemptError, HandlerKind};
 use super::worker::{Unflushed, Worker};
 use super::{failed, verdicts};
-use crate::batch::supervise::supervise;
+use crate::batch::Batch;
+use crate::batch::supervise::{Fault, supervise};
+use crate::batch::timekeeper::Turn;
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
 use crate::handler::nested::NestedCalls;
@@ -14,87 +19,162 @@ use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::other_connections::{self, WARNING_TARGET};
-use lambda_inbox_store::{Claim, ClaimOrConnection, Claimed, Settled};
+use lambda_inbox_store::{Claim, ClaimOrConnection, Claimed, RowClaim, Settled};
 use sqlx::{Connection, PgConnection};
 use std::sync::{Arc, Once};
 use tracing::Span;
 
-const UNFINISHED_COPY: &str = "a nested() ended during a COPY, so later queries got the wrong results and nothing was stored: call \
-    the COPY's finish().await or abort().await on every code path, and put no timeout around it";
+const UNFINISHED_COPY: &str = "a nested() ended during a COPY, so later queries got the wrong \
+    results and nothing was stored: call the COPY's finish().await or abort().await on every code \
+    path, and put no timeout around it";
 
-/// Calls the user's handler with the claimed messages of a set, on the transaction's connection.
+/// A function that calls the user's handler with the claimed messages of a set, and with the
+/// connection of their transaction.
 type Call<T, H> = for<'a> fn(
     &'a H,
     &'a [Message<T>],
     &'a mut PgConnection,
 ) -> BoxFuture<'a, Result<(), BulkError>>;
 
-/// A handler in Rust, for one message or for many. The other kind is an SQL statement.
+/// The user's Rust handler, together with the function that decodes message bodies for it.
 pub(crate) struct RustHandler<T, H> {
     handler: H,
     decode: Decode<T>,
     call: Call<T, H>,
-    takes_many: bool,
+    /// Whether the handler accepts all messages of a set in one call.
+    is_bulk: bool,
+    /// Ensures that the warning about writes outside of the transaction is logged only once.
     other_connection_warning: Once,
 }
 
 impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
-    async fn run(&self, worker: &mut Worker<'_>, set: &mut RecordSet) -> Result<(), AttemptError> {
+    /// Makes one attempt at a set, as described at [`HandlerKind::attempt`].
+    async fn claim_handle_settle(
+        &self,
+        worker: &mut Worker<'_>,
+        set: &mut RecordSet,
+    ) -> Result<(), AttemptError> {
+        // Claim: begin a transaction and insert the key. A duplicate ends here.
         let Some((mut claim, messages)) = self.claim(worker, set).await? else {
             return Ok(());
         };
-        let batch = worker.batch;
-        // How long the handler may run depends on when it began, and on who waits.
-        let turn = batch.turns.begin();
-        let is_used = claim.has_reused_session();
-        let rule = batch.settings.outbox_ids;
-        let alone = set
-            .records(batch)
-            .next()
-            .filter(|_| set.positions.len() == 1);
-        let alone = alone.map(|it| (Arc::clone(it.entry()), Arc::clone(&it.raw)));
-        let outbox = Scope::new(&batch.published, &mut claim, alone, rule, self.takes_many);
-        // In an async block, so that a panic before the first await is caught too.
-        let work = async {
-            if !messages.is_empty() {
-                outbox.run(self.handle(&messages, &mut claim)).await?;
-            }
-            Ok(())
-        };
-        if let Err(fault) = supervise(|| worker.stop_at(set, turn), work).await {
+
+        // Handle: run the user's code in that transaction, and roll back unless it succeeds.
+        let turn = worker.batch.turns.begin();
+        let is_reused_session = claim.has_reused_session();
+        if let Err(fault) = self.handle(worker, set, &messages, &mut claim, turn).await {
             return Err(failed::roll_back(worker, claim, set, fault, turn).await);
         }
-        if !messages.is_empty() {
-            batch.turns.succeeded(turn);
+
+        // Settle: verify that the transaction is intact, and commit key and effect together.
+        let settled = worker.settle(claim, set).await;
+        apply_settled(worker, set, settled, is_reused_session)
+    }
+
+    /// Decodes the bodies and claims the keys. Records that must not run, such as poison messages,
+    /// duplicates and busy records, get their verdicts and leave the set.
+    ///
+    /// Returns the open transaction and the messages for the handler, or `None` if no record was
+    /// claimed. An ignored record is claimed but has no message, so the list can be empty.
+    async fn claim(
+        &self,
+        worker: &mut Worker<'_>,
+        set: &mut RecordSet,
+    ) -> Result<Option<(Claim, Vec<Message<T>>)>, AttemptError> {
+        // Unflushed verdicts can only wait for a transaction that directly followed their COMMIT.
+        if !worker.has_claimed(set) {
+            worker.confirm_unflushed().await;
         }
-        match worker.settle(claim, set).await {
-            Settled::Committed(carried_over) => {
-                worker.carried_over = carried_over;
-                worker.complete_unflushed();
-                set.set_verdicts(batch, |record| Some(verdicts::committed(record)));
-                Ok(())
+        let decoded = self.decode_bodies(worker, set);
+        if set.positions.is_empty() {
+            return Ok(None);
+        }
+        let Claimed {
+            rows,
+            claim_or_connection,
+        } = worker.claim(set).await.map_err(AttemptError::Database)?;
+        let is_in_transaction = matches!(claim_or_connection, ClaimOrConnection::Claim(_));
+        let messages = retain_claimed(worker, set, rows, decoded, is_in_transaction);
+        match claim_or_connection {
+            ClaimOrConnection::Claim(claim) => {
+                // The claim succeeded, so an earlier COMMIT whose result was lost had no effect.
+                set.last_verdict = None;
+                Ok(Some((claim, messages)))
             }
-            Settled::Unflushed(carried_over) => {
-                worker.carried_over = carried_over;
-                worker
-                    .unflushed
-                    .extend(set.positions.drain(..).map(|position| Unflushed {
-                        position,
-                        verdict: verdicts::committed(&batch.records[position]),
-                        span: Span::current(),
-                    }));
-                Ok(())
+            ClaimOrConnection::Connection(connection) => {
+                worker.return_connection(connection);
+                Ok(None)
             }
-            Settled::Refused(failure) => {
-                Err(AttemptError::Database(worker.recover_connection(*failure)))
-            }
-            Settled::Unknown(error) => Err(AttemptError::Database(error)),
-            Settled::Violated(violation) => Err(failed::violated(batch, violation, is_used)),
         }
     }
 
-    /// Runs the handler, and fails unless its work may commit.
-    async fn handle(&self, messages: &[Message<T>], claim: &mut Claim) -> Result<(), BulkError> {
+    /// Returns one item for each record that remains in the set: its message, or `None` if it is
+    /// ignored. A record leaves the set if it cannot be decoded or its group is blocked.
+    fn decode_bodies(&self, worker: &Worker<'_>, set: &mut RecordSet) -> Vec<Option<Message<T>>> {
+        let batch = worker.batch;
+        let mut decoded = Vec::with_capacity(set.positions.len());
+        let in_doubt = verdicts::in_doubt(set);
+        set.set_verdicts(batch, |record| {
+            // The commit of an earlier message of the group could not be confirmed.
+            if worker.is_group_blocked(record) {
+                return Some(in_doubt.clone().unwrap_or_else(Verdict::group_blocked));
+            }
+            match record.message(self.decode, &batch.settings, &batch.deadline) {
+                Ok(message) => {
+                    decoded.push(message);
+                    None
+                }
+                Err(verdict) => Some(verdict),
+            }
+        });
+        decoded
+    }
+
+    /// Runs the handler until it returns, panics or reaches the end of its turn, which is the time
+    /// it may use while other records wait.
+    async fn handle(
+        &self,
+        worker: &Worker<'_>,
+        set: &RecordSet,
+        messages: &[Message<T>],
+        claim: &mut Claim,
+        turn: Turn,
+    ) -> Result<(), Fault<BulkError>> {
+        let batch = worker.batch;
+        let outbox = self.outbox_scope(batch, set, claim);
+        // The async block ensures that a panic before the handler's first await is caught too.
+        let work = async {
+            if !messages.is_empty() {
+                outbox.enter(self.call_and_check(messages, claim)).await?;
+            }
+            Ok(())
+        };
+        supervise(|| worker.stop_at(set, turn), work).await?;
+        if !messages.is_empty() {
+            batch.turns.succeeded(turn);
+        }
+        Ok(())
+    }
+
+    /// Creates the context that the outbox needs if the handler publishes a message.
+    fn outbox_scope(&self, batch: &Batch, set: &RecordSet, claim: &mut Claim) -> Scope {
+        let id_rule = batch.settings.outbox_ids;
+        let only_message = if let [position] = set.positions[..] {
+            let record = &batch.records[position];
+            Some((Arc::clone(record.entry()), Arc::clone(&record.raw)))
+        } else {
+            None
+        };
+        Scope::new(&batch.published, claim, only_message, id_rule, self.is_bulk)
+    }
+
+    /// Calls the user's handler and returns its result, unless one of its
+    /// [`nested`](crate::nested()) calls has made that result unreliable.
+    async fn call_and_check(
+        &self,
+        messages: &[Message<T>],
+        claim: &mut Claim,
+    ) -> Result<(), BulkError> {
         let pooler = claim.pooler();
         let work = (self.call)(&self.handler, messages, claim.connection());
         let work = other_connections::watch(work, |command| self.warn_of_other_connection(command));
@@ -104,15 +184,19 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         }
         if !nested_calls.has_failed_or_cancelled() {
             result?;
-            until_idle(claim.connection()).await;
+            wait_until_idle(claim.connection()).await;
             return Ok(());
         }
-        // After an unfinished COPY the handler has read wrong results, so we trust neither its success nor its blame.
+
+        // The `nested` call may have left a COPY unfinished, after which each query receives the
+        // result of the previous one. A success, a permanent error or a list of failed messages is
+        // therefore accepted only after a check. Any other error just leads to a retry.
         if matches!(&result, Err(BulkError::Whole(error)) if !error.is_permanent()) {
             return result;
         }
-        until_idle(claim.connection()).await;
-        // A queued ROLLBACK must stay queued, because it shows that a nested transaction was dropped.
+        wait_until_idle(claim.connection()).await;
+        // The check would send a queued ROLLBACK, which must stay queued because it is the evidence
+        // that a nested transaction was dropped.
         if claim.connection().should_flush() {
             return result;
         }
@@ -128,73 +212,11 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             tracing::warn!(
                 target: WARNING_TARGET,
                 command,
-                "the handler writes through a connection other than tx, such as one from a pool, so that write HAPPENS AGAIN \
-                 with each retry: write through tx, unless the write must survive a rollback"
+                "the handler writes through a connection other than tx, such as one from a pool, \
+                 so that write HAPPENS AGAIN with each retry: write through tx, unless the write \
+                 must survive a rollback"
             );
         });
-    }
-
-    /// Decodes the bodies and claims the keys. Poison, duplicates and busy records get their verdicts and leave the set.
-    /// Returns the open transaction and the messages for the handler, if any record is left.
-    async fn claim(
-        &self,
-        worker: &mut Worker<'_>,
-        set: &mut RecordSet,
-    ) -> Result<Option<(Claim, Vec<Message<T>>)>, AttemptError> {
-        let batch = worker.batch;
-        if !worker.has_claimed(set) {
-            worker.confirm_unflushed().await;
-        }
-        let mut decoded = Vec::with_capacity(set.positions.len());
-        let in_doubt = verdicts::in_doubt(set);
-        set.set_verdicts(batch, |record| {
-            // An earlier message of its group could not be confirmed.
-            if worker.is_group_blocked(record) {
-                return Some(in_doubt.clone().unwrap_or_else(Verdict::group_blocked));
-            }
-            let message = record.message(self.decode, &batch.settings, &batch.deadline);
-            message.map(|message| decoded.push(message)).err()
-        });
-        if set.positions.is_empty() {
-            return Ok(None);
-        }
-        let Claimed {
-            rows,
-            claim_or_connection,
-        } = worker.claim(set).await.map_err(AttemptError::Database)?;
-        // A key that was there makes its record a duplicate, or a mismatch if it was committed for another body.
-        let mut messages = Vec::with_capacity(decoded.len());
-        let claimed = std::mem::take(&mut set.positions).into_iter().zip(rows);
-        for ((position, row), message) in claimed.zip(decoded) {
-            let waits =
-                row.needs_flush() && matches!(claim_or_connection, ClaimOrConnection::Claim(_));
-            match verdicts::unless_claimed(batch, set, position, row) {
-                Some(verdict) if waits => {
-                    let span = Span::none();
-                    worker.unflushed.push(Unflushed {
-                        position,
-                        verdict,
-                        span,
-                    });
-                }
-                Some(verdict) => batch.set_verdict(position, verdict),
-                None => {
-                    set.positions.push(position);
-                    messages.extend(message);
-                }
-            }
-        }
-        match claim_or_connection {
-            ClaimOrConnection::Claim(claim) => {
-                // We hold the claim, so an earlier attempt whose answer was lost did not commit.
-                set.last_verdict = None;
-                Ok(Some((claim, messages)))
-            }
-            ClaimOrConnection::Connection(connection) => {
-                worker.return_connection(connection);
-                Ok(None)
-            }
-        }
     }
 }
 
@@ -204,11 +226,12 @@ impl<T: Send + Sync + 'static, H: Send + Sync> HandlerKind for RustHandler<T, H>
         worker: &'a mut Worker<'_>,
         set: &'a mut RecordSet,
     ) -> BoxFuture<'a, Result<(), AttemptError>> {
-        self.run(worker, set).boxed()
+        self.claim_handle_settle(worker, set).boxed()
     }
 }
 
 impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
+    /// Wraps a handler that accepts one message per call.
     pub(crate) fn for_single_messages(decode: Decode<T>, handler: H) -> Self {
         Self {
             handler,
@@ -216,13 +239,13 @@ impl<T: Send + Sync + 'static, H: Handler<T>> RustHandler<T, H> {
             call: |handler, messages, connection| {
                 Box::pin(async move {
                     for message in messages {
-                        let handled = handler.handle(message, connection).await;
-                        handled.map_err(|error| BulkError::Whole(error.into()))?;
+                        let result = handler.handle(message, connection).await;
+                        result.map_err(|error| BulkError::Whole(error.into()))?;
                     }
                     Ok(())
                 })
             },
-            takes_many: false,
+            is_bulk: false,
             other_connection_warning: Once::new(),
         }
     }
@@ -235,19 +258,94 @@ impl<T, H> RustHandler<T, H> {
             handler,
             decode,
             call,
-            takes_many: true,
+            is_bulk: true,
             other_connection_warning: Once::new(),
         }
     }
 }
 
-/// Waits for answers that the handler no longer waits for, such as to a query in a timeout of its own. Otherwise the
-/// COMMIT would have to wait for them, without a limit. Costs nothing if there are none.
-async fn until_idle(connection: &mut PgConnection) {
-    // Do not flush a queued ROLLBACK: it shows that a nested transaction was dropped.
+/// Keeps only the records whose keys were claimed in the set, and returns their messages. `rows`
+/// and `decoded` are in the order of the set.
+///
+/// Each other record gets a verdict: it is a duplicate if its key exists, a mismatch if the key was
+/// committed for a different body, and busy if another delivery is working on it.
+fn retain_claimed<T>(
+    worker: &mut Worker<'_>,
+    set: &mut RecordSet,
+    rows: Vec<RowClaim>,
+    decoded: Vec<Option<Message<T>>>,
+    is_in_transaction: bool,
+) -> Vec<Message<T>> {
+    let batch = worker.batch;
+    let mut messages = Vec::with_capacity(decoded.len());
+    let positions = std::mem::take(&mut set.positions);
+    for ((position, row), message) in positions.into_iter().zip(rows).zip(decoded) {
+        // If the claim's transaction has already ended, the rows that it found are on disk.
+        let must_wait_for_flush = row.needs_flush() && is_in_transaction;
+        match verdicts::unless_claimed(batch, set, position, row) {
+            Some(verdict) if must_wait_for_flush => worker.unflushed.push(Unflushed {
+                position,
+                verdict,
+                span: Span::none(),
+            }),
+            Some(verdict) => batch.set_verdict(position, verdict),
+            None => {
+                set.positions.push(position);
+                messages.extend(message);
+            }
+        }
+    }
+    messages
+}
+
+/// Turns the result of the COMMIT into verdicts, or into the error that ends the attempt.
+fn apply_settled(
+    worker: &mut Worker<'_>,
+    set: &mut RecordSet,
+    settled: Settled,
+    is_reused_session: bool,
+) -> Result<(), AttemptError> {
+    let batch = worker.batch;
+    match settled {
+        Settled::Committed(carried_over) => {
+            worker.carried_over = carried_over;
+            // This COMMIT has also flushed all earlier ones to disk.
+            worker.complete_unflushed();
+            set.set_verdicts(batch, |record| Some(verdicts::committed(record)));
+            Ok(())
+        }
+        Settled::Unflushed(carried_over) => {
+            worker.carried_over = carried_over;
+            let unflushed = set.positions.drain(..).map(|position| Unflushed {
+                position,
+                verdict: verdicts::committed(&batch.records[position]),
+                span: Span::current(),
+            });
+            worker.unflushed.extend(unflushed);
+            Ok(())
+        }
+        Settled::Refused(failure) => {
+            Err(AttemptError::Database(worker.recover_connection(*failure)))
+        }
+        Settled::Unknown(error) => Err(AttemptError::Database(error)),
+        Settled::Violated(violation) => Err(failed::boundary_violation(
+            batch,
+            violation,
+            is_reused_session,
+        )),
+    }
+}
+
+/// Waits for the results of queries that the handler has abandoned, for example because of its own
+/// timeout. Returns immediately if there are none.
+///
+/// Waiting here counts towards the handler's turn. Otherwise the COMMIT would have to wait for
+/// these queries, without that limit.
+async fn wait_until_idle(connection: &mut PgConnection) {
+    // A queued ROLLBACK must not be sent: it is the evidence of a dropped nested transaction.
     while !connection.should_flush() {
         match connection.flush().await {
-            // The server's answer to one query; there may be more.
+            // One abandoned query has failed, and more results may follow.
             Err(sqlx::Error::Database(_)) => {}
             Ok(()) | Err(_) => return,
         }

@@ -1,4 +1,4 @@
-//! Turns results of the store and the handler into verdicts, for all kinds of handler.
+//! Turns the results of the store and of the handler into verdicts, for every kind of handler.
 
 use super::record_set::RecordSet;
 use crate::batch::Batch;
@@ -9,9 +9,10 @@ use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Consumer, RowClaim, Status, StoreError};
 
-const HELD: &str = "another delivery of the same message is at work on it, or another transaction locks the \
-                               inbox's table; or there were too many such messages to look at each";
+const BUSY_REASON: &str = "another delivery of the same message is at work on it, or another \
+    transaction locks the inbox's table; or there were too many such messages to look at each";
 
+/// Returns the verdict for a record whose transaction has committed.
 pub(crate) fn committed(record: &Record) -> Verdict {
     match record.entry().status {
         Status::Processed => Verdict::processed(),
@@ -19,7 +20,7 @@ pub(crate) fn committed(record: &Record) -> Verdict {
     }
 }
 
-/// The verdict if we did not claim the record.
+/// Returns the verdict for a record whose key could not be claimed, or `None` if it was claimed.
 pub(crate) fn unless_claimed(
     batch: &Batch,
     set: &RecordSet,
@@ -29,7 +30,7 @@ pub(crate) fn unless_claimed(
     let record = &batch.records[position];
     Some(match row {
         RowClaim::Won => return None,
-        // The row is ours: the COMMIT whose answer was lost did commit.
+        // The previous attempt's COMMIT, whose result was lost, counts as the source of this row.
         RowClaim::Existing {
             other_body: None, ..
         } if in_doubt(set).is_some() => committed(record),
@@ -40,47 +41,54 @@ pub(crate) fn unless_claimed(
     })
 }
 
-/// Another delivery holds a key. If our last COMMIT is in doubt, our own transaction may hold it.
+/// Returns the verdict for a set whose key is locked by another transaction. If the previous COMMIT
+/// is in doubt, the lock may belong to that attempt, so the outcome remains unknown.
 pub(super) fn busy(set: &RecordSet) -> Verdict {
-    in_doubt(set).unwrap_or_else(|| Verdict::new(Outcome::Busy, HELD))
+    in_doubt(set).unwrap_or_else(|| Verdict::new(Outcome::Busy, BUSY_REASON))
 }
 
-/// The verdict of the last attempt, if that may have committed.
+/// Returns the verdict of the previous attempt if that attempt may have committed.
 pub(super) fn in_doubt(set: &RecordSet) -> Option<Verdict> {
-    let last = set.last_verdict.as_ref();
-    last.filter(|last| last.outcome == Outcome::Unknown)
+    let last_verdict = set.last_verdict.as_ref();
+    last_verdict
+        .filter(|verdict| verdict.outcome == Outcome::Unknown)
         .cloned()
 }
 
-/// The answer to COMMIT did not come back.
+/// Returns the verdict for a COMMIT whose result never arrived.
 pub(super) fn unknown(error: &StoreError) -> Verdict {
     let reason = format!("{}; the next delivery finds out", chain(error));
     Verdict::new(Outcome::Unknown, reason)
 }
 
-/// The handler returned an error.
-pub(super) fn failed(error: &HandlerError, consumer: &Consumer) -> Verdict {
+/// Returns the verdict for an error of the handler, with advice if the error points to a misuse of
+/// the transaction.
+pub(super) fn handler_failed(error: &HandlerError, consumer: &Consumer) -> Verdict {
     let sqlstate = error.sqlstates().next();
     if error.is_rejected_commit() {
-        return violated(&chain(error.error()), consumer).with_sqlstate(sqlstate);
+        return boundary_violation(&chain(error.error()), consumer).with_sqlstate(sqlstate);
     }
     if error.is_in_aborted_transaction() {
-        let reason = "an earlier SQL statement failed, and the handler went on; return its error, or if it may fail use ON \
-                      CONFLICT DO NOTHING, or run it in connection.begin() and roll that back";
+        let reason = "an earlier SQL statement failed, and the handler went on; return its error, \
+                      or if it may fail use ON CONFLICT DO NOTHING, or run it in \
+                      connection.begin() and roll that back";
         return Verdict::failed(reason)
             .with_sqlstate(sqlstate)
             .with_detail(VerdictDetail::HandlerBug);
     }
     let mut verdict = Verdict::for_handler_error(error).with_sqlstate(sqlstate);
-    if let Some(reason) = verdict.reason.as_mut().filter(|_| error.is_read_only()) {
-        *reason += "; if this was the inbox's connection, the handler had ended the inbox's transaction: remove its COMMIT \
-                   or ROLLBACK";
+    if let Some(reason) = &mut verdict.reason
+        && error.is_read_only()
+    {
+        *reason += "; if this was the inbox's connection, the handler had ended the inbox's \
+                    transaction: remove its COMMIT or ROLLBACK";
     }
     verdict
 }
 
-/// The handler ended or broke the transaction.
-pub(super) fn violated(violation: &str, consumer: &Consumer) -> Verdict {
+/// Returns the verdict for a handler that ended or aborted its transaction, and counts the
+/// violation in the metrics.
+pub(super) fn boundary_violation(violation: &str, consumer: &Consumer) -> Verdict {
     metrics::increment(metrics::BOUNDARY_VIOLATIONS, consumer.as_str());
     Verdict::failed(format!("BoundaryViolation: {violation}"))
         .with_detail(VerdictDetail::HandlerBug)
@@ -95,7 +103,7 @@ mod tests {
     fn the_pause_that_a_handler_asks_for_is_in_its_verdict() {
         let pause = Duration::from_secs(90);
         let error = HandlerError::retry_after(pause, "later");
-        let verdict = failed(&error, &Consumer::new("payments").unwrap());
+        let verdict = handler_failed(&error, &Consumer::new("payments").unwrap());
         assert_eq!(verdict.retry_delay, Some(pause));
     }
 }

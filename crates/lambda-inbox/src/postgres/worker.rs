@@ -1,4 +1,8 @@
-//! A worker: one connection, and the records that run on it one after the other.
+//! A worker processes records one after the other on one connection.
+//!
+//! It takes a lane (records that must run in order) from the batch, and takes another when that one
+//! is empty. To save a round trip, it sends the claim of the next record together with the COMMIT
+//! of the current one, and carries the result over to the next attempt.
 
 use super::record_set::{RecordSet, TimeLimit};
 use crate::batch::Batch;
@@ -20,38 +24,47 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tracing::Span;
 
-/// Retry a failed connect only if it failed faster than this. Both attempts together then take about 5 s.
-const AGAIN_WITHIN: Duration = Duration::from_secs(1);
+/// A failed connection attempt is retried only if it failed faster than this, so that both attempts
+/// together take about 5 s at most.
+const CONNECT_RETRY_WITHIN: Duration = Duration::from_secs(1);
 
-/// How many more keys are read with that of a duplicate. Duplicates come together, and a read may end with a flush.
+/// The maximum number of upcoming keys that are read together with the key of a duplicate.
+/// Duplicates tend to arrive together, and each separate read may have to wait for a flush.
 const UPCOMING_MAX: usize = 100;
 
-/// A verdict whose row has committed, and may not be on disk.
+/// A verdict that is not final yet, because its row has committed but may not be on disk. See
+/// [`flush`](super::flush).
 pub(super) struct Unflushed {
     pub(super) position: usize,
     pub(super) verdict: Verdict,
-    /// The message's own span, which stays open until it has an outcome.
+    /// The message's span, which stays open until the verdict is final.
     pub(super) span: Span,
 }
 
+/// One database connection, and the state of the records that run on it during one invocation.
 pub(crate) struct Worker<'a> {
     pub(crate) batch: &'a Batch,
-    /// Groups whose later messages must not run.
+    /// The message groups in which a record has failed, so that their later records must not run.
     failed_groups: HashSet<&'a str>,
-    /// Verdicts that wait for the disk.
+    /// The verdicts that are waiting for a flush to disk.
     pub(super) unflushed: Vec<Unflushed>,
-    /// What the previous set has left: its connection, or the claim that was sent with its COMMIT.
+    /// What the previous set left for the next one: its connection, or the claim that was sent with
+    /// its COMMIT.
     pub(super) carried_over: CarriedOver,
-    /// The right to one of the process's connections.
+    /// The permit to use one of the store's limited number of connections.
     slot: Slot,
+    /// Whether the next attempt must open a new connection instead of reusing one.
     needs_new_connection: bool,
+    /// The positions of the records that remain in the current lane.
     lane: VecDeque<usize>,
 }
 
 impl<'a> Worker<'a> {
-    /// Makes a worker for each free connection, at most `wanted`. Waits for the first
-    /// connection only, and holds none while it waits, so that two invocations in one environment cannot block each
-    /// other. Empty if there is nothing to do or no time for it.
+    /// Creates one worker for each free connection, but no more than `wanted`. Returns none if
+    /// there is no work, or no time to start it.
+    ///
+    /// This waits only for the first connection, and holds no other while it waits, so that two
+    /// invocations in one execution environment cannot block each other.
     pub(crate) async fn create_up_to(wanted: usize, store: &Store, batch: &'a Batch) -> Vec<Self> {
         let wanted = wanted.min(batch.workers);
         if wanted == 0 || !batch.deadline.may_start() {
@@ -60,10 +73,10 @@ impl<'a> Worker<'a> {
         if store.free_slots() < wanted {
             batch.was_short_of_connections.store(true, Relaxed);
         }
-        let Ok(first) = timeout_at(batch.deadline.before_handler(), store.slot()).await else {
+        let Ok(first_slot) = timeout_at(batch.deadline.before_handler(), store.slot()).await else {
             return Vec::new();
         };
-        let slots = std::iter::once(first).chain(std::iter::from_fn(|| store.try_slot()));
+        let slots = std::iter::once(first_slot).chain(std::iter::from_fn(|| store.try_slot()));
         let workers = slots.take(wanted).map(|slot| Self {
             batch,
             failed_groups: HashSet::new(),
@@ -81,33 +94,38 @@ impl<'a> Worker<'a> {
         Self::create_up_to(1, store, batch).await.pop()
     }
 
-    /// Gets a connection before any record is taken. Only the `first` worker of an invocation must have one; the others
-    /// are optional.
+    /// Obtains a connection before the worker takes any record. Only the first worker of an
+    /// invocation needs one, and the others are optional.
     ///
-    /// If connecting fails at once, we retry once, because the problem may have been short. If it failed slowly, or
-    /// somebody has to fix the setup, a retry would fail the same way.
-    pub(crate) async fn connect(&mut self, first: bool) -> Result<(), Outage> {
-        let began = Instant::now();
-        let connection = match self.connection().await {
+    /// The first worker retries once after a quick failure, which may have been a brief
+    /// interruption. After a slow failure or a configuration error, a retry would fail in the same
+    /// way.
+    pub(crate) async fn connect(&mut self, is_first: bool) -> Result<(), Outage> {
+        let started = Instant::now();
+        let result = match self.connection().await {
             Err(error)
-                if first && error.kind() != ErrorKind::Setup && began.elapsed() < AGAIN_WITHIN =>
+                if is_first
+                    && error.kind() != ErrorKind::Setup
+                    && started.elapsed() < CONNECT_RETRY_WITHIN =>
             {
                 self.require_new_connection();
                 self.connection().await
             }
-            connection => connection,
+            result => result,
         };
-        let connection = connection.map_err(|error| Outage(chain(&error)))?;
+        let connection = result.map_err(|error| Outage(chain(&error)))?;
         self.return_connection(Some(connection));
         Ok(())
     }
 
-    /// The connection of the previous set, a kept one, or a new one.
+    /// Returns the previous set's connection if there is one, and otherwise an idle or a new
+    /// connection. The caller hands it back with [`return_connection`](Self::return_connection).
     pub(crate) async fn connection(&mut self) -> Result<Connection, StoreError> {
         self.connection_until(self.batch.deadline.before_handler())
             .await
     }
 
+    /// Like [`connection`](Self::connection), but with an explicit deadline for connecting.
     pub(crate) async fn connection_until(
         &mut self,
         until: Instant,
@@ -121,24 +139,26 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Takes a connection back for the next set. With `None`, the next set gets another.
+    /// Stores a connection for the next set. After `None`, the next set obtains another one.
     pub(crate) fn return_connection(&mut self, connection: Option<Connection>) {
         self.carried_over = CarriedOver::Connection(connection);
     }
 
-    /// Takes the connection back after a statement has failed.
+    /// Stores the connection of a failed statement if it is still usable, and returns the error.
     pub(crate) fn recover_connection(&mut self, failure: Failure) -> StoreError {
         self.return_connection(failure.connection);
         failure.error
     }
 
-    /// The next set gets a new connection, even if one is kept.
+    /// Closes the current connection, and makes the next attempt open a new one even if an idle
+    /// connection is available.
     pub(super) fn require_new_connection(&mut self) {
         self.return_connection(None);
         self.needs_new_connection = true;
     }
 
-    /// Gives the last verdicts, and keeps the connection for the next invocation.
+    /// Confirms the verdicts that are still waiting for a flush, and leaves the connection open for
+    /// the next invocation.
     pub(crate) async fn finish(mut self) {
         self.confirm_unflushed().await;
         if let Some(connection) = self.idle_connection().await {
@@ -146,22 +166,29 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Whether the set was claimed with the previous COMMIT.
+    /// Returns whether the claim of this set was already sent with the previous COMMIT.
     pub(super) fn has_claimed(&self, set: &RecordSet) -> bool {
-        matches!((&self.carried_over, &set.positions[..]), (CarriedOver::Claimed(entry, _), &[only])
-            if Arc::ptr_eq(self.batch.records[only].entry(), entry))
+        let CarriedOver::Claimed(entry, _) = &self.carried_over else {
+            return false;
+        };
+        let [position] = set.positions[..] else {
+            return false;
+        };
+        Arc::ptr_eq(self.batch.records[position].entry(), entry)
     }
 
-    /// Opens a transaction and claims a set in it, unless we have the answer already.
+    /// Claims a set: begins a transaction and inserts the keys. No round trip is needed if an
+    /// earlier one already produced the result.
     pub(crate) async fn claim(&mut self, set: &RecordSet) -> Result<Claimed, StoreError> {
         if self.has_claimed(set)
             && let CarriedOver::Claimed(_, claimed) = self.take_carried_over()
         {
             return Ok(claimed);
         }
+        // The claim of an earlier duplicate may have found the rows of all these records.
         if let Some(rows) = set
             .records(self.batch)
-            .map(|it| it.stored.get().cloned())
+            .map(|record| record.stored.get().cloned())
             .collect()
         {
             let claim_or_connection = ClaimOrConnection::Connection(self.idle_connection().await);
@@ -170,15 +197,16 @@ impl<'a> Worker<'a> {
                 claim_or_connection,
             });
         }
+
         let entries: Vec<_> = set
             .records(self.batch)
             .map(Record::entry)
             .cloned()
             .collect();
-        let (later, upcoming): (Vec<_>, Vec<_>) = self.upcoming().unzip();
+        let (upcoming_positions, upcoming_entries): (Vec<_>, Vec<_>) = self.upcoming().unzip();
         let hints = Hints {
             are_new: set.is_new,
-            upcoming: &upcoming,
+            upcoming: &upcoming_entries,
         };
         let limits = Limits {
             claim_wait: set.claim_wait,
@@ -186,25 +214,26 @@ impl<'a> Worker<'a> {
         };
         let connection = self.connection().await?;
         let started = Instant::now();
-        let claimed = connection.claim(&entries, hints, &limits).await;
+        let result = connection.claim(&entries, hints, &limits).await;
         metrics::claim_duration(&self.batch.settings.consumer, started.elapsed());
-        let claimed = claimed.map_err(|failure| self.recover_connection(*failure))?;
-        for (position, row) in later
-            .into_iter()
-            .zip(claimed.rows.iter().skip(entries.len()))
-        {
+        let claimed = result.map_err(|failure| self.recover_connection(*failure))?;
+
+        // If the record was a duplicate, the rows of the upcoming records follow its own.
+        let upcoming_rows = claimed.rows.iter().skip(entries.len());
+        for (position, row) in upcoming_positions.into_iter().zip(upcoming_rows) {
             if matches!(row, RowClaim::Existing { .. }) {
-                self.batch.records[position]
-                    .stored
-                    .get_or_init(|| row.clone());
+                let record = &self.batch.records[position];
+                record.stored.get_or_init(|| row.clone());
                 self.batch.stop_waiting(position);
             }
         }
         Ok(claimed)
     }
 
-    /// The records that run next. A key outside of ASCII is left out: if the database's encoding lacks a character, it would
-    /// fail another message's query.
+    /// Returns the positions and entries of the records that are likely to run next.
+    ///
+    /// Non-ASCII keys are omitted, because a character that the database's encoding lacks would
+    /// fail the query of another message.
     fn upcoming(&self) -> impl Iterator<Item = (usize, Arc<Entry>)> {
         let positions = self
             .lane
@@ -213,75 +242,87 @@ impl<'a> Worker<'a> {
             .chain(self.batch.next_waiting(UPCOMING_MAX));
         positions
             .take(UPCOMING_MAX)
-            .filter_map(|it| Some((it, self.batch.records[it].entry.clone()?)))
+            .filter_map(|position| Some((position, self.batch.records[position].entry.clone()?)))
             .filter(|(_, entry)| entry.key.source().is_ascii() && entry.key.id().is_ascii())
     }
 
-    /// When to stop a set's handler.
+    /// Returns when the handler of a set must be stopped, so that time remains for the records that
+    /// are waiting.
     pub(crate) fn stop_at(&self, set: &RecordSet, turn: Turn) -> Instant {
         let batch = self.batch;
-        let receives = set.records(batch).map(|it| it.receive_count).min();
-        let mut demand = batch.contention(receives.unwrap_or_default());
+        let lowest_receive_count = set.records(batch).map(|record| record.receive_count).min();
+        let mut contention = batch.contention(lowest_receive_count.unwrap_or_default());
         if let Some(TimeLimit { latest, waiting }) = set.time_limit {
-            (demand.waiting, demand.workers) = (waiting, 1);
-            return batch.turns.stop_at(turn, demand).min(latest);
+            contention.waiting = waiting;
+            contention.workers = 1;
+            return batch.turns.stop_at(turn, contention).min(latest);
         }
-        // If this handler is stopped, verdicts that wait for the disk may need a new connection. They get the time of one message.
-        demand.waiting += usize::from(!self.unflushed.is_empty());
-        batch.turns.stop_at(turn, demand)
+        // If this handler is stopped, confirming the unflushed verdicts may need a new connection,
+        // so they count as one more waiting message.
+        contention.waiting += usize::from(!self.unflushed.is_empty());
+        batch.turns.stop_at(turn, contention)
     }
 
-    /// Commits the claim of a set, and claims the next message in the same round trip.
+    /// Settles a set: verifies that the transaction is still the claim's, and commits. If possible,
+    /// the next record is claimed in the same round trip.
     pub(super) async fn settle(&mut self, claim: Claim, set: &RecordSet) -> Settled {
         let limits = self.batch.deadline.limits();
-        let is_new_lane = self.lane.is_empty();
-        // A message that has come back twice must not risk one of its last receives on the next handler. Nor must it give up
-        // time so that others can be confirmed.
-        let is_young = |record: &Record| record.receive_count < SUSPECT_FROM;
+        let is_lane_finished = self.lane.is_empty();
+        // The flush is deferred only if no suspect (a message at its third or later receive) is
+        // involved. A suspect must not risk one of its last receives on the next handler, nor lose
+        // time so that other messages can be confirmed.
+        let is_early_receive = |record: &Record| record.receive_count < SUSPECT_FROM;
         let next = self.next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),
             limits,
-            may_defer_flush: is_young(next) && set.records(self.batch).all(is_young),
+            may_defer_flush: is_early_receive(next)
+                && set.records(self.batch).all(is_early_receive),
         });
         let settled = claim.settle(self.batch.deadline.settle_until(), next).await;
-        if is_new_lane && !matches!(settled, Settled::Committed(_) | Settled::Unflushed(_)) {
-            // The message did not commit and may run again. So another worker can take the next lane.
+        if is_lane_finished && !matches!(settled, Settled::Committed(_) | Settled::Unflushed(_)) {
+            // The set may be retried, so release the lane that `next_record` took in advance.
+            // Another worker can then process that lane in the meantime.
             self.batch.put_lane(std::mem::take(&mut self.lane));
         }
         settled
     }
 
-    /// The next record of this worker's lane, or of the next lane if there is time for one.
+    /// Removes and returns the position of the next record in the lane. If the lane is empty and
+    /// there is enough time, the worker takes another lane first.
     pub(crate) fn next_position(&mut self) -> Option<usize> {
         self.fill_lane();
         self.lane.pop_front()
     }
 
+    /// Returns whether an earlier record of this record's message group has failed.
     pub(crate) fn is_group_blocked(&self, record: &Record) -> bool {
         let group = record.group.as_deref();
         group.is_some_and(|group| self.failed_groups.contains(group))
     }
 
-    /// Keeps the later records of this record's group from running.
+    /// Prevents the later records of this record's message group from running.
     pub(crate) fn block_group(&mut self, record: &'a Record) {
         self.failed_groups.extend(record.group.as_deref());
     }
 
+    /// Takes another lane from the batch if the current one is empty and there is enough time.
     fn fill_lane(&mut self) {
         if self.lane.is_empty() && self.batch.turns.may_start() {
             self.lane = self.batch.take_lane();
         }
     }
 
-    /// The record that runs next, if it is certain to run.
+    /// Returns the next record without removing it from the lane, but only if it is going to be
+    /// claimed.
     fn next_record(&mut self) -> Option<&'a Record> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
-        let runs = self.batch.turns.may_start() && !self.is_group_blocked(next);
-        (runs && next.is_pending()).then_some(next)
+        let may_run = self.batch.turns.may_start() && !self.is_group_blocked(next);
+        (may_run && next.is_pending()).then_some(next)
     }
 
-    /// The connection of the previous set. Gives up a claim that was made in advance and is not needed.
+    /// Returns the previous set's connection, outside of any transaction. If a claim was made in
+    /// advance, it is no longer needed and is rolled back.
     async fn idle_connection(&mut self) -> Option<Connection> {
         match self.take_carried_over() {
             CarriedOver::Connection(connection) => connection,

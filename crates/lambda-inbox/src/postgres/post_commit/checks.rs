@@ -1,31 +1,34 @@
-//! Asks now and then whether the deployment is sound: for example, whether another function uses this consumer's name.
+//! Periodically asks the database for signs of a faulty deployment, for example that another
+//! function uses this consumer's name.
 
 use crate::batch::Batch;
 use crate::json::object::Object;
 use crate::metrics;
 use crate::outcome::{Outcome, Verdict};
-use crate::postgres::database::{Database, own_names};
+use crate::postgres::database::{Database, consumer_names};
 use lambda_inbox_connect::table::AWS_LAMBDA_FUNCTION_NAME;
 use lambda_inbox_store::Reader;
 use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often a process asks, for each queue.
-const EVERY: Duration = Duration::from_secs(600);
-/// How long asking may delay the response.
-const ASK_MAX: Duration = Duration::from_secs(1);
+/// How often a process runs the check for each queue.
+const CHECK_INTERVAL: Duration = Duration::from_secs(600);
+/// How long the check may delay the response.
+const CHECK_MAX: Duration = Duration::from_secs(1);
 
-/// Failures are silent, because tables before version 8 cannot answer. The doctor reports those.
-pub(super) async fn run(database: &Database, batch: &Batch) {
-    if let Some(answer) = ask(database, batch).await {
-        report(batch.settings.consumer.as_str(), &Object::read(&answer));
+/// Runs the check if it is due, and reports the findings. Errors are ignored, because tables before
+/// version 8 do not support the check. The doctor reports such tables.
+pub(super) async fn check_deployment(database: &Database, batch: &Batch) {
+    if let Some(json) = query_findings(database, batch).await {
+        report(batch.settings.consumer.as_str(), &Object::read(&json));
     }
 }
 
+/// Logs each warning in the findings, and increments its metric.
 #[cold]
-fn report(consumer: &str, answer: &Object<'_>) {
-    let warnings = answer.object("warnings");
+fn report(consumer: &str, findings: &Object<'_>) {
+    let warnings = findings.object("warnings");
     for (field, metric) in [
         ("shared_names", metrics::SHARED_NAMES),
         ("boundary_violations", metrics::BOUNDARY_VIOLATIONS),
@@ -36,20 +39,19 @@ fn report(consumer: &str, answer: &Object<'_>) {
         }
     }
     #[cfg(feature = "emf")]
-    stand_in_for(&answer.object("prune"));
+    write_prune_gauges(&findings.object("prune"));
 }
 
-/// Writes the gauges of a prune that has stopped, so that their alarms still work.
+/// Writes the gauges on behalf of a prune function that has stopped running, so that their alarms
+/// still work.
 #[cfg(feature = "emf")]
-fn stand_in_for(prune: &Object<'_>) {
-    let (function, groups) = (
-        prune.text("function_name").unwrap_or_default(),
-        prune.object("gauges"),
-    );
+fn write_prune_gauges(prune: &Object<'_>) {
+    let function = prune.text("function_name").unwrap_or_default();
+    let groups = prune.object("gauges");
     for group in groups.names() {
         let gauges = groups.object(group);
         for name in gauges.names() {
-            if let Some(Ok(value)) = gauges.text(name).map(|it| it.parse()) {
+            if let Some(Ok(value)) = gauges.text(name).map(|text| text.parse()) {
                 crate::emf::Emf::write_for(
                     &function,
                     &[(&format!("lambda_inbox.{group}.{name}"), value)],
@@ -59,22 +61,30 @@ fn stand_in_for(prune: &Object<'_>) {
     }
 }
 
-async fn ask(database: &Database, batch: &Batch) -> Option<String> {
-    let source = batch
+/// Calls the SQL function `check_consumer` and returns its JSON. Returns `None` if the check is not
+/// due or fails, or if there is no time or no free connection for it.
+async fn query_findings(database: &Database, batch: &Batch) -> Option<String> {
+    let stream_source = batch
         .records
         .first()?
         .raw
         .stream()
         .map(|stream| stream.source.as_str());
-    // A self-managed Kafka has no ARN.
-    let (queue, slot) = (batch.queue_arn().or(source)?, database.store.try_slot()?);
+    // A self-managed Kafka cluster has no ARN.
+    let queue = batch.queue_arn().or(stream_source)?;
+    let slot = database.store.try_slot()?;
     if !batch.deadline.may_start() || batch.verdicts().any(Verdict::is_outage) {
         return None;
     }
-    // On a stream, a duplicate may be the work of another function.
-    let has_skipped =
-        source.is_some() && batch.verdicts().any(|it| it.outcome == Outcome::Duplicate);
-    if !(is_due(database, queue) || has_skipped && is_due(database, &format!("{queue} skipped"))) {
+    // On a stream, a duplicate may mean that another function with the same consumer name has
+    // processed the record, so duplicates trigger the check on a schedule of their own.
+    let has_stream_duplicate = stream_source.is_some()
+        && batch
+            .verdicts()
+            .any(|verdict| verdict.outcome == Outcome::Duplicate);
+    let is_due = begin_check_if_due(database, queue)
+        || (has_stream_duplicate && begin_check_if_due(database, &format!("{queue} skipped")));
+    if !is_due {
         return None;
     }
     let function = AWS_LAMBDA_FUNCTION_NAME.in_env();
@@ -84,35 +94,42 @@ async fn ask(database: &Database, batch: &Batch) -> Option<String> {
         consumer: &batch.settings.consumer,
         function: &function?,
         queue,
-        own_names: &own_names(),
+        own_names: &consumer_names(),
     };
     let until = batch
         .deadline
         .response_until()
-        .min(Instant::now() + ASK_MAX);
+        .min(Instant::now() + CHECK_MAX);
     let connection = slot.connection(until).await.ok()?;
     connection.check_consumer(&reader, until).await
 }
 
-/// Whether it is time to ask. If so, the next wait begins. The wall clock goes on while the environment is frozen.
-fn is_due(database: &Database, occasion: &str) -> bool {
+/// Returns whether the check for `schedule` is due, and if so starts its next interval. This uses
+/// the wall clock, which keeps running while the execution environment is frozen.
+fn begin_check_if_due(database: &Database, schedule: &str) -> bool {
     let now = database.settings.timing.clock.now();
-    let mut checked = database
-        .name_checked
+    let mut last_checks = database
+        .last_checks
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
-    checked.retain(|_, at| now < *at + EVERY);
-    !checked.contains_key(occasion) && checked.insert(occasion.to_owned(), now).is_none()
+    last_checks.retain(|_, checked_at| now < *checked_at + CHECK_INTERVAL);
+    if last_checks.contains_key(schedule) {
+        return false;
+    }
+    last_checks.insert(schedule.to_owned(), now);
+    true
 }
 
-/// The name of this program, if it polls. It reads one queue, and different programs often have one file name, such as `app`.
-/// So the name includes the queue, with its region and account.
+/// Returns the name that identifies this application if it polls a queue. Different applications
+/// often have the same file name, such as `app`, but each reads one queue, so the name includes the
+/// queue with its region and account.
 #[cfg(feature = "poll")]
 fn poller_name(queue_arn: &str) -> Option<String> {
     crate::process::queue_url()?;
     let program = std::path::PathBuf::from(std::env::args_os().next()?);
     let file = program.file_name()?.to_string_lossy();
     let queue = queue_arn.splitn(4, ':').last()?;
-    // Name and ARN may have 512 bytes together. An ARN has at most 130, and 60 characters at most 240.
+    // The name and the ARN may have 512 bytes together. An ARN has at most 130 bytes, and 60
+    // characters have at most 240.
     Some(format!("{file:.60} ({queue})"))
 }

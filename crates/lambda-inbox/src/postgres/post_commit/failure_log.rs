@@ -1,7 +1,8 @@
-//! The failure log, if it is on: a table of the messages that failed, written when each message has its verdict.
+//! Writes the optional failure log, a table of failed messages, once every record has a verdict.
 //!
-//! It is for people and must not affect the batch. It waits for no connection and takes a second at most. If it cannot be
-//! written, we log a warning and the response stays the same.
+//! The log is only for operators and must not affect the batch, so writing it never waits for a
+//! free connection and takes one second at most. If it fails, a warning is logged and the response
+//! stays the same.
 
 use crate::batch::Batch;
 use crate::outcome::{Outcome, VerdictDetail};
@@ -11,12 +12,12 @@ use lambda_inbox_store::{FailedMessage, Store};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long writing it may delay the response.
+/// How long writing the log may delay the response.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
 /// Writes all failed messages in one statement, on a connection that the batch no longer uses.
 pub(super) async fn write(store: &Store, batch: &Batch) {
-    let failed: Vec<_> = batch.records.iter().filter_map(row).collect();
+    let failed: Vec<_> = batch.records.iter().filter_map(log_row).collect();
     if failed.is_empty() {
         return;
     }
@@ -26,24 +27,26 @@ pub(super) async fn write(store: &Store, batch: &Batch) {
         .response_until()
         .min(Instant::now() + WRITE_MAX);
     let Some(slot) = store.try_slot() else {
-        return skipped(batch, failed.len(), "no connection was free");
+        return warn_not_written(batch, failed.len(), "no connection was free");
     };
     let connection = match slot.connection(until).await {
         Ok(connection) => connection,
-        Err(error) => return skipped(batch, failed.len(), &chain(&error)),
+        Err(error) => return warn_not_written(batch, failed.len(), &chain(&error)),
     };
-    let written = connection.log_failures(&settings.consumer, &failed, until);
-    let (connection, result) = written.await;
+    let (connection, result) = connection
+        .log_failures(&settings.consumer, &failed, until)
+        .await;
     if let Some(connection) = connection {
         connection.keep();
     }
     if let Err(error) = result {
-        skipped(batch, failed.len(), &chain(&error));
+        warn_not_written(batch, failed.len(), &chain(&error));
     }
 }
 
-/// The log's row for a verdict; `None` if the message did not fail, or only because of the database or the time.
-fn row(record: &Record) -> Option<FailedMessage> {
+/// Returns the row to log for a record. Returns `None` if the message did not fail, or if an outage
+/// or a lack of time kept it from running.
+fn log_row(record: &Record) -> Option<FailedMessage> {
     let verdict = record.verdict.get()?;
     let is_failure = match verdict.outcome {
         Outcome::Failed | Outcome::Poison | Outcome::Mismatch | Outcome::Unknown => true,
@@ -63,7 +66,7 @@ fn row(record: &Record) -> Option<FailedMessage> {
     })
 }
 
-fn skipped(batch: &Batch, count: usize, reason: &str) {
+fn warn_not_written(batch: &Batch, count: usize, reason: &str) {
     tracing::warn!(
         consumer = batch.settings.consumer.as_str(),
         count,

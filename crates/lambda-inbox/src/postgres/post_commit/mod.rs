@@ -1,4 +1,5 @@
-//! What follows a batch, before the response. None of it changes a verdict, and each part has a time limit.
+//! The work between a batch's last commit and the response. None of it changes a verdict, and each
+//! step has a time limit.
 
 mod checks;
 mod failure_log;
@@ -12,6 +13,6 @@ pub(super) async fn run_post_commit(database: &Database, batch: &Batch) {
     if batch.settings.failure_log {
         failure_log::write(&database.store, batch).await;
     }
-    outbox::send_own(&database.store, batch).await;
-    checks::run(database, batch).await;
+    outbox::send_published(&database.store, batch).await;
+    checks::check_deployment(database, batch).await;
 }

@@ -1,16 +1,17 @@
-//! A consumer sends what its own messages have published before it returns, so that the next service need not wait for the
-//! schedule.
+//! Sends the messages that this invocation's handlers have published before the function returns,
+//! so that the next service does not have to wait for the scheduled relay.
 
 use crate::batch::Batch;
 use lambda_inbox_store::Store;
 use std::sync::Once;
 
-/// Whatever fails here is sent by the schedule.
+/// Sends the batch's outbox messages if that is enabled, and otherwise warns once. The scheduled
+/// relay sends any message that is not sent here.
 #[cfg_attr(
     not(feature = "sqs"),
     expect(unused_variables, reason = "nothing can be sent")
 )]
-pub(super) async fn send_own(store: &Store, batch: &Batch) {
+pub(super) async fn send_published(store: &Store, batch: &Batch) {
     let ids = batch.published.take();
     if ids.is_empty() {
         return;
@@ -19,14 +20,16 @@ pub(super) async fn send_own(store: &Store, batch: &Batch) {
     if batch.settings.sends_outbox {
         return send(store, batch, &ids).await;
     }
-    static SAID: Once = Once::new();
-    SAID.call_once(|| {
+    static WARNING: Once = Once::new();
+    WARNING.call_once(|| {
         tracing::warn!(
-            "messages stay in the outbox until the relay sends them: LAMBDA_INBOX_SEND_OUTBOX is not on"
+            "messages stay in the outbox until the relay sends them: LAMBDA_INBOX_SEND_OUTBOX is \
+             not on"
         );
     });
 }
 
+/// Sends the outbox rows with these ids if a connection is free. A failure is only logged.
 #[cfg(feature = "sqs")]
 async fn send(store: &Store, batch: &Batch, ids: &[String]) {
     use crate::outbox::{Relayed, send_all};
@@ -37,16 +40,16 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
 
     /// How long sending may delay the response.
     const SEND_MAX: Duration = Duration::from_secs(2);
-    /// The time that is kept for noting what was sent.
-    const NOTE_MAX: Duration = Duration::from_millis(300);
+    /// The time that is reserved for marking the rows as sent.
+    const MARK_SENT_MAX: Duration = Duration::from_millis(300);
 
     let settings = &batch.settings;
     let Some(slot) = store.try_slot() else {
         return;
     };
-    let latest = Instant::now() + SEND_MAX + NOTE_MAX;
+    let latest = Instant::now() + SEND_MAX + MARK_SENT_MAX;
     let until = batch.deadline.response_until().min(latest);
-    let send_until = until.checked_sub(NOTE_MAX).unwrap_or(until);
+    let send_until = until.checked_sub(MARK_SENT_MAX).unwrap_or(until);
     let work = async {
         let connection = slot.connection(send_until).await;
         let mut connection = connection.map_err(|error| chain(&error))?;
@@ -61,9 +64,10 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
         let sent = send_all(connection.session(), table, search, send_until).await;
         let Relayed { failed, parked, .. } = sent.map_err(|error| chain(&error))?;
         connection.keep();
-        match failed + parked {
-            0 => Ok(()),
-            _ => Err("some could not be sent".to_owned()),
+        if failed + parked == 0 {
+            Ok(())
+        } else {
+            Err("some could not be sent".to_owned())
         }
     };
     let reason = match timeout_at(until, work).await {
