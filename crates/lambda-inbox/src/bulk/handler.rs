@@ -1,4 +1,4 @@
-//! The user's code for a whole batch.
+//! The trait for handlers that process many messages in one transaction.
 
 use crate::handler::body::Decode;
 use crate::handler::message::Message;
@@ -7,10 +7,11 @@ use crate::postgres::RustHandler;
 use sqlx::PgConnection;
 use std::future::Future;
 
-/// Handles all messages of a batch that were claimed, on the connection that holds their claims. For standard queues,
-/// whose batches may have up to 10,000 messages.
+/// Handles all claimed messages of a batch, on the connection whose open transaction has inserted
+/// their keys. It is intended for standard queues, whose batches may have up to 10,000 messages.
 ///
-/// Implemented by plain `async fn`s with this signature. For a closure with state, see [`bulk_handler_fn`].
+/// Any plain `async fn` with the signature below is a bulk handler. For a closure with state, see
+/// [`bulk_handler_fn`].
 ///
 /// ```
 /// use lambda_inbox::{BulkError, HandlerError, Message, sqlx::{self, PgConnection}};
@@ -50,12 +51,14 @@ use std::future::Future;
 /// }
 /// ```
 ///
-/// `messages` is never empty, holds no duplicates, and is in the order of arrival. All effects commit together with all
-/// keys. The rules for the transaction and for cancellation are those of [`Handler`](crate::Handler).
+/// `messages` is never empty, contains no duplicates, and is in the order of arrival. All effects
+/// commit together with all keys. The rules for the transaction and for cancellation are the same
+/// as for [`Handler`](crate::Handler).
 ///
-/// Messages that SQS delivers again run in smaller sets. Each runs alone from the third receive on in a batch of 10, from the
-/// fifth in one of 100, and from the eighth in one of 10,000. Set `maxReceiveCount` two higher, or a message that hangs can take
-/// others to the dead-letter queue.
+/// Redelivered messages run in smaller sets. Each message runs alone from its third receive in a
+/// batch of 10, from its fifth in a batch of 100, and from its eighth in a batch of 10,000. Set
+/// `maxReceiveCount` two higher than that, or a message that hangs can cause others to move to the
+/// dead-letter queue with it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle batches of messages with a body of type `{T}`",
     label = "not a bulk handler",
@@ -68,7 +71,8 @@ pub trait BulkHandler<T>: Send + Sync + 'static {
     /// The error of this handler: [`BulkError`], or any other error type.
     type Error: Into<BulkError>;
 
-    /// Handles the messages. `Err` rolls all of them back; see [`BulkError`] for what runs again.
+    /// Handles the messages. `Err` rolls all of them back, and [`BulkError`] describes which are
+    /// retried.
     fn handle(
         &self,
         messages: &[Message<T>],
@@ -93,8 +97,8 @@ where
     }
 }
 
-/// Makes a [`BulkHandler`] of `async move |messages: &[Message<T>], tx| { .. }`, as [`handler_fn`](crate::handler_fn) does
-/// for one message.
+/// Creates a [`BulkHandler`] from `async move |messages: &[Message<T>], tx| { .. }`, as
+/// [`handler_fn`](crate::handler_fn) does for single messages.
 pub fn bulk_handler_fn<T: Sync, F>(closure: F) -> impl BulkHandler<T>
 where
     F: AsyncFn(&[Message<T>], &mut PgConnection) -> Result<(), BulkError>,

@@ -1,5 +1,6 @@
-//! Postgres's `jsonb` refuses some JSON: a NUL in a text, and half of a surrogate pair. One such body would fail the
-//! whole statement, so we find it first.
+//! Finds the bodies that Postgres's `jsonb` type rejects, because one of them would fail the
+//! statement for the whole set. Besides invalid JSON, `jsonb` rejects a NUL character in a string
+//! and an unpaired surrogate.
 
 use crate::envelope::Unwrapped;
 use crate::source::decode::DecodeError;
@@ -8,7 +9,7 @@ use lambda_inbox_store::without_bom;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// The innermost body, if `jsonb` takes it.
+/// Returns the innermost body if it is valid as `jsonb`.
 pub(crate) fn for_jsonb<'a>(
     record: &'a RawRecord,
     content: &'a Unwrapped,
@@ -25,7 +26,7 @@ pub(crate) fn for_jsonb<'a>(
         line: error.line(),
         column: error.column(),
     };
-    // Only `\u` escapes can be valid JSON that `jsonb` refuses. Without one we need no value tree.
+    // Valid JSON can only be rejected for a `\u` escape, so other bodies need no value tree.
     if body.contains("\\u") {
         let value: Value = serde_json::from_str(body).map_err(not_json)?;
         if has_nul(&value) {
@@ -37,13 +38,14 @@ pub(crate) fn for_jsonb<'a>(
     Ok(body)
 }
 
+/// Returns whether any string or field name in `value` contains a NUL character.
 fn has_nul(value: &Value) -> bool {
     match value {
         Value::String(text) => text.contains('\0'),
         Value::Array(values) => values.iter().any(has_nul),
         Value::Object(fields) => fields
             .iter()
-            .any(|(name, v)| name.contains('\0') || has_nul(v)),
+            .any(|(name, field)| name.contains('\0') || has_nul(field)),
         Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }

@@ -1,7 +1,8 @@
-//! The consumer is one SQL statement: claim and effect take one round trip for each batch.
+//! A handler that is a single SQL statement, so that the claims and effects of a batch need only
+//! one round trip.
 //!
-//! The statement is its own transaction, so there is nothing to settle or roll back. If its answer is lost, we simply
-//! send it again: messages that had committed are then duplicates.
+//! The statement is its own transaction, so there is nothing to settle or roll back. If its result
+//! is lost, it is sent again, and finds the keys of the messages that had committed.
 
 use super::jsonb::for_jsonb;
 use crate::outcome::Verdict;
@@ -21,21 +22,22 @@ impl HandlerKind for Statement {
         worker: &'a mut Worker<'_>,
         set: &'a mut RecordSet,
     ) -> BoxFuture<'a, Result<(), AttemptError>> {
-        run(self, worker, set).boxed()
+        claim_and_execute(self, worker, set).boxed()
     }
 }
 
-async fn run(
+/// Makes one attempt at a set: claims the keys and runs the user's SQL in the same statement.
+async fn claim_and_execute(
     statement: &Statement,
     worker: &mut Worker<'_>,
     set: &mut RecordSet,
 ) -> Result<(), AttemptError> {
     let batch = worker.batch;
-    set.set_verdicts(batch, poison);
+    set.set_verdicts(batch, poison_verdict);
     if set.positions.is_empty() {
         return Ok(());
     }
-    // Before the turn begins, because connecting may take longer than a short one.
+    // Connect before the turn begins, because connecting may take longer than a short turn.
     let connection = worker.connection().await;
     let turn = batch.turns.begin();
     let limits = Limits {
@@ -43,12 +45,12 @@ async fn run(
         until: worker.stop_at(set, turn),
         ..batch.deadline.limits()
     };
-    let rows: Vec<FreshRow<'_>> = set.records(batch).map(row).collect();
-    let sent = async {
-        let sent = connection?.run_statement(statement, &rows, &limits).await;
-        sent.map_err(|failure| worker.recover_connection(*failure))
+    let rows: Vec<FreshRow<'_>> = set.records(batch).map(fresh_row).collect();
+    let execution = async {
+        let result = connection?.run_statement(statement, &rows, &limits).await;
+        result.map_err(|failure| worker.recover_connection(*failure))
     };
-    match sent.await {
+    match execution.await {
         Ok((claims, connection)) => {
             worker.return_connection(connection);
             if claims.contains(&RowClaim::Won) {
@@ -61,39 +63,44 @@ async fn run(
             }
             Ok(())
         }
-        // The time is up, but the statement may have committed. If so, the halves turn out to be duplicates.
+        // The time is up, but the statement may have committed. If so, the records turn out to be
+        // duplicates when the set is split and retried.
         Err(error) if error.kind() == ErrorKind::Connection && limits.until <= Instant::now() => {
             batch.turns.stopped();
             let verdict = Verdict::stopped(batch, turn.began.elapsed());
             Err(AttemptError::Failed(verdict))
         }
         Err(error)
-            if may_be_of_one_record(&error)
+            if may_be_caused_by_one_record(&error)
                 && set.records(batch).any(|record| !record.raw.is_from_sqs()) =>
         {
-            Err(Box::pin(whose_fault(worker, set, error)).await)
+            Err(Box::pin(blame_claim_or_statement(worker, set, error)).await)
         }
         Err(error) => Err(AttemptError::Database(error)),
     }
 }
 
-/// Whether an error that looks like an outage may come from one record: it lacks a lock or a right (42501, as with row security),
-/// memory (53200) or room for temporary files (53400). A missing table or column is the same for all records.
-fn may_be_of_one_record(error: &StoreError) -> bool {
+/// Returns whether an error that looks like an outage may be caused by a single record. Such a
+/// record may lack a lock, a privilege (42501, as with row-level security), memory (53200) or space
+/// for temporary files (53400). In contrast, a missing table or column affects all records.
+fn may_be_caused_by_one_record(error: &StoreError) -> bool {
     let code = error.sqlstate();
+    let lacks_privilege_or_resource = matches!(code.as_deref(), Some("42501" | "53200" | "53400"));
     error.kind() == ErrorKind::Busy
-        || error.stage() == Stage::Statement
-            && matches!(code.as_deref(), Some("42501" | "53200" | "53400"))
+        || (error.stage() == Stage::Statement && lacks_privilege_or_resource)
 }
 
-/// The claim and the user's statement can end with the same error. Only a failure of the statement can park a record. So we claim
-/// once more, without the statement: if that works, the statement has failed.
-async fn whose_fault(worker: &mut Worker<'_>, set: &RecordSet, error: StoreError) -> AttemptError {
-    match worker
-        .claim(set)
-        .await
-        .map(|claimed| claimed.claim_or_connection)
-    {
+/// Determines whether the claim or the user's SQL caused `error`, by claiming again without the
+/// SQL. If that claim succeeds, the user's SQL was the cause.
+///
+/// Both can fail with the same error, but only a failure of the user's SQL may park a record.
+async fn blame_claim_or_statement(
+    worker: &mut Worker<'_>,
+    set: &RecordSet,
+    error: StoreError,
+) -> AttemptError {
+    let claimed = worker.claim(set).await;
+    match claimed.map(|claimed| claimed.claim_or_connection) {
         Ok(ClaimOrConnection::Claim(claim)) => {
             let until = worker.batch.deadline.settle_until();
             worker.return_connection(claim.roll_back(until).await);
@@ -107,8 +114,8 @@ async fn whose_fault(worker: &mut Worker<'_>, set: &RecordSet, error: StoreError
     }
 }
 
-/// The verdict on a body that Postgres would refuse.
-fn poison(record: &Record) -> Option<Verdict> {
+/// Returns a poison verdict if Postgres would reject the body as `jsonb`.
+fn poison_verdict(record: &Record) -> Option<Verdict> {
     if record.entry().status == Status::Ignored {
         return None;
     }
@@ -117,10 +124,10 @@ fn poison(record: &Record) -> Option<Verdict> {
         .map(Verdict::poison)
 }
 
-/// The record's row for the statement.
-fn row(record: &Record) -> FreshRow<'_> {
+/// Returns the record's input row for the statement.
+fn fresh_row(record: &Record) -> FreshRow<'_> {
     let body = match record.entry().status {
-        // It is claimed like the others, but is not in `fresh`.
+        // An ignored record is claimed like the others, but does not appear in `fresh`.
         Status::Ignored => "null",
         Status::Processed => record.body().unwrap_or("null"),
     };
