@@ -83,7 +83,7 @@ impl StoreError {
     }
 
     /// No answer in time; the connection has been closed.
-    pub(crate) fn no_answer(stage: Stage) -> Self {
+    pub(crate) fn no_response(stage: Stage) -> Self {
         let source = io::Error::new(
             io::ErrorKind::TimedOut,
             "no answer from the database in time",

@@ -145,7 +145,7 @@ impl Deadline {
     }
 
     /// Returns when to abandon work that cannot change a verdict, and begin the response.
-    pub(crate) fn response_until(&self) -> Instant {
+    pub(crate) fn follow_up_until(&self) -> Instant {
         let settle_until = self.settle_until();
         let held_back = self.timing.settle_margin / 2;
         let until = self.end.and_then(|end| end.checked_sub(held_back));

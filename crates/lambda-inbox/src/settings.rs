@@ -95,8 +95,8 @@ pub(crate) struct Settings {
     /// Whether Kafka records without a key form one group for each partition.
     pub(crate) partition_order: bool,
     pub(crate) timing: Timing,
-    pub(crate) outage: OutagePolicy,
-    pub(crate) mismatch: MismatchPolicy,
+    pub(crate) outage_policy: OutagePolicy,
+    pub(crate) mismatch_policy: MismatchPolicy,
     pub(crate) outbox_ids: OutboxIds,
     pub(crate) hook: Option<OutcomeHook>,
     /// Whether failed messages are also written to the table `inbox_failure`.

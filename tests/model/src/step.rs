@@ -128,7 +128,7 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::Claim, Code("lambda-inbox-store/src/claim/mod.rs", "claim")),
     (Step::ClaimAsStray, Code("lambda-inbox-store/src/claim/mod.rs", "claim")),
     (Step::FindKey, Code("lambda-inbox-store/src/claim/mod.rs", "read_claim")),
-    (Step::Handle, Code("lambda-inbox/src/postgres/rust_handler.rs", "run")),
+    (Step::Handle, Code("lambda-inbox/src/postgres/rust_handler.rs", "handle")),
     (Step::Publish, Code("lambda-inbox-store/src/outbox/publish.rs", "publish")),
     (Step::Break, World),
     (Step::Prove, Code("lambda-inbox-store/src/claim/settle.rs", "proof")),

@@ -137,9 +137,9 @@ impl Connection {
             .first_response_deadline(limits.until, SLOW_SERVER_ALLOWANCE + expected_wait);
         let rows = match timeout_at(until, transaction.connection.simple_query(sql)).await {
             Ok(rows) => rows.map_err(|error| StoreError::new(Stage::Claim, error)),
-            Err(_) => Err(StoreError::no_answer(Stage::Claim)),
+            Err(_) => Err(StoreError::no_response(Stage::Claim)),
         };
-        transaction.connection.has_answered();
+        transaction.connection.record_response();
         Ok((transaction, rows))
     }
 
@@ -175,11 +175,11 @@ impl Connection {
         let until = self.first_response_deadline(limits.until, Duration::ZERO);
         match timeout_at(until, self.send_begin(limits, prepare)).await {
             Ok(Ok(())) => {
-                self.has_answered();
+                self.record_response();
                 Ok(Transaction { connection: self })
             }
             Ok(Err(error)) => Err(self.begin_error(error)),
-            Err(_) => Err(StoreError::no_answer(Stage::Begin)),
+            Err(_) => Err(StoreError::no_response(Stage::Begin)),
         }
     }
 

@@ -66,7 +66,7 @@ impl Connection {
                 return Ok((transaction.connection, entries.collect()));
             }
             Ok(Err(error)) => StoreError::new(Stage::Claim, error),
-            Err(_) => StoreError::no_answer(Stage::Claim),
+            Err(_) => StoreError::no_response(Stage::Claim),
         };
         Err(transaction.into_failure(error, limits).await)
     }

@@ -125,7 +125,7 @@ impl Claim {
             };
             let query = self.connection.query_with_progress(sql, &token);
             let Ok(QueryProgress { completed, result }) = timeout_at(until, query).await else {
-                return Settled::Unknown(StoreError::no_answer(Stage::Settle));
+                return Settled::Unknown(StoreError::no_response(Stage::Settle));
             };
             match (completed, result) {
                 (PROOF_AND_COMMIT.., result) => match next {
@@ -134,7 +134,7 @@ impl Claim {
                         result.ok().and_then(|_| self.connection.if_usable()),
                     )),
                 },
-                (_, Ok(_)) => Settled::Unknown(StoreError::no_answer(Stage::Settle)),
+                (_, Ok(_)) => Settled::Unknown(StoreError::no_response(Stage::Settle)),
                 // The proof failed. A user's deferred trigger can divide by zero too, but only
                 // during the COMMIT, when one statement has already completed.
                 (0, Err(error)) if sqlstate(&error).as_deref() == Some(DIVISION_BY_ZERO) => {
@@ -147,7 +147,7 @@ impl Claim {
         match tokio::spawn(task.in_current_span()).await {
             Ok(settled) => settled,
             // The runtime is shutting down or sqlx panicked, so the response is lost.
-            Err(_) => Settled::Unknown(StoreError::no_answer(Stage::Settle)),
+            Err(_) => Settled::Unknown(StoreError::no_response(Stage::Settle)),
         }
     }
 

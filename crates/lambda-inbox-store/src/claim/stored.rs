@@ -116,11 +116,11 @@ impl Transaction {
         let query = connection.simple_query(format!("{before}; {read}; {flush}; {commit}"));
         let error = match timeout_at(until, async { row_claims(entries, &query.await?) }).await {
             Ok(Ok(rows)) => {
-                self.connection.has_answered();
+                self.connection.record_response();
                 return Ok((rows, self.connection));
             }
             Ok(Err(error)) => StoreError::new(Stage::Claim, error),
-            Err(_) => StoreError::no_answer(Stage::Claim),
+            Err(_) => StoreError::no_response(Stage::Claim),
         };
         Err(self.into_failure(error, limits).await)
     }

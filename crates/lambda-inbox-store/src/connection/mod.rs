@@ -18,13 +18,13 @@
 //! transaction, for example with `BEGIN READ WRITE` or `ROLLBACK AND CHAIN`. And the option is not
 //! sent through a pooler, so there a write after the handler's own ROLLBACK does commit.
 
-mod caution;
 pub(crate) mod depth;
+mod insert_strategy;
 mod missing_settings;
 mod pooler;
 pub(crate) mod types;
 
-use self::caution::InsertStrategy;
+use self::insert_strategy::InsertStrategy;
 use self::pooler::Route;
 use self::types::learn_types;
 use crate::connection::missing_settings::{Missing, missing_settings};
@@ -168,7 +168,7 @@ impl Store {
         let check = connection.table().check();
         timeout_at(until, connection.simple_query(check))
             .await
-            .map_err(|_| StoreError::no_answer(Stage::Begin))?
+            .map_err(|_| StoreError::no_response(Stage::Begin))?
             .map_err(|error| connection.begin_error(error))?;
         connection.keep();
         Ok(())
@@ -271,7 +271,7 @@ impl Slot {
         if pooler != Pooler::None && self.shared.missing.get().is_none() {
             let missing = timeout_at(until, missing_settings(&mut pg, &statements.table))
                 .await
-                .map_err(|_| StoreError::no_answer(Stage::Connect))?
+                .map_err(|_| StoreError::no_response(Stage::Connect))?
                 .map_err(|error| StoreError::new(Stage::Begin, error))?;
             // Two connections may look this up concurrently, and both get the same result.
             let _ = self.shared.missing.set(missing);
@@ -279,7 +279,7 @@ impl Slot {
         if pooler == Pooler::Plain {
             timeout_at(until, learn_types(&mut pg))
                 .await
-                .map_err(|_| StoreError::no_answer(Stage::Connect))?
+                .map_err(|_| StoreError::no_response(Stage::Connect))?
                 .map_err(|error| StoreError::new(Stage::Connect, error))?;
         }
         let session = Session {
@@ -358,7 +358,7 @@ impl Connection {
 
     /// Records that the server has responded, so the connection is alive and the normal timeouts
     /// apply from now on.
-    pub(crate) fn has_answered(&mut self) {
+    pub(crate) fn record_response(&mut self) {
         self.reused = false;
     }
 

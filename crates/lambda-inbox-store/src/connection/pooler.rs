@@ -64,7 +64,7 @@ impl Route {
     pub(super) async fn open(&self, until: Instant) -> Result<(PgConnection, Pooler), StoreError> {
         timeout_at(until, self.connect(until))
             .await
-            .map_err(|_| StoreError::no_answer(Stage::Connect))?
+            .map_err(|_| StoreError::no_response(Stage::Connect))?
             .map_err(StoreError::no_connection)
     }
 

@@ -156,7 +156,7 @@ impl Connection {
         {
             (connection, rows) = usable.write_after_batch(sql, until).await;
         }
-        connection.iter_mut().for_each(Self::has_answered);
+        connection.iter_mut().for_each(Self::record_response);
         let rows = rows.map_err(|error| match error {
             FailureLogError::NoAnswer => ParkingError::NoAnswer,
             FailureLogError::Refused(error) => match sqlstate(&error) {

@@ -47,7 +47,7 @@ pub(crate) struct Batch {
     /// Decides whether a handler may start, and when it is stopped.
     pub(crate) turns: Timekeeper,
     /// The maximum number of messages that run at once.
-    pub(crate) workers: usize,
+    pub(crate) worker_count: usize,
     /// What the handlers have written to the outbox.
     pub(crate) published: Arc<Published>,
     /// Whether other invocations held connections that this one needed.
@@ -71,7 +71,7 @@ impl Batch {
         let is_sqs = records.iter().all(|record| record.raw.is_from_sqs());
         let allows_long_turns = turns::allows_long_turns(rolls_back, is_sqs, &receive_counts);
         Self {
-            workers: turns::worker_count(is_sqs, &receive_counts, settings.connections.get()),
+            worker_count: turns::worker_count(is_sqs, &receive_counts, settings.connections.get()),
             turns: Timekeeper::new(deadline.clone(), allows_long_turns),
             span: span::batch_span(&settings.consumer, &records),
             published: Published::new(settings.table.schema.clone()),
@@ -191,7 +191,7 @@ impl Batch {
     /// workers will take next.
     pub(crate) fn next_waiting(&self, count: usize) -> Vec<usize> {
         let lanes = lock(&self.lanes);
-        let later_lanes = lanes.iter().skip(self.workers - 1);
+        let later_lanes = lanes.iter().skip(self.worker_count - 1);
         later_lanes.flatten().copied().take(count).collect()
     }
 
@@ -212,7 +212,7 @@ impl Batch {
         Contention {
             receive_count,
             waiting: lock(&self.waiting).len(),
-            workers: self.workers,
+            workers: self.worker_count,
         }
     }
 
@@ -258,7 +258,7 @@ impl Batch {
             return Err(InboxError::Unidentified { consumer, count });
         }
         if let Some(outage) = self.verdicts().find(|verdict| verdict.is_outage())
-            && self.settings.outage == OutagePolicy::FailInvocation
+            && self.settings.outage_policy == OutagePolicy::FailInvocation
             && !self.records.iter().any(Record::is_committed)
         {
             metrics::increment(metrics::OUTAGES, consumer.as_str());

@@ -58,13 +58,13 @@ impl Timekeeper {
 
     /// Records how long a successful handler ran. Do not call it for a duplicate, which says
     /// nothing about how long a message needs.
-    pub(crate) fn succeeded(&self, turn: Turn) {
+    pub(crate) fn record_success(&self, turn: Turn) {
         let mut stats = self.stats();
         stats.longest_success = stats.longest_success.max(Some(turn.began.elapsed()));
     }
 
     /// Records that a handler was stopped, which can shorten the turns that begin afterwards.
-    pub(crate) fn stopped(&self) {
+    pub(crate) fn record_stop(&self) {
         self.stats().was_any_stopped = true;
     }
 

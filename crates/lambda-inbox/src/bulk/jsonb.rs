@@ -18,7 +18,7 @@ pub(crate) fn for_jsonb<'a>(
         return Err(DecodeError::Offloaded);
     }
     if record.binary_body().is_some() {
-        return Err(DecodeError::NoText);
+        return Err(DecodeError::NotUtf8);
     }
     let body = without_bom(content.body(record).ok_or(DecodeError::NoBody)?);
     let not_json = |error: serde_json::Error| DecodeError::Body {

@@ -54,7 +54,7 @@ impl<'a> Attempt<'a> {
     ) -> Result<Item, Verdict> {
         let mut verdict = match self.run_until_fresh(handle).await {
             Ok(item) => {
-                self.batch.turns.succeeded(self.turn);
+                self.batch.turns.record_success(self.turn);
                 return Ok(item);
             }
             Err(verdict) => verdict,

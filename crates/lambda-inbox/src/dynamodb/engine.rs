@@ -59,7 +59,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
             if batch.needs_lookup_first() {
                 batch.acknowledge_first(&found);
             }
-            let workers = batch.make_lanes().min(batch.workers);
+            let workers = batch.make_lanes().min(batch.worker_count);
             for position in (0..found.len()).filter(|&it| found[it] != KeyStatus::Absent) {
                 batch.stop_waiting(position);
             }
@@ -179,7 +179,7 @@ fn existing(item: &Item, record: &Record, batch: &Batch) -> Verdict {
     Verdict::for_existing_key(
         item::other_body(item, entry),
         entry,
-        batch.settings.mismatch,
+        batch.settings.mismatch_policy,
     )
 }
 

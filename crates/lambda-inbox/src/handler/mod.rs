@@ -47,7 +47,8 @@ use std::future::Future;
 ///
 /// A handler's writes on `connection` are committed together with the message's key after the
 /// handler has returned `Ok`. The handler cannot end that transaction: its own COMMIT fails, and
-/// after its own ROLLBACK nothing can be stored. The inbox also detects an ignored SQL error and a
+/// after its own ROLLBACK the session is read-only (except behind a pooler, where a later write
+/// commits and is repeated by each delivery). The inbox also detects an ignored SQL error and a
 /// nested transaction that was left open. Each of these is logged as a bug and fails the message.
 /// If a statement is allowed to fail, run it in [`nested`](crate::nested()). Pass
 /// `&mut *connection` to a statement, so that you can use the connection again.

@@ -262,7 +262,7 @@ impl InboxBuilder {
             return Err(BuildError::NoTimeLimit);
         }
         self.key.check().map_err(BuildError::Key)?;
-        if self.table.layout == Layout::TimeOrdered && !self.key.has_a_send_time() {
+        if self.table.layout == Layout::TimeOrdered && !self.key.has_stable_send_time() {
             return Err(BuildError::Layout);
         }
         #[cfg(feature = "sqs")]
@@ -294,8 +294,8 @@ impl InboxBuilder {
             s3_test_events: self.s3_test_events,
             partition_order: self.partition_order,
             timing: self.timing,
-            outage: self.outage,
-            mismatch: self.mismatch,
+            outage_policy: self.outage,
+            mismatch_policy: self.mismatch,
             outbox_ids: self.outbox_ids,
             hook: self.hook,
             failure_log: self.failure_log,

@@ -203,8 +203,8 @@ mod tests {
         assert_eq!(settings.timing.settle_margin, Duration::from_millis(200));
         assert_eq!(settings.timing.reserve, Duration::from_secs(3));
         assert_eq!(settings.timing.limit, Duration::from_secs(90));
-        assert_eq!(settings.outage, OutagePolicy::ReportEach);
-        assert_eq!(settings.mismatch, MismatchPolicy::Skip);
+        assert_eq!(settings.outage_policy, OutagePolicy::ReportEach);
+        assert_eq!(settings.mismatch_policy, MismatchPolicy::Skip);
         assert_eq!(settings.outbox_ids, OutboxIds::Lasting);
         assert!(settings.failure_log && settings.one_flush);
         assert_eq!(settings.table.layout, Layout::TimeOrdered);
@@ -216,7 +216,10 @@ mod tests {
     fn the_tables_defaults_are_those_of_the_public_types() {
         let settings = build(&[URL]).unwrap().settings;
         assert_eq!(settings.table, Table::default());
-        assert_eq!((settings.outage, settings.mismatch), Default::default());
+        assert_eq!(
+            (settings.outage_policy, settings.mismatch_policy),
+            Default::default()
+        );
         assert_eq!(settings.outbox_ids, OutboxIds::default());
         #[cfg(feature = "sqs")]
         assert!(settings.redelivery.is_none() && !settings.sends_outbox);

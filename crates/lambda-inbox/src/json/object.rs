@@ -9,7 +9,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 /// The name of a required field that is missing from an event.
-pub(crate) type Lacks = &'static str;
+pub(crate) type MissingField = &'static str;
 
 /// The fields of a JSON object in their original order. This is faster than a map, and compiles to
 /// less code.
@@ -86,7 +86,7 @@ impl<'a> Object<'a> {
     /// Returns the [`text`](Self::text) of a field that AWS always sends. If the field is missing
     /// or blank, the error is its name.
     #[inline(never)]
-    pub(crate) fn needed(&self, name: Lacks) -> Result<String, Lacks> {
+    pub(crate) fn required(&self, name: MissingField) -> Result<String, MissingField> {
         self.text(name)
             .filter(|text| !text.trim().is_empty())
             .ok_or(name)

@@ -197,7 +197,7 @@ impl KeyStrategy {
 
     /// Returns whether all messages with the same key have the same send time, which the
     /// time-ordered layout requires.
-    pub(crate) fn has_a_send_time(&self) -> bool {
+    pub(crate) fn has_stable_send_time(&self) -> bool {
         matches!(self, Self::MessageId(_))
     }
 

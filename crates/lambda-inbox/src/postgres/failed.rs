@@ -77,7 +77,7 @@ pub(super) async fn roll_back(
         Fault::Stopped => {
             let running_time = turn.began.elapsed();
             let verdict = Verdict::stopped(batch, running_time);
-            batch.turns.stopped();
+            batch.turns.record_stop();
             // If the handler's statement is still running, the ROLLBACK has to wait for it, which
             // uses up the other messages' time. The connection is therefore closed after a short
             // wait, and the server then rolls back.

@@ -115,7 +115,7 @@ pub(crate) async fn retry_attempt(
             AttemptError::Database(cause) if cause.kind() == ErrorKind::Connection => {
                 let was_committing = matches!(cause.stage(), Stage::Statement | Stage::Settle);
                 if was_committing && cause.is_in_doubt() {
-                    set.last_verdict = Some(verdicts::unknown(&cause));
+                    set.last_verdict = Some(verdicts::commit_in_doubt(&cause));
                 }
                 if was_committing && has_just_reconnected && set.positions.len() > 1 {
                     return Ok(RetryEnd::ConnectionLostTwice);

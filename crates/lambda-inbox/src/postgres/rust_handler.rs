@@ -151,7 +151,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         };
         supervise(|| worker.stop_at(set, turn), work).await?;
         if !messages.is_empty() {
-            batch.turns.succeeded(turn);
+            batch.turns.record_success(turn);
         }
         Ok(())
     }

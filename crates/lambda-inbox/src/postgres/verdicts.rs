@@ -35,7 +35,7 @@ pub(crate) fn unless_claimed(
             other_body: None, ..
         } if in_doubt(set).is_some() => committed(record),
         RowClaim::Existing { other_body, .. } => {
-            Verdict::for_existing_key(other_body, record.entry(), batch.settings.mismatch)
+            Verdict::for_existing_key(other_body, record.entry(), batch.settings.mismatch_policy)
         }
         RowClaim::Busy => busy(set),
     })
@@ -56,7 +56,7 @@ pub(super) fn in_doubt(set: &RecordSet) -> Option<Verdict> {
 }
 
 /// Returns the verdict for a COMMIT whose result never arrived.
-pub(super) fn unknown(error: &StoreError) -> Verdict {
+pub(super) fn commit_in_doubt(error: &StoreError) -> Verdict {
     let reason = format!("{}; the next delivery finds out", chain(error));
     Verdict::new(Outcome::Unknown, reason)
 }

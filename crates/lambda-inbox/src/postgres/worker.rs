@@ -66,7 +66,7 @@ impl<'a> Worker<'a> {
     /// This waits only for the first connection, and holds no other while it waits, so that two
     /// invocations in one execution environment cannot block each other.
     pub(crate) async fn create_up_to(wanted: usize, store: &Store, batch: &'a Batch) -> Vec<Self> {
-        let wanted = wanted.min(batch.workers);
+        let wanted = wanted.min(batch.worker_count);
         if wanted == 0 || !batch.deadline.may_start() {
             return Vec::new();
         }
@@ -188,7 +188,7 @@ impl<'a> Worker<'a> {
         // The claim of an earlier duplicate may have found the rows of all these records.
         if let Some(rows) = set
             .records(self.batch)
-            .map(|record| record.stored.get().cloned())
+            .map(|record| record.existing_row.get().cloned())
             .collect()
         {
             let claim_or_connection = ClaimOrConnection::Connection(self.idle_connection().await);
@@ -223,7 +223,7 @@ impl<'a> Worker<'a> {
         for (position, row) in upcoming_positions.into_iter().zip(upcoming_rows) {
             if matches!(row, RowClaim::Existing { .. }) {
                 let record = &self.batch.records[position];
-                record.stored.get_or_init(|| row.clone());
+                record.existing_row.get_or_init(|| row.clone());
                 self.batch.stop_waiting(position);
             }
         }

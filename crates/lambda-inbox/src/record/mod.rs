@@ -47,7 +47,7 @@ pub(crate) struct Record {
     pub(crate) rejection: Option<Verdict>,
     /// The existing row for this record's key, if the claim of another record looked ahead and
     /// found it on disk. The record then needs no claim of its own.
-    pub(crate) stored: OnceLock<RowClaim>,
+    pub(crate) existing_row: OnceLock<RowClaim>,
     /// The record's outcome and the reason for it. It is set once and never changes.
     pub(crate) verdict: OnceLock<Verdict>,
 }
@@ -63,7 +63,7 @@ impl Record {
             key_without_handler: None,
             entry: None,
             rejection: None,
-            stored: OnceLock::new(),
+            existing_row: OnceLock::new(),
             verdict: OnceLock::new(),
         }
     }
@@ -93,7 +93,9 @@ impl Record {
 
     /// Returns whether the handler may still have to run for this record.
     pub(crate) fn is_pending(&self) -> bool {
-        self.rejection.is_none() && self.stored.get().is_none() && self.verdict.get().is_none()
+        self.rejection.is_none()
+            && self.existing_row.get().is_none()
+            && self.verdict.get().is_none()
     }
 
     /// Returns the outcome, or `None` if the record has no verdict yet.

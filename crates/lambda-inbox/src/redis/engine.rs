@@ -54,7 +54,7 @@ impl Engine for RedisEngine {
             if !batch.turns.may_start() {
                 return Ok(());
             }
-            let places = batch.workers.min(batch.records.len());
+            let places = batch.worker_count.min(batch.records.len());
             let invocation = Invocation {
                 batch,
                 handler: &*self.handler,

@@ -124,7 +124,7 @@ async fn take_turn(
         .await
     {
         Ok(()) => {
-            batch.turns.succeeded(turn);
+            batch.turns.record_success(turn);
             Verdict::processed()
         }
         Err(verdict) => verdict,

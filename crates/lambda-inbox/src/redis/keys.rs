@@ -140,7 +140,7 @@ impl<'a> Keys<'a> {
     fn done(&self, position: usize, stored: StoredFingerprint) -> Verdict {
         let entry = self.batch.records[position].entry();
         let other = (!entry.fingerprint.agrees_with(&stored)).then_some(stored);
-        Verdict::for_existing_key(other, entry, self.batch.settings.mismatch)
+        Verdict::for_existing_key(other, entry, self.batch.settings.mismatch_policy)
     }
 
     async fn send(&self, position: usize, step: Step) -> Result<Answer, Outage> {

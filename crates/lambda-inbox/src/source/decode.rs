@@ -137,7 +137,7 @@ pub(crate) enum DecodeError {
     NoBody,
     /// The body is not UTF-8, so it cannot be passed to an SQL statement.
     #[error("the body is not UTF-8 text; take Inbox::bytes_handler instead of a statement")]
-    NoText,
+    NotUtf8,
     /// The body contains a NUL character, which Postgres's `jsonb` cannot store.
     #[error("the body has a NUL character in a text, which jsonb cannot hold")]
     Nul,

@@ -64,7 +64,7 @@ impl StreamRecord {
     }
 
     /// Returns whether the source stops redelivering this record after a few deliveries.
-    pub(crate) fn is_given_up_soon(&self) -> bool {
+    pub(crate) fn has_delivery_limit(&self) -> bool {
         self.system.has_delivery_limit(&self.headers)
     }
 }

@@ -34,7 +34,7 @@ impl Connection {
         );
         let to_store_error = |error| StoreError::new(Stage::Statement, error);
         let rows = timeout_at(until, self.simple_query(sql)).await;
-        let rows = rows.map_err(|_| StoreError::no_answer(Stage::Begin))?;
+        let rows = rows.map_err(|_| StoreError::no_response(Stage::Begin))?;
         match rows.map_err(to_store_error)?.first() {
             Some(row) => Err(StoreError::citus_table(
                 row.try_get(0).map_err(to_store_error)?,

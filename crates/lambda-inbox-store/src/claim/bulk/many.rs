@@ -43,7 +43,7 @@ impl Connection {
                 Err(error) if insert == Insert::Plain && error.is_a_unique_violation() => {
                     let Some(connection) = transaction.connection.roll_back(limits.until).await
                     else {
-                        let error = StoreError::no_answer(Stage::Claim);
+                        let error = StoreError::no_response(Stage::Claim);
                         return Err(Failure::without_connection(error));
                     };
                     self = connection;
@@ -57,7 +57,7 @@ impl Connection {
             Ok(Ok(rows)) => rows,
             Ok(Err(error)) => return Err(transaction.into_failure(error, limits).await),
             Err(_) => {
-                let error = StoreError::no_answer(Stage::Claim);
+                let error = StoreError::no_response(Stage::Claim);
                 return Err(transaction.into_failure(error, limits).await);
             }
         };

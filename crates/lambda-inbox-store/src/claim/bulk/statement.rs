@@ -56,7 +56,7 @@ async fn commit(claim: Claim, until: Instant) -> Result<Option<Connection>, Box<
         Settled::Refused(failure) => Err(failure),
         Settled::Unknown(error) => Err(Failure::without_connection(error)),
         Settled::Unflushed(_) | Settled::Violated(_) => Err(Failure::without_connection(
-            StoreError::no_answer(Stage::Settle),
+            StoreError::no_response(Stage::Settle),
         )),
     }
 }
@@ -220,7 +220,7 @@ impl Connection {
                 Ok(Ok(_)) => failed(error, Some(self)),
                 Ok(Err(_)) | Err(_) => failed(error, None),
             },
-            Err(_) => failed(StoreError::no_answer(Stage::Statement), None),
+            Err(_) => failed(StoreError::no_response(Stage::Statement), None),
         }
     }
 
@@ -285,11 +285,11 @@ impl Connection {
             Ok(Ok(rows)) => {
                 self.session.has_citus = rows.last().and_then(|row| row.try_get(0).ok());
                 self.session.has_statement_settings = true;
-                self.has_answered();
+                self.record_response();
                 Ok(())
             }
             Ok(Err(error)) => Err(self.begin_error(error)),
-            Err(_) => Err(StoreError::no_answer(Stage::Begin)),
+            Err(_) => Err(StoreError::no_response(Stage::Begin)),
         }
     }
 

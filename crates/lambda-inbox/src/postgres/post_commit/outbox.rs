@@ -48,7 +48,7 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
         return;
     };
     let latest = Instant::now() + SEND_MAX + MARK_SENT_MAX;
-    let until = batch.deadline.response_until().min(latest);
+    let until = batch.deadline.follow_up_until().min(latest);
     let send_until = until.checked_sub(MARK_SENT_MAX).unwrap_or(until);
     let work = async {
         let connection = slot.connection(send_until).await;

@@ -4,7 +4,7 @@
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-ddb.html>
 
 use super::packed::unpack;
-use crate::json::object::{Lacks, Object};
+use crate::json::object::{MissingField, Object};
 use crate::source::stream_record::{EQUAL_PARTS, StreamRecord, decode, encode};
 use crate::source::system::System;
 use serde_json::Value;
@@ -17,14 +17,14 @@ const AGGREGATED_PREFIX: &str = "84maw";
 ///
 /// The parts of an aggregated record share its `eventID`, even if Lambda has already split them. To
 /// keep the ids distinct, every part after the first gets a suffix: `/1`, `/2` and so on.
-pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<StreamRecord>, Lacks> {
+pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<StreamRecord>, MissingField> {
     let mut parsed = Vec::with_capacity(records.len());
     let mut previous_id = String::new();
     let mut part_number = 0_u32;
     // How often each pair of partition key and data has occurred under the current `eventID`.
     let mut occurrences = HashMap::new();
     for record in records {
-        let id = record.needed("eventID")?;
+        let id = record.required("eventID")?;
         let kinesis = record.object("kinesis");
         let template = StreamRecord {
             sent_at: kinesis.time("approximateArrivalTimestamp", 1000.0),
@@ -73,7 +73,7 @@ pub(super) fn kinesis(records: &[Object<'_>]) -> Result<Vec<StreamRecord>, Lacks
 
 /// Parses a record of DynamoDB Streams. Its group is the primary key of the changed item, and its
 /// body is the whole record, because the handler needs `eventName` too.
-pub(super) fn dynamodb(record: &Object<'_>) -> Result<StreamRecord, Lacks> {
+pub(super) fn dynamodb(record: &Object<'_>) -> Result<StreamRecord, MissingField> {
     let change = record.object("dynamodb");
     let keys = change.raw("Keys").ok_or("Keys")?;
     // Sorting keeps all changes of an item in one group, whatever the order of the key's fields.
@@ -82,7 +82,7 @@ pub(super) fn dynamodb(record: &Object<'_>) -> Result<StreamRecord, Lacks> {
         keys.to_string()
     });
     Ok(StreamRecord {
-        id: Some(record.needed("eventID")?),
+        id: Some(record.required("eventID")?),
         group: Some(sorted_keys.unwrap_or_else(|_| keys.to_owned())),
         sent_at: change.time("ApproximateCreationDateTime", 1000.0),
         data: Some(encode(record.json.as_bytes())),
@@ -92,8 +92,8 @@ pub(super) fn dynamodb(record: &Object<'_>) -> Result<StreamRecord, Lacks> {
 
 /// Returns a record with only the fields that follow from the ARN. The name of the stream or table
 /// is the second part of `stream/NAME/consumer/..` or `table/NAME/stream/..`.
-fn base_record(system: System, record: &Object<'_>) -> Result<StreamRecord, Lacks> {
-    let arn = record.needed("eventSourceARN")?;
+fn base_record(system: System, record: &Object<'_>) -> Result<StreamRecord, MissingField> {
+    let arn = record.required("eventSourceARN")?;
     let queue = arn.split('/').nth(1).unwrap_or(&arn).to_owned();
     Ok(StreamRecord {
         arn: Some(arn),

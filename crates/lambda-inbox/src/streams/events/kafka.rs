@@ -2,7 +2,7 @@
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-msk.html>
 
-use crate::json::object::{Lacks, Object};
+use crate::json::object::{MissingField, Object};
 use crate::source::stream_record::{KAFKA_KEY, StreamRecord, decode, encode};
 use crate::source::system::System;
 
@@ -10,7 +10,10 @@ use crate::source::system::System;
 ///
 /// A record's group is its key. If `partition_order` is set, the records without a key form one
 /// group per partition. Otherwise they have no group.
-pub(super) fn items(event: &Object<'_>, partition_order: bool) -> Result<Vec<StreamRecord>, Lacks> {
+pub(super) fn parse_records(
+    event: &Object<'_>,
+    partition_order: bool,
+) -> Result<Vec<StreamRecord>, MissingField> {
     let partitions = event.object("records");
     if !partitions.json.starts_with('{') {
         return Err("records");
@@ -29,12 +32,12 @@ fn parse_record(
     record: &Object<'_>,
     arn: Option<String>,
     partition_order: bool,
-) -> Result<StreamRecord, Lacks> {
-    let topic = record.needed("topic")?;
-    let partition = record.needed("partition")?;
-    let offset = record.needed("offset")?;
+) -> Result<StreamRecord, MissingField> {
+    let topic = record.required("topic")?;
+    let partition = record.required("partition")?;
+    let offset = record.required("offset")?;
     // The id includes the timestamp, because the offsets of a recreated topic start at 0 again.
-    let timestamp = record.needed("timestamp")?;
+    let timestamp = record.required("timestamp")?;
     // A key that is not UTF-8 stays in base64.
     let key = record.text("key").filter(|key| !key.is_empty());
     let key = key.map(|base64| {

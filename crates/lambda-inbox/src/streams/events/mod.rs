@@ -41,7 +41,7 @@ pub(crate) fn read_records(
         Some(System::Kinesis | System::DynamoDb) if records.is_empty() => return Ok(None),
         Some(System::Kinesis) => aws_streams::kinesis(&records),
         Some(System::DynamoDb) => records.iter().map(aws_streams::dynamodb).collect(),
-        Some(System::Kafka) => kafka::items(event, partition_order),
+        Some(System::Kafka) => kafka::parse_records(event, partition_order),
         Some(System::RabbitMq) => mq::rabbitmq(event),
         Some(System::ActiveMq) => mq::activemq(event),
         Some(System::Unknown) | None => return Ok(None),

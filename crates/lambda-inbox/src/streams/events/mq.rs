@@ -2,13 +2,13 @@
 //!
 //! <https://docs.aws.amazon.com/lambda/latest/dg/with-mq.html>
 
-use crate::json::object::{Lacks, Object};
+use crate::json::object::{MissingField, Object};
 use crate::source::is_nil;
 use crate::source::stream_record::{StreamRecord, encode};
 use crate::source::system::System;
 
 /// Parses the messages of a RabbitMQ event. A blank or all-zero `messageId` counts as missing.
-pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
+pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, MissingField> {
     const QUEUES: &str = "rmqMessagesByQueue";
     let queues = event.object(QUEUES);
     if !queues.json.starts_with('{') {
@@ -20,7 +20,7 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
         let queue = name.split("::").next().unwrap_or_default();
         for message in queues.objects(name).ok_or(QUEUES)? {
             let properties = message.object("basicProperties");
-            let id = properties.needed("messageId").ok();
+            let id = properties.required("messageId").ok();
             let record = StreamRecord::new(System::RabbitMq, queue.to_owned());
             parsed.push(StreamRecord {
                 id: id.filter(|id| !is_nil(id)),
@@ -34,12 +34,12 @@ pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
 }
 
 /// Parses the messages of an ActiveMQ event.
-pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<StreamRecord>, Lacks> {
+pub(super) fn activemq(event: &Object<'_>) -> Result<Vec<StreamRecord>, MissingField> {
     let parse_message = |message: &Object<'_>| {
         let queue = message.object("destination").text("physicalName");
         let record = StreamRecord::new(System::ActiveMq, queue.unwrap_or_default());
         Ok(StreamRecord {
-            id: Some(message.needed("messageID")?),
+            id: Some(message.required("messageID")?),
             arn: event.text("eventSourceArn"),
             sent_at: message.time("timestamp", 1.0),
             data: message.text("data"),

@@ -77,7 +77,7 @@ pub(super) fn plan_batch<'a>(
     };
     let first = (0..records.len()).find(|&index| will_run(&records[index], &states[index]))?;
     let stream = records[first].raw.stream()?;
-    let is_given_up_soon = stream.is_given_up_soon();
+    let has_delivery_limit = stream.has_delivery_limit();
     let is_new_shard = seen_shards.insert(stream, states[first].row_id?);
     let most_starts = states
         .iter()
@@ -89,7 +89,7 @@ pub(super) fn plan_batch<'a>(
         .filter_map(|state| state.crash.unfinished_starts)
         .sum();
     let has_crashed = most_starts.is_some();
-    if has_crashed && total_starts >= STARTS_MAX && is_given_up_soon {
+    if has_crashed && total_starts >= STARTS_MAX && has_delivery_limit {
         // Too few deliveries are left to find every bad record, so the search moves to the table.
         for (record, state) in records.iter_mut().zip(states) {
             if will_run(record, state) {
@@ -101,7 +101,7 @@ pub(super) fn plan_batch<'a>(
     }
     // A bulk handler gets a second normal attempt, because isolation slows it down considerably
     // and most crashes are not caused by a record.
-    let gets_second_chance = is_bulk && most_starts == Some(0) && !is_given_up_soon;
+    let gets_second_chance = is_bulk && most_starts == Some(0) && !has_delivery_limit;
     if has_crashed && !gets_second_chance {
         for state in states {
             state.crash.is_isolated = true;
@@ -159,7 +159,7 @@ pub(crate) async fn record_start(
     };
     let earlier_starts = state.crash.unfinished_starts.unwrap_or(0);
     let stream = record.raw.stream();
-    let starts_max = STARTS_MAX - u32::from(stream.is_some_and(StreamRecord::is_given_up_soon));
+    let starts_max = STARTS_MAX - u32::from(stream.is_some_and(StreamRecord::has_delivery_limit));
     if state.crash.is_start_counted && earlier_starts >= starts_max {
         row.cause = Cause::Failed;
         row.neighbours = committed_neighbours(&batch.records);

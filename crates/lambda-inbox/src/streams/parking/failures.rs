@@ -97,7 +97,7 @@ pub(super) fn is_expiring(record: &Record, settings: &Settings) -> bool {
     let age = sent_at.and_then(|sent_at| now.duration_since(sent_at).ok());
     let is_old = age.is_some_and(|age| age > EXPIRING_AGE);
     record.raw.stream().is_some_and(|stream| {
-        stream.is_given_up_soon() || (stream.system.has_aws_timestamp() && is_old)
+        stream.has_delivery_limit() || (stream.system.has_aws_timestamp() && is_old)
     })
 }
 
