@@ -175,8 +175,12 @@ for (const [what, fail] of Object.entries(FAILURES)) {
     let cache;
     let rates;
     const handler = joined(db).handler(async ({ body }, tx) => {
-      cache ??= sleep(50).then(() => transaction(async (own) => (rates = await own.query("SELECT 'rate' AS value"))));
-      if (body.id === 'bad') await fail({ run, transaction, tx });
+      try {
+        if (body.id === 'bad') await fail({ run, transaction, tx });
+      } finally {
+        // The timer starts here, so that the query follows the failure however slow that is.
+        cache ??= sleep(50).then(() => transaction(async (own) => (rates = await own.query("SELECT 'rate' AS value"))));
+      }
       await cache;
       await run(insert(rates.rows[0].value));
     });
