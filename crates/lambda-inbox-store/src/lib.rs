@@ -8,7 +8,7 @@
 //! 1. [`Slot::connection`] returns a [`Connection`], which the process owns and reuses.
 //! 2. [`Connection::claim`] opens a transaction that does not depend on the role's defaults, and
 //!    inserts the key. The key is either [won](RowClaim::Won) or [already
-//!    exists](RowClaim::Existing), in which case the message is a duplicate.
+//!    exists](RowClaim::Existing), in which case the handler does not run.
 //! 3. The handler runs its statements on [`Claim::connection`].
 //! 4. [`Claim::settle`] verifies that the open transaction is still the claim's, and commits it.
 //!
@@ -31,8 +31,9 @@ mod sql;
 mod tables;
 
 pub use claim::{
-    BoundaryViolation, CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, FreshRow, Hints,
-    Limits, Next, RowClaim, Settled, Statement, StatementError, nested, nested_noting_type_lookups,
+    BoundaryViolation, CarriedOver, Claim, ClaimOrConnection, ClaimResult, Failure, FreshRow,
+    Hints, Limits, Next, RowClaim, Settled, Statement, StatementError, nested,
+    nested_noting_type_lookups,
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};

@@ -3,12 +3,12 @@
 //! At the deadline, Lambda stops the execution environment without notice, and SQS redelivers the
 //! whole batch. Each step therefore ends earlier:
 //!
-//! | time before the deadline       | what ends                           | method             |
-//! |--------------------------------|-------------------------------------|--------------------|
-//! | the reserve                    | starting records                    | `may_start`        |
-//! | the settle margin              | handlers                            | `handler_until`    |
-//! | half of the settle margin      | optional work, such as the outbox   | `response_until`   |
-//! | a fifth of the settle margin   | waiting for a COMMIT or a ROLLBACK  | `settle_until`     |
+//! | time before the deadline       | what ends                           | method              |
+//! |--------------------------------|-------------------------------------|---------------------|
+//! | the reserve                    | starting records                    | `may_start`         |
+//! | the settle margin              | handlers                            | `handler_until`     |
+//! | half of the settle margin      | optional work, such as the outbox   | `post_commit_until` |
+//! | a fifth of the settle margin   | waiting for a COMMIT or a ROLLBACK  | `settle_until`      |
 
 use lambda_inbox_store::Limits;
 use std::sync::Arc;
@@ -145,7 +145,7 @@ impl Deadline {
     }
 
     /// Returns when to abandon work that cannot change a verdict, and begin the response.
-    pub(crate) fn follow_up_until(&self) -> Instant {
+    pub(crate) fn post_commit_until(&self) -> Instant {
         let settle_until = self.settle_until();
         let held_back = self.timing.settle_margin / 2;
         let until = self.end.and_then(|end| end.checked_sub(held_back));

@@ -20,7 +20,7 @@ pub enum Outcome {
     Duplicate,
     /// The key was committed for a different body, so skipping this message silently would lose it.
     Mismatch,
-    /// Another delivery has claimed the key, and has not finished yet.
+    /// Another delivery has claimed the key, and has not finished yet, or the table is locked.
     Busy,
     /// The handler did not start, because there was no time or no connection, an earlier record of
     /// the same group failed, or finished records had to be acknowledged first.
@@ -30,7 +30,8 @@ pub enum Outcome {
     /// The record can never be processed, because it cannot be decoded, it has no key, or the
     /// handler returned a permanent error.
     Poison,
-    /// The result of the COMMIT was lost. The next delivery finds out whether it succeeded.
+    /// The result of the COMMIT was lost, or the commit could not be confirmed on disk. The next
+    /// delivery finds out whether it is stored.
     Unknown,
 }
 
@@ -164,7 +165,7 @@ impl Verdict {
 
     /// Returns the verdict for a record that is not started, so that the duplicates in its batch
     /// are acknowledged even if its handler would crash the process.
-    pub(crate) fn deferred() -> Self {
+    pub(crate) fn postponed() -> Self {
         Self::not_started(
             "it is delivered again, so that finished messages of its batch are acknowledged first; \
              an earlier invocation has probably timed out or crashed",

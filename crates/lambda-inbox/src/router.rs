@@ -21,15 +21,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tower::Service;
 
-/// A handler with its inbox: takes SQS events and answers with exactly the messages that did not commit. With
-/// events of Kinesis, DynamoDB, Kafka or Amazon MQ it fails unless each record has committed or is parked.
+/// A handler together with its inbox. It accepts SQS events, and responds with the messages that
+/// SQS must redeliver. For an event from Kinesis, DynamoDB Streams, Kafka or Amazon MQ, it fails
+/// unless every record has committed or is parked.
 ///
-/// It wraps the handler, not the runtime. You can add tower layers of your own; they see the undecoded event and the
-/// response. Run it with [`run`](crate::run()).
+/// Start it with [`run`](crate::run()). You can wrap it in tower layers of your own, which see the
+/// undecoded event and the response.
 ///
 /// # Cancellation
-/// If a call is dropped, its connections are closed, so that the server rolls back. A COMMIT that has been sent is
-/// finished in the background.
+/// If a call is dropped, its connections are closed, so that the server rolls back. A COMMIT that
+/// has already been sent completes in the background.
 #[derive(Clone)]
 pub struct InboxService {
     settings: Arc<Settings>,

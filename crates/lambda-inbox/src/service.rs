@@ -13,7 +13,10 @@
 //!
 //! A crash at any point is safe. Before the COMMIT, Postgres rolls back both key and effect, and
 //! the redelivery processes the message. After the COMMIT, the redelivery finds the key and is
-//! acknowledged as a duplicate.
+//! acknowledged as a duplicate. By default, keys are kept for longer than SQS can keep a message.
+//!
+//! Two terms recur in this crate. An **engine** is a handler together with the database that stores
+//! its keys, and a **verdict** is a record's outcome with its reason.
 
 use crate::batch::{Batch, Engine, partial_batch_response};
 use crate::deadline::Deadline;
@@ -38,18 +41,18 @@ pub(crate) async fn process_sqs_batch(
 ) -> Result<SqsBatchResponse, InboxError> {
     engine.check_supported(&records, settings)?;
 
-    // Step 1. A record for which no key can be found is rejected, and is reported as failed.
+    // Step 1. Find the keys. A record that has none is rejected, and is reported as failed.
     assign_keys(&mut records, settings, deadline).await;
 
-    // Step 2.
+    // Step 2. Claim, handle and settle each record.
     let batch = process_records(engine, settings, records, deadline).await;
 
-    // Step 3.
+    // Step 3. List what SQS must redeliver, unless the whole invocation must fail.
     batch.check_invocation()?;
     Ok(partial_batch_response(&batch.records))
 }
 
-/// Processes records that have their keys, and returns them with a verdict for each.
+/// Processes records that have a key or a rejection, and returns the batch with a verdict for each.
 ///
 /// On Postgres, the engine does the following for each record (see `postgres/rust_handler.rs`):
 ///
@@ -75,17 +78,17 @@ pub(crate) async fn process_records(
         let outage = engine.process(&batch).await.err();
         // Records that never started, for lack of time or of a connection, are redelivered.
         batch.complete_verdicts(outage);
-        run_follow_up(engine, &batch).await;
+        run_post_commit(engine, &batch).await;
     };
     work.instrument(batch.span.clone()).await;
     batch
 }
 
-/// Does the work that follows from the verdicts but cannot change them: the engine sends the
-/// outbox, for example, while failed messages get a longer visibility timeout as their backoff.
-async fn run_follow_up(engine: &dyn Engine, batch: &Batch) {
-    let follow_up = engine.finish(batch);
+/// Does the work that cannot change a verdict, such as sending the messages that handlers have
+/// published, and extending the visibility timeout of failed messages.
+async fn run_post_commit(engine: &dyn Engine, batch: &Batch) {
+    let work = engine.post_commit(batch);
     #[cfg(feature = "sqs")]
-    let follow_up = futures_util::future::join(follow_up, crate::backoff::apply_backoff(batch));
-    follow_up.await;
+    let work = futures_util::future::join(work, crate::backoff::apply_backoff(batch));
+    work.await;
 }

@@ -135,7 +135,7 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::Commit, Code("lambda-inbox-store/src/claim/settle.rs", "settle")),
     (Step::CommitWithoutReply, Code("lambda-inbox/src/postgres/retry.rs", "retry_attempt")),
     (Step::CommitWithoutFlush, Code("lambda-inbox-store/src/claim/settle.rs", "carry_over")),
-    (Step::Flush, Code("lambda-inbox/src/postgres/flush.rs", "complete_unflushed")),
+    (Step::Flush, Code("lambda-inbox/src/postgres/flush.rs", "mark_flushed")),
     (Step::MissFlush, World),
     (Step::Confirm, Code("lambda-inbox-store/src/claim/stored.rs", "confirm")),
     (Step::WriteLog, World),

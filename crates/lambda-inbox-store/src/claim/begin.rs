@@ -1,5 +1,5 @@
-//! Opens a message's transaction, with properties that do not depend on the role's defaults or on
-//! an earlier handler.
+//! Opens a message's transaction as READ COMMITTED and READ WRITE. On a direct connection, it first
+//! resets whatever an earlier handler has changed in the session.
 //!
 //! Each BEGIN states the isolation level, because any level other than READ COMMITTED would
 //! silently break the inbox's guarantees. Startup options cannot replace this, because a pooler may
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_statement_is_not_risked_on_a_connection_that_may_be_dead() {
+    async fn a_statement_is_not_risked_on_a_connection_that_is_reused() {
         let database = TestDatabase::create().await.unwrap();
         let table = crate::Table::default();
         let mut admin = database.connect().await.unwrap();

@@ -15,8 +15,8 @@
 //!    constraint trigger `inbox_commit` (`inbox_by_time_commit` in the time-ordered layout), which
 //!    runs at COMMIT. It raises an error unless the committing query contains the token that
 //!    [`Claim::settle`] sends, and Postgres then rolls back both key and effect.
-//!    `migrations/0003_only_the_inbox_commits.sql` creates the trigger, and later migrations extend
-//!    its function, `refuse_other_commits()`.
+//!    The trigger recognizes a claim by the comment `/*inbox claim*/` in its SQL. This crate's
+//!    `schema.sql` has the trigger and its function, `refuse_other_commits()`.
 //! 2. **The read-only session.** After a handler's ROLLBACK or failed COMMIT, its next writes would
 //!    commit without the key, and be repeated on redelivery. They fail instead, because the session
 //!    is read-only by default. [`crate::connection`] describes the limits of this safeguard.
@@ -58,7 +58,7 @@ use std::sync::Arc;
 pub enum RowClaim {
     /// This claim inserted the row, which is not committed yet.
     Won,
-    /// A committed row with this key exists, so the message is a duplicate.
+    /// A committed row with this key exists: a duplicate, or a mismatch if the body differs.
     Existing {
         /// The stored fingerprint, if it differs from this message's. The same key was then used
         /// for a different body.
@@ -69,6 +69,7 @@ pub enum RowClaim {
     },
     /// The key was neither won nor found, because another delivery's row disappeared between the
     /// INSERT and the read. The record is treated as if the wait for the key had timed out.
+    /// [`Connection::confirm`] also returns this for a key that does not exist.
     Busy,
 }
 
@@ -91,7 +92,7 @@ pub struct Hints<'a> {
 
 /// The result of [`Connection::claim`].
 #[derive(Debug)]
-pub struct Claimed {
+pub struct ClaimResult {
     /// One result for each entry, in the same order, followed by one for each of
     /// [`Hints::upcoming`] if those were read.
     pub rows: Vec<RowClaim>,
@@ -122,12 +123,12 @@ pub struct Claim {
 
 impl Connection {
     /// Opens a transaction and inserts the keys of `entries`, which must be distinct and belong to
-    /// one consumer. The transaction is READ COMMITTED, read-write and durable. It has its own
-    /// timeouts, and inherits no settings from an earlier handler.
+    /// one consumer. The transaction is READ COMMITTED, read-write and durable. On a direct
+    /// connection, it has its own timeouts and inherits no settings from an earlier handler.
     ///
     /// This takes one round trip, or two if the connection is new or has been idle for more than
-    /// five seconds. It takes one more if another delivery commits keys while this claim waits for
-    /// them, and two more if an entry has a legacy key.
+    /// five seconds. It takes one more if a single key already exists, or if another delivery
+    /// commits keys of a set while this claim waits, and two more if an entry has a legacy key.
     ///
     /// Cancel safe: dropping the future closes the connection.
     ///
@@ -140,7 +141,7 @@ impl Connection {
         entries: &[Arc<Entry>],
         hints: Hints<'_>,
         limits: &Limits,
-    ) -> Result<Claimed, Box<Failure>> {
+    ) -> Result<ClaimResult, Box<Failure>> {
         if entries.iter().all(|entry| entry.legacy.is_none()) {
             return self.claim_keys(entries, hints, limits).await;
         }
@@ -154,7 +155,7 @@ impl Connection {
         entries: &[Arc<Entry>],
         hints: Hints<'_>,
         limits: &Limits,
-    ) -> Result<Claimed, Box<Failure>> {
+    ) -> Result<ClaimResult, Box<Failure>> {
         let [entry] = entries else {
             return self.claim_many(entries, hints.are_new, limits).await;
         };
@@ -183,7 +184,7 @@ impl Transaction {
         upcoming: &[Arc<Entry>],
         rows: Result<Vec<PgRow>, StoreError>,
         limits: &Limits,
-    ) -> Result<Claimed, Box<Failure>> {
+    ) -> Result<ClaimResult, Box<Failure>> {
         let rows = match rows {
             Ok(rows) => rows,
             Err(error) => return Err(self.into_failure(error, limits).await),
@@ -192,13 +193,13 @@ impl Transaction {
             let entries = [std::slice::from_ref(entry), upcoming].concat();
             let (rows, connection) = self.read_and_end(&entries, limits).await?;
             let claim_or_connection = ClaimOrConnection::Connection(Some(connection));
-            return Ok(Claimed {
+            return Ok(ClaimResult {
                 rows,
                 claim_or_connection,
             });
         };
         match transaction_id(row) {
-            Ok(id) => Ok(Claimed {
+            Ok(id) => Ok(ClaimResult {
                 rows: vec![RowClaim::Won],
                 claim_or_connection: ClaimOrConnection::Claim(Claim::new(self.connection, id)),
             }),

@@ -43,7 +43,7 @@ pub(super) struct StoredRow {
 pub(super) fn existing(entry: &Entry, row: StoredRow) -> RowClaim {
     let stored = row.fingerprint;
     RowClaim::Existing {
-        needs_flush: row.has_standbys || stored.needs_flush(),
+        needs_flush: row.has_standbys || stored.has_one_flush_flag(),
         other_body: (!entry.fingerprint.agrees_with(&stored)).then_some(stored),
     }
 }

@@ -22,7 +22,7 @@
 //! is ignored, and the next message sends a claim of its own.
 
 use super::begin::{Limits, Transaction, clean_up_and_begin};
-use super::{BoundaryViolation, Claim, ClaimOrConnection, Claimed, Failure, claim_arguments};
+use super::{BoundaryViolation, Claim, ClaimOrConnection, ClaimResult, Failure, claim_arguments};
 use crate::connection::depth::Depth;
 use crate::connection::{Connection, QueryProgress};
 use crate::error::{ErrorKind, Stage, StoreError};
@@ -62,7 +62,7 @@ pub enum Settled {
     /// disk once the carried-over claim is. If there is no such claim or it does not commit, call
     /// [`Connection::confirm`].
     Unflushed(CarriedOver),
-    /// The server rejected the COMMIT, and nothing is stored.
+    /// The COMMIT, the proof or a nested `begin()` failed on the server, and nothing is stored.
     Refused(Box<Failure>),
     /// The handler ignored an SQL error, ended the transaction, or left a nested transaction open.
     /// The claim's transaction has stored nothing.
@@ -78,7 +78,7 @@ pub enum CarriedOver {
     /// The connection, outside any transaction, or `None` if it had to be closed.
     Connection(Option<Connection>),
     /// The next message's entry and the result of its claim.
-    Claimed(Arc<Entry>, Claimed),
+    Claimed(Arc<Entry>, ClaimResult),
 }
 
 /// The number of statements up to and including the COMMIT. Once the server has completed that
@@ -105,7 +105,7 @@ impl Claim {
         let task = async move {
             let next = next.and_then(|mut next| {
                 next.limits.claim_wait = NEXT_CLAIM_WAIT;
-                next.may_defer_flush &= next.entry.fingerprint.needs_flush();
+                next.may_defer_flush &= next.entry.fingerprint.has_one_flush_flag();
                 let sql = self
                     .connection
                     .commit_and_claim_sql(&next.entry, &next.limits)?;

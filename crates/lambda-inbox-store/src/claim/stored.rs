@@ -81,7 +81,9 @@ impl Transaction {
         entries: &[Arc<Entry>],
         limits: &Limits,
     ) -> Result<(Vec<RowClaim>, Connection), Box<Failure>> {
-        let with_flush = entries.iter().any(|entry| entry.fingerprint.needs_flush());
+        let with_flush = entries
+            .iter()
+            .any(|entry| entry.fingerprint.has_one_flush_flag());
         let (rows, connection) = self.end("", entries, with_flush, limits).await?;
         if !with_flush && rows.iter().any(RowClaim::needs_flush) {
             Box::pin(connection.read_and_flush(entries, limits)).await

@@ -16,7 +16,8 @@
 //!
 //! This safeguard has two limits. A handler can bypass it by asking for another writable
 //! transaction, for example with `BEGIN READ WRITE` or `ROLLBACK AND CHAIN`. And the option is not
-//! sent through a pooler, so there a write after the handler's own ROLLBACK does commit.
+//! sent through a pooler, so there a write after the handler's own ROLLBACK or rejected COMMIT
+//! does commit.
 
 pub(crate) mod depth;
 mod insert_strategy;
@@ -337,7 +338,8 @@ impl Shared {
     }
 }
 
-/// A connection outside any transaction. Dropping it closes the socket.
+/// A connection, which is outside any transaction unless a [`Claim`](crate::Claim) owns it.
+/// Dropping it closes the socket.
 pub struct Connection {
     pub(crate) session: Session,
     reused: bool,
@@ -408,7 +410,7 @@ impl Connection {
     }
 
     /// Returns the underlying sqlx connection, which is outside any transaction.
-    pub fn session(&mut self) -> &mut PgConnection {
+    pub fn pg_connection(&mut self) -> &mut PgConnection {
         &mut self.session.pg
     }
 

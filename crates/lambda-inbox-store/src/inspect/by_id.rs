@@ -142,7 +142,7 @@ pub async fn booked(
     let found: HashMap<_, _> = rows
         .map(|(id, fingerprint, _)| (id, StoredFingerprint(fingerprint)))
         .collect();
-    if has_standbys || found.values().any(StoredFingerprint::needs_flush) {
+    if has_standbys || found.values().any(StoredFingerprint::has_one_flush_flag) {
         execute(&mut transaction, &flush(schema)).await?;
     }
     transaction.commit().await?;

@@ -73,8 +73,8 @@ impl Fingerprint {
         self
     }
 
-    pub(crate) fn needs_flush(&self) -> bool {
-        needs_flush(&self.0)
+    pub(crate) fn has_one_flush_flag(&self) -> bool {
+        has_one_flush_flag(&self.0)
     }
 
     /// The bytes as stored: the version, then the hashes.
@@ -97,7 +97,7 @@ fn hashes(fingerprint: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// `migrations/0009_one_flush.sql` has the same rule.
-fn needs_flush(fingerprint: &[u8]) -> bool {
+fn has_one_flush_flag(fingerprint: &[u8]) -> bool {
     fingerprint.len() % Fingerprint::HASH_BYTES == 2
 }
 
@@ -127,8 +127,8 @@ impl From<Vec<u8>> for StoredFingerprint {
 
 impl StoredFingerprint {
     /// Whether its row may be visible without being on disk.
-    pub(crate) fn needs_flush(&self) -> bool {
-        needs_flush(&self.0)
+    pub(crate) fn has_one_flush_flag(&self) -> bool {
+        has_one_flush_flag(&self.0)
     }
 }
 
@@ -183,7 +183,9 @@ mod tests {
                 .for_one_flush()
         };
         let stored = StoredFingerprint(marked("x").0);
-        assert!(stored.needs_flush() && !Fingerprint::of_body("x").or(b"y").needs_flush());
+        assert!(
+            stored.has_one_flush_flag() && !Fingerprint::of_body("x").or(b"y").has_one_flush_flag()
+        );
         assert!(Fingerprint::of_body("x").agrees_with(&stored));
         assert!(!marked("y").agrees_with(&stored));
     }

@@ -49,7 +49,7 @@ pub(crate) async fn apply_backoff(batch: &Batch) {
         return;
     }
     let latest = Instant::now() + REQUEST_TIME_MAX;
-    let until = batch.deadline.follow_up_until().min(latest);
+    let until = batch.deadline.post_commit_until().min(latest);
     let work = async {
         let queue = redelivery.queues.queue(&arn.into())?;
         let timeouts =

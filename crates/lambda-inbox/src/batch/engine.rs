@@ -30,7 +30,7 @@ pub(crate) trait Engine: Send + Sync {
     /// - start no record after an earlier one of its [group](Record::group)
     ///   [needs redelivery](Record::needs_redelivery);
     /// - call [`Batch::acknowledge_first`] if the batch [needs it](Batch::needs_lookup_first);
-    /// - start a record only if [`Batch::turns`] allows it;
+    /// - start a record only if [`Batch::timekeeper`] allows it;
     /// - run each handler under [`supervise`](super::supervise::supervise) until its turn ends,
     ///   inside of [`span::in_message_span`](super::span::in_message_span).
     ///
@@ -40,7 +40,7 @@ pub(crate) trait Engine: Send + Sync {
 
     /// Does the work that remains once every record has a verdict, such as sending the outbox. It
     /// must finish before the response is due.
-    fn finish<'a>(&'a self, _batch: &'a Batch) -> BoxFuture<'a, ()> {
+    fn post_commit<'a>(&'a self, _batch: &'a Batch) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
 

@@ -45,7 +45,7 @@ pub(crate) struct Batch {
     /// The tracing span of the batch, which is the parent of each message's span.
     pub(crate) span: Span,
     /// Decides whether a handler may start, and when it is stopped.
-    pub(crate) turns: Timekeeper,
+    pub(crate) timekeeper: Timekeeper,
     /// The maximum number of messages that run at once.
     pub(crate) worker_count: usize,
     /// What the handlers have written to the outbox.
@@ -72,7 +72,7 @@ impl Batch {
         let allows_long_turns = turns::allows_long_turns(rolls_back, is_sqs, &receive_counts);
         Self {
             worker_count: turns::worker_count(is_sqs, &receive_counts, settings.connections.get()),
-            turns: Timekeeper::new(deadline.clone(), allows_long_turns),
+            timekeeper: Timekeeper::new(deadline.clone(), allows_long_turns),
             span: span::batch_span(&settings.consumer, &records),
             published: Published::new(settings.table.schema.clone()),
             settings,
@@ -102,12 +102,13 @@ impl Batch {
         turns::needs_lookup_first(self.records.iter().map(|record| record.receive_count))
     }
 
-    /// Marks the records that an earlier delivery has finished as duplicates, and defers the other
-    /// redelivered records if [the rule](turns::deferred_positions) says so. `statuses` has one
-    /// item for each record.
+    /// Marks the records that an earlier delivery has finished as duplicates, and postpones the
+    /// other redelivered records if [the rule](turns::postponed_positions) says so. `statuses` has
+    /// one item for each record.
     ///
-    /// Only a response can acknowledge a message. If one handler crashed or blocked every
-    /// invocation, the finished messages of its batch would follow it to the dead-letter queue.
+    /// Only a response can acknowledge a message. If one handler crashes or blocks in every
+    /// invocation, no response is sent, and the committed messages of its batch would reach the
+    /// dead-letter queue too.
     pub(crate) fn acknowledge_first(&self, statuses: &[KeyStatus]) {
         let messages: Vec<_> = self
             .records
@@ -122,19 +123,19 @@ impl Batch {
         for position in turns::finished_positions(&messages) {
             self.set_verdict(position, Verdict::duplicate());
         }
-        let mut deferred = turns::deferred_positions(&messages);
-        deferred.retain(|&position| self.records[position].is_pending());
-        if !deferred.is_empty() {
+        let mut postponed = turns::postponed_positions(&messages);
+        postponed.retain(|&position| self.records[position].is_pending());
+        if !postponed.is_empty() {
             tracing::warn!(
                 consumer = self.settings.consumer.as_str(),
-                held = deferred.len(),
+                held = postponed.len(),
                 "finished messages have come back twice, so an earlier invocation has probably \
                  timed out or crashed; they are acknowledged first, and the other messages that \
                  have come back run at their next delivery"
             );
         }
-        for position in deferred {
-            self.set_verdict(position, Verdict::deferred());
+        for position in postponed {
+            self.set_verdict(position, Verdict::postponed());
         }
     }
 

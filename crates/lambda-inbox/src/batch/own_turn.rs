@@ -20,7 +20,7 @@ impl Batch {
             Fault::Failed(error) => Verdict::for_handler_error(&error),
             Fault::Panicked(message) => Verdict::panicked(&message),
             Fault::Stopped => {
-                self.turns.record_stop();
+                self.timekeeper.record_stop();
                 Verdict::stopped(self, turn.began.elapsed())
             }
         })

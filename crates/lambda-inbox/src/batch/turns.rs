@@ -228,7 +228,7 @@ pub(crate) struct LookedUp<'a> {
     pub(crate) status: KeyStatus,
 }
 
-/// Returns whether a lookup could lead to [deferred messages](deferred_positions), which requires
+/// Returns whether a lookup could lead to [postponed messages](postponed_positions), which requires
 /// a suspect and at least one other redelivered message.
 pub(crate) fn needs_lookup_first(receive_counts: impl Iterator<Item = u32> + Clone) -> bool {
     let has_suspect = receive_counts.clone().any(|count| count >= SUSPECT_FROM);
@@ -251,13 +251,13 @@ pub(crate) fn finished_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
     finished
 }
 
-/// Returns the positions of the messages that are **deferred**: they do not start, so that the
+/// Returns the positions of the messages that are **postponed**: they do not start, so that the
 /// finished messages are acknowledged first.
 ///
-/// Redelivered messages are deferred if the highest receive count of a finished message is 3, 5, 7
+/// Redelivered messages are postponed if the highest receive count of a finished message is 3, 5, 7
 /// and so on. An even count defers nothing, because an application that fails its invocation for
 /// any unfinished message would otherwise never run them.
-pub(crate) fn deferred_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
+pub(crate) fn postponed_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
     let highest = finished_positions(messages)
         .into_iter()
         .map(|position| messages[position].receive_count)
@@ -266,9 +266,9 @@ pub(crate) fn deferred_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
     if highest < SUSPECT_FROM || highest.is_multiple_of(2) {
         return Vec::new();
     }
-    let is_deferred =
+    let is_postponed =
         |message: &LookedUp<'_>| message.status == KeyStatus::Absent && message.receive_count > 1;
     (0..messages.len())
-        .filter(|&position| is_deferred(&messages[position]))
+        .filter(|&position| is_postponed(&messages[position]))
         .collect()
 }

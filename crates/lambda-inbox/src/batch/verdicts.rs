@@ -15,7 +15,7 @@ impl Verdict {
     pub(crate) fn stopped(batch: &Batch, ran: Duration) -> Self {
         let detail = VerdictDetail::Stopped {
             ran,
-            is_excused: batch.turns.excuses_stops(),
+            is_excused: batch.timekeeper.excuses_stops(),
         };
         let seconds = ran.as_secs_f64();
         let cause = batch.deadline.stop_reason();

@@ -62,7 +62,10 @@ pub(crate) async fn process_in_sets(
             set.time_limit = Some(time_limit(batch, set, waiting));
             if let Err(error) = handler.attempt(&mut worker, set).await {
                 let end = retry_attempt(error, handler, &mut worker, set).await?;
-                queue.push(splitter.split(part, end), batch.turns.was_any_stopped());
+                queue.push(
+                    splitter.split(part, end),
+                    batch.timekeeper.was_any_stopped(),
+                );
             }
         }
         move_past(&mut worker, &wave, hooks).await;

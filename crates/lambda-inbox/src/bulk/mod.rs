@@ -52,8 +52,8 @@ impl Engine for BulkEngine {
         })
     }
 
-    fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
-        self.0.finish(batch)
+    fn post_commit<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
+        self.0.post_commit(batch)
     }
 
     fn has_key<'a>(

@@ -39,7 +39,7 @@ async fn claim_and_execute(
     }
     // Connect before the turn begins, because connecting may take longer than a short turn.
     let connection = worker.connection().await;
-    let turn = batch.turns.begin();
+    let turn = batch.timekeeper.begin();
     let limits = Limits {
         claim_wait: set.claim_wait,
         until: worker.stop_at(set, turn),
@@ -54,7 +54,7 @@ async fn claim_and_execute(
         Ok((claims, connection)) => {
             worker.return_connection(connection);
             if claims.contains(&RowClaim::Won) {
-                batch.turns.record_success(turn);
+                batch.timekeeper.record_success(turn);
             }
             for (&position, claim) in set.positions.iter().zip(claims) {
                 let committed = || verdicts::committed(&batch.records[position]);
@@ -66,7 +66,7 @@ async fn claim_and_execute(
         // The time is up, but the statement may have committed. If so, the records turn out to be
         // duplicates when the set is split and retried.
         Err(error) if error.kind() == ErrorKind::Connection && limits.until <= Instant::now() => {
-            batch.turns.record_stop();
+            batch.timekeeper.record_stop();
             let verdict = Verdict::stopped(batch, turn.began.elapsed());
             Err(AttemptError::Failed(verdict))
         }

@@ -41,7 +41,7 @@ impl<'a> Attempt<'a> {
             table,
             batch,
             record,
-            turn: batch.turns.begin(),
+            turn: batch.timekeeper.begin(),
             ours: item::new(record, run, table.life),
             is_in_doubt: false,
         }
@@ -54,7 +54,7 @@ impl<'a> Attempt<'a> {
     ) -> Result<Item, Verdict> {
         let mut verdict = match self.run_until_fresh(handle).await {
             Ok(item) => {
-                self.batch.turns.record_success(self.turn);
+                self.batch.timekeeper.record_success(self.turn);
                 return Ok(item);
             }
             Err(verdict) => verdict,
@@ -114,7 +114,7 @@ impl<'a> Attempt<'a> {
 
     fn ends(&self) -> Instant {
         let demand = self.batch.contention(self.record.receive_count);
-        self.batch.turns.stop_at(self.turn, demand)
+        self.batch.timekeeper.stop_at(self.turn, demand)
     }
 }
 

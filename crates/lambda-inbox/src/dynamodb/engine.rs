@@ -45,7 +45,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
 
     fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         Box::pin(async move {
-            if !batch.turns.may_start() {
+            if !batch.timekeeper.may_start() {
                 return Ok(());
             }
             let began = Instant::now();
@@ -97,7 +97,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> DynamoDbEngine<T, H> {
                     }
                     Ok(id) => match known.get(&id).or(learnt.get(&id)) {
                         Some(item) => decide(existing(item, record, batch)),
-                        None if !batch.turns.may_start() => decide(Verdict::no_time()),
+                        None if !batch.timekeeper.may_start() => decide(Verdict::no_time()),
                         None => {
                             let run = self.run_message(batch, record, &mut learnt);
                             span::in_message_span(record, run.map(decide)).await;

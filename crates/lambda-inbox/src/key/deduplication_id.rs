@@ -2,7 +2,7 @@
 //! the key.
 
 use super::body_hash::{Algorithm, Hash};
-use super::{KeyProblem, Keyed, Subject, Weak};
+use super::{KeyProblem, Keyed, Subject, WeakId};
 use crate::source::decode::queue_name;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -65,7 +65,7 @@ impl DeduplicationId {
         let source = format!("{}/{group}", queue_name(record.event_source_arn.as_deref()));
         let mut keyed = Keyed::new(source, id, || FIELD.to_owned())?;
         match hash {
-            Some(hash) if hash.is_of_message(message) => keyed.weak = Some(Weak::BodyHash),
+            Some(hash) if hash.is_of_message(message) => keyed.weak = Some(WeakId::BodyHash),
             // 32 digits are usually a UUID without hyphens, and many random ids look like base64.
             Some(hash) if hash.is_hex && hash.algorithm != Algorithm::Md5 => {
                 self.warn_of_unknown_hash();

@@ -64,7 +64,7 @@ pub use lambda_inbox_store::{Key, KeyError};
 pub use message_id::MessageId;
 
 pub(crate) use message_id::{OUTBOX, OUTBOX_ID, by_message_id, lasting_id_time};
-pub(crate) use weak::Weak;
+pub(crate) use weak::WeakId;
 
 use crate::envelope::{Envelope, Unwrapped, unwrap};
 use crate::error::BoxError;
@@ -178,7 +178,7 @@ impl KeyStrategy {
         Ok(self.key(record, &content)?.key)
     }
 
-    /// Returns the key of a record whose envelopes have been removed. A [`Weak`] id is replaced.
+    /// Returns the key of a record whose envelopes have been removed. A [`WeakId`] id is replaced.
     pub(crate) fn key(&self, record: &RawRecord, content: &Unwrapped) -> Result<Keyed, KeyFailure> {
         let subject = Subject { record, content };
         let is_kafka_tombstone = record.is_tombstone() && record.is_from(System::Kafka);
@@ -278,7 +278,7 @@ pub(crate) struct Keyed {
     /// The key that an earlier release gave the message, if it differs from `key`.
     pub(crate) legacy: Option<Box<LegacyKey>>,
     /// The reason why the id that the strategy found does not distinguish messages, if any.
-    pub(crate) weak: Option<Weak>,
+    pub(crate) weak: Option<WeakId>,
 }
 
 impl Keyed {
@@ -305,7 +305,7 @@ impl Keyed {
             key,
             sent_at: None,
             fingerprint: None,
-            weak: is_nil(value).then_some(Weak::Nil),
+            weak: is_nil(value).then_some(WeakId::Nil),
         })
     }
 }

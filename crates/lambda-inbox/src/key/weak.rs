@@ -10,14 +10,14 @@ use lambda_inbox_store::LegacyKey;
 
 /// The reason why an id does not distinguish messages.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Weak {
+pub(crate) enum WeakId {
     /// The id is the all-zero UUID, which a producer sends if it forgets to set the field.
     Nil,
     /// The id is a hash of the body, so two events with the same body share it.
     BodyHash,
 }
 
-impl Weak {
+impl WeakId {
     /// Returns the warning to log, which explains the consequence and the fix.
     pub(crate) fn advice(self) -> &'static str {
         match self {

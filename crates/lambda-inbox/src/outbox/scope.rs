@@ -20,7 +20,7 @@ task_local! {
 }
 
 /// Runs an invocation with the trace header from its Lambda context. An environment variable cannot
-/// hold the header if several invocations call concurrently.
+/// hold the header if several invocations run concurrently.
 pub(crate) fn with_trace<F: Future>(
     trace: Option<String>,
     invocation: F,

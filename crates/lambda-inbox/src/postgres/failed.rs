@@ -43,7 +43,7 @@ pub(super) async fn roll_back(
     {
         // The connection is reused, because it has now cached the type.
         worker.return_connection(claim.roll_back(until).await);
-        return AttemptError::NewType(reason);
+        return AttemptError::TypeLookup(reason);
     }
     let needs_new_session = |error: &HandlerError| {
         error.is_caused_by_session()
@@ -77,7 +77,7 @@ pub(super) async fn roll_back(
         Fault::Stopped => {
             let running_time = turn.began.elapsed();
             let verdict = Verdict::stopped(batch, running_time);
-            batch.turns.record_stop();
+            batch.timekeeper.record_stop();
             // If the handler's statement is still running, the ROLLBACK has to wait for it, which
             // uses up the other messages' time. The connection is therefore closed after a short
             // wait, and the server then rolls back.

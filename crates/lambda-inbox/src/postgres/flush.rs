@@ -1,10 +1,10 @@
 //! Delays verdicts until their rows are on disk. With the one flush feature, a COMMIT may return
 //! before it is durable, and no verdict may be reported until a flush has followed its row.
 //!
-//! A verdict waits as long as the worker holds an open transaction that began directly after the
-//! verdict's COMMIT, or that found its row. If that transaction commits with a flush, the server
-//! cannot have crashed in between, so the verdict becomes final. If it ends in any other way, the
-//! worker reads the rows again, on any connection, before it claims anything else.
+//! A verdict may wait while the worker holds a transaction that began directly after the verdict's
+//! COMMIT, or that read its row. A server crash would abort that transaction, so its flushed COMMIT
+//! proves that the row is on disk. If it ends in any other way, the worker reads the rows again, on
+//! any connection, before its next claim.
 
 use super::worker::{Unflushed, Worker};
 use crate::batch::span;
@@ -19,7 +19,7 @@ const COMMIT_LOST: &str = "it had committed, but its key is gone, as after a cra
 
 impl Worker<'_> {
     /// Makes all waiting verdicts final, after a later COMMIT was flushed to disk.
-    pub(super) fn complete_unflushed(&mut self) {
+    pub(super) fn mark_flushed(&mut self) {
         for unflushed in std::mem::take(&mut self.unflushed) {
             self.set_final_verdict(unflushed);
         }

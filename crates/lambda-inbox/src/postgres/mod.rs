@@ -4,8 +4,8 @@
 //! [`rust_handler`] makes one attempt at a record: claim, handle, settle. If that fails, [`failed`]
 //! rolls back and [`retry`] decides whether to try again.
 //!
-//! An attempt works on a [`RecordSet`], which here always holds one record. That lets handlers
-//! that put several records into a transaction reuse the same claim, commit and retries.
+//! An attempt works on a [`RecordSet`], so that bulk handlers can reuse its claim, commit and
+//! retries. In this module's loop, a set always holds one record.
 
 mod database;
 pub(crate) mod duplicates;
@@ -62,8 +62,8 @@ impl Engine for PostgresEngine {
         })
     }
 
-    fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
-        Box::pin(post_commit::run_post_commit(&self.database, batch))
+    fn post_commit<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
+        Box::pin(post_commit::report_and_send(&self.database, batch))
     }
 
     fn has_key<'a>(

@@ -107,7 +107,7 @@ pub(crate) async fn process_lanes(
             batch.set_verdict(position, rejection.clone());
         } else if worker.is_group_blocked(record) {
             batch.set_verdict(position, Verdict::group_blocked());
-        } else if !batch.turns.may_start() {
+        } else if !batch.timekeeper.may_start() {
             batch.set_verdict(position, Verdict::could_not_start(batch));
         } else if record.verdict.get().is_none() && hooks.before_record(&mut worker, position).await
         {
@@ -137,7 +137,8 @@ pub(crate) async fn move_past(
     hooks.before_moving_on(worker, positions).await;
     for &position in positions {
         let record = &batch.records[position];
-        // A record without a verdict is waiting for a flush. If that fails, it blocks the group.
+        // A record without a verdict is waiting for a flush, and `flush.rs` blocks its group if
+        // that is not confirmed.
         if record.verdict.get().is_some() && hooks.blocks_group(batch, position) {
             worker.block_group(record);
         }

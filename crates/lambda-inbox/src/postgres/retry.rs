@@ -20,9 +20,9 @@ const CONFLICT_RETRIES_MAX: u32 = 3;
 /// The delay before the first retry after a conflict. It doubles with each further retry.
 const CONFLICT_BACKOFF: Duration = Duration::from_millis(10);
 
-/// The maximum number of retries after [`AttemptError::NewType`]. Each attempt adds at least one
+/// The maximum number of retries after [`AttemptError::TypeLookup`]. Each attempt adds at least one
 /// type to sqlx's cache, so the retries make progress.
-const NEW_TYPE_RETRIES_MAX: u32 = 30;
+const TYPE_LOOKUP_RETRIES_MAX: u32 = 30;
 
 /// A way to apply the effect of messages: a Rust function, or an SQL statement.
 pub(crate) trait HandlerKind: Send + Sync {
@@ -46,7 +46,7 @@ pub(crate) enum AttemptError {
     /// A transient error, such as a deadlock or a serialization failure, rolled the attempt back.
     Conflict(String),
     /// Behind a pooler, a query failed only because sqlx had to look up a type first.
-    NewType(String),
+    TypeLookup(String),
     /// The failure may be caused by session state that an earlier message left behind. The verdict
     /// applies if the attempt also fails on a new connection.
     DirtySession(Verdict),
@@ -87,7 +87,7 @@ pub(crate) async fn retry_attempt(
     let batch = worker.batch;
     let mut has_just_reconnected = false;
     let mut conflict_retries = 0;
-    let mut new_type_retries = 0;
+    let mut type_lookup_retries = 0;
     // The verdict from a dirty session, which applies if no new connection can be opened.
     let mut dirty_session_verdict = None;
     loop {
@@ -104,8 +104,10 @@ pub(crate) async fn retry_attempt(
                 conflict_retries += 1;
                 false
             }
-            AttemptError::NewType(_) if new_type_retries < NEW_TYPE_RETRIES_MAX && has_time => {
-                new_type_retries += 1;
+            AttemptError::TypeLookup(_)
+                if type_lookup_retries < TYPE_LOOKUP_RETRIES_MAX && has_time =>
+            {
+                type_lookup_retries += 1;
                 false
             }
             AttemptError::DirtySession(verdict) if may_reconnect => {
@@ -129,7 +131,7 @@ pub(crate) async fn retry_attempt(
                 true
             }
             AttemptError::Database(cause) => return end_with_database_error(batch, set, &cause),
-            AttemptError::Conflict(reason) | AttemptError::NewType(reason) => {
+            AttemptError::Conflict(reason) | AttemptError::TypeLookup(reason) => {
                 return Ok(RetryEnd::Failed(Verdict::failed(reason)));
             }
             AttemptError::Failed(verdict) | AttemptError::DirtySession(verdict) => {
@@ -140,7 +142,8 @@ pub(crate) async fn retry_attempt(
             }
             AttemptError::RolledBackWithOthers => return Ok(RetryEnd::RolledBackWithOthers),
         };
-        // A conflict shows that the connection worked, so it allows one more reconnect later.
+        // Never reconnect twice in a row. A conflict or a type lookup in between shows that the
+        // connection worked, and resets this.
         has_just_reconnected = needs_new_connection;
         if needs_new_connection {
             worker.require_new_connection();

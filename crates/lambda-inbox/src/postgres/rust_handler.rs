@@ -19,7 +19,7 @@ use crate::outcome::Verdict;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::other_connections::{self, WARNING_TARGET};
-use lambda_inbox_store::{Claim, ClaimOrConnection, Claimed, RowClaim, Settled};
+use lambda_inbox_store::{Claim, ClaimOrConnection, ClaimResult, RowClaim, Settled};
 use sqlx::{Connection, PgConnection};
 use std::sync::{Arc, Once};
 use tracing::Span;
@@ -60,7 +60,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         };
 
         // Handle: run the user's code in that transaction, and roll back unless it succeeds.
-        let turn = worker.batch.turns.begin();
+        let turn = worker.batch.timekeeper.begin();
         let is_reused_session = claim.has_reused_session();
         if let Err(fault) = self.handle(worker, set, &messages, &mut claim, turn).await {
             return Err(failed::roll_back(worker, claim, set, fault, turn).await);
@@ -81,15 +81,16 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         worker: &mut Worker<'_>,
         set: &mut RecordSet,
     ) -> Result<Option<(Claim, Vec<Message<T>>)>, AttemptError> {
-        // Unflushed verdicts can only wait for a transaction that directly followed their COMMIT.
-        if !worker.has_claimed(set) {
+        // A later COMMIT proves that earlier ones are on disk only if its transaction began
+        // directly after them. Otherwise they are confirmed first.
+        if !worker.was_claimed_in_advance(set) {
             worker.confirm_unflushed().await;
         }
         let decoded = self.decode_bodies(worker, set);
         if set.positions.is_empty() {
             return Ok(None);
         }
-        let Claimed {
+        let ClaimResult {
             rows,
             claim_or_connection,
         } = worker.claim(set).await.map_err(AttemptError::Database)?;
@@ -151,7 +152,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         };
         supervise(|| worker.stop_at(set, turn), work).await?;
         if !messages.is_empty() {
-            batch.turns.record_success(turn);
+            batch.timekeeper.record_success(turn);
         }
         Ok(())
     }
@@ -310,7 +311,7 @@ fn apply_settled(
         Settled::Committed(carried_over) => {
             worker.carried_over = carried_over;
             // This COMMIT has also flushed all earlier ones to disk.
-            worker.complete_unflushed();
+            worker.mark_flushed();
             set.set_verdicts(batch, |record| Some(verdicts::committed(record)));
             Ok(())
         }

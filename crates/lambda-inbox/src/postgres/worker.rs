@@ -14,8 +14,8 @@ use crate::outcome::Verdict;
 use crate::record::Record;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{
-    CarriedOver, Claim, ClaimOrConnection, Claimed, Connection, Entry, ErrorKind, Failure, Hints,
-    Limits, Next, RowClaim, Settled, Slot, Store, StoreError,
+    CarriedOver, Claim, ClaimOrConnection, ClaimResult, Connection, Entry, ErrorKind, Failure,
+    Hints, Limits, Next, RowClaim, Settled, Slot, Store, StoreError,
 };
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::Span;
 
 /// A failed connection attempt is retried only if it failed faster than this, so that both attempts
-/// together take about 5 s at most.
+/// together take less than 6 s.
 const CONNECT_RETRY_WITHIN: Duration = Duration::from_secs(1);
 
 /// The maximum number of upcoming keys that are read together with the key of a duplicate.
@@ -94,8 +94,8 @@ impl<'a> Worker<'a> {
         Self::create_up_to(1, store, batch).await.pop()
     }
 
-    /// Obtains a connection before the worker takes any record. Only the first worker of an
-    /// invocation needs one, and the others are optional.
+    /// Obtains a connection before the worker takes any record. Only the first worker's failure
+    /// is an outage, and any other worker just stops.
     ///
     /// The first worker retries once after a quick failure, which may have been a brief
     /// interruption. After a slow failure or a configuration error, a retry would fail in the same
@@ -133,7 +133,7 @@ impl<'a> Worker<'a> {
         if std::mem::take(&mut self.needs_new_connection) {
             return self.slot.fresh_connection(until).await;
         }
-        match self.idle_connection().await {
+        match self.take_connection().await {
             Some(connection) => Ok(connection),
             None => self.slot.connection(until).await,
         }
@@ -161,13 +161,13 @@ impl<'a> Worker<'a> {
     /// the next invocation.
     pub(crate) async fn finish(mut self) {
         self.confirm_unflushed().await;
-        if let Some(connection) = self.idle_connection().await {
+        if let Some(connection) = self.take_connection().await {
             connection.keep();
         }
     }
 
     /// Returns whether the claim of this set was already sent with the previous COMMIT.
-    pub(super) fn has_claimed(&self, set: &RecordSet) -> bool {
+    pub(super) fn was_claimed_in_advance(&self, set: &RecordSet) -> bool {
         let CarriedOver::Claimed(entry, _) = &self.carried_over else {
             return false;
         };
@@ -179,8 +179,8 @@ impl<'a> Worker<'a> {
 
     /// Claims a set: begins a transaction and inserts the keys. No round trip is needed if an
     /// earlier one already produced the result.
-    pub(crate) async fn claim(&mut self, set: &RecordSet) -> Result<Claimed, StoreError> {
-        if self.has_claimed(set)
+    pub(crate) async fn claim(&mut self, set: &RecordSet) -> Result<ClaimResult, StoreError> {
+        if self.was_claimed_in_advance(set)
             && let CarriedOver::Claimed(_, claimed) = self.take_carried_over()
         {
             return Ok(claimed);
@@ -191,8 +191,8 @@ impl<'a> Worker<'a> {
             .map(|record| record.existing_row.get().cloned())
             .collect()
         {
-            let claim_or_connection = ClaimOrConnection::Connection(self.idle_connection().await);
-            return Ok(Claimed {
+            let claim_or_connection = ClaimOrConnection::Connection(self.take_connection().await);
+            return Ok(ClaimResult {
                 rows,
                 claim_or_connection,
             });
@@ -255,12 +255,12 @@ impl<'a> Worker<'a> {
         if let Some(TimeLimit { latest, waiting }) = set.time_limit {
             contention.waiting = waiting;
             contention.workers = 1;
-            return batch.turns.stop_at(turn, contention).min(latest);
+            return batch.timekeeper.stop_at(turn, contention).min(latest);
         }
         // If this handler is stopped, confirming the unflushed verdicts may need a new connection,
         // so they count as one more waiting message.
         contention.waiting += usize::from(!self.unflushed.is_empty());
-        batch.turns.stop_at(turn, contention)
+        batch.timekeeper.stop_at(turn, contention)
     }
 
     /// Settles a set: verifies that the transaction is still the claim's, and commits. If possible,
@@ -268,9 +268,9 @@ impl<'a> Worker<'a> {
     pub(super) async fn settle(&mut self, claim: Claim, set: &RecordSet) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_lane_finished = self.lane.is_empty();
-        // The flush is deferred only if no suspect (a message at its third or later receive) is
-        // involved. A suspect must not risk one of its last receives on the next handler, nor lose
-        // time so that other messages can be confirmed.
+        // Defer the flush only if neither message is a suspect (third or later receive). A suspect
+        // has few receives left, so its verdict must not depend on the next handler, and its turn
+        // must not be shortened to confirm other messages.
         let is_early_receive = |record: &Record| record.receive_count < SUSPECT_FROM;
         let next = self.next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),
@@ -307,7 +307,7 @@ impl<'a> Worker<'a> {
 
     /// Takes another lane from the batch if the current one is empty and there is enough time.
     fn fill_lane(&mut self) {
-        if self.lane.is_empty() && self.batch.turns.may_start() {
+        if self.lane.is_empty() && self.batch.timekeeper.may_start() {
             self.lane = self.batch.take_lane();
         }
     }
@@ -317,13 +317,13 @@ impl<'a> Worker<'a> {
     fn next_record(&mut self) -> Option<&'a Record> {
         self.fill_lane();
         let next = &self.batch.records[*self.lane.front()?];
-        let may_run = self.batch.turns.may_start() && !self.is_group_blocked(next);
+        let may_run = self.batch.timekeeper.may_start() && !self.is_group_blocked(next);
         (may_run && next.is_pending()).then_some(next)
     }
 
     /// Returns the previous set's connection, outside of any transaction. If a claim was made in
     /// advance, it is no longer needed and is rolled back.
-    async fn idle_connection(&mut self) -> Option<Connection> {
+    async fn take_connection(&mut self) -> Option<Connection> {
         match self.take_carried_over() {
             CarriedOver::Connection(connection) => connection,
             CarriedOver::Claimed(_, claimed) => match claimed.claim_or_connection {

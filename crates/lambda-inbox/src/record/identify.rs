@@ -3,7 +3,7 @@
 use super::Record;
 use crate::deadline::Deadline;
 use crate::envelope::{ContentError, ResolveError, Unwrapped, is_s3_test_event, unwrap};
-use crate::key::{Weak, by_message_id, lasting_id_time};
+use crate::key::{WeakId, by_message_id, lasting_id_time};
 use crate::metrics;
 use crate::outcome::Verdict;
 use crate::settings::{S3TestEvents, Settings};
@@ -25,7 +25,7 @@ const NO_TIME_IN_THE_ID: &str = "the attribute inbox-id holds no send time, whic
 
 /// Sets either the entry (with the key) or the rejection of each record.
 ///
-/// The only I/O is fetching bodies that are stored in S3. Every [`Weak`] id is counted in a metric,
+/// The only I/O is fetching bodies that are stored in S3. Every [`WeakId`] is counted in a metric,
 /// but only the first of the batch is logged.
 pub(crate) async fn assign_keys(records: &mut [Record], settings: &Settings, deadline: &Deadline) {
     let mut has_warned = false;
@@ -61,8 +61,8 @@ impl Record {
         &mut self,
         settings: &Settings,
         deadline: &Deadline,
-    ) -> Result<Option<Weak>, Verdict> {
-        // `id()` rules out a blank id, and the entry shares the raw record's `Arc`.
+    ) -> Result<Option<WeakId>, Verdict> {
+        // `id()` rejects a blank id. The raw field is cloned so that the entry shares its `Arc`.
         let Some(message_id) = self.id().and(self.raw.message_id.clone()) else {
             return Err(Verdict::poison(DecodeError::NoMessageId));
         };
@@ -88,6 +88,8 @@ impl Record {
                 .map_err(|error| self.unexpected_body_verdict(&error.to_string(), settings))?;
             (keyed, Status::Processed)
         };
+        // An outbox's lasting id contains a timestamp, but not the send time that this layout
+        // needs.
         if settings.table.layout == Layout::TimeOrdered && lasting_id_time(&keyed.key).is_some() {
             return Err(Verdict::poison(NO_TIME_IN_THE_ID));
         }

@@ -51,7 +51,7 @@ impl Engine for RedisEngine {
     /// An outage is a verdict of each record that meets it, because the other nodes of a cluster may work.
     fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         Box::pin(async move {
-            if !batch.turns.may_start() {
+            if !batch.timekeeper.may_start() {
                 return Ok(());
             }
             let places = batch.worker_count.min(batch.records.len());
@@ -121,7 +121,7 @@ impl<'a> Invocation<'a> {
                 self.wait_for_a_place(rest, place).await;
             }
         }
-        if !self.batch.turns.may_start() {
+        if !self.batch.timekeeper.may_start() {
             return Err(Verdict::no_time());
         }
         let mut claim = pin!(self.keys.claim(position));

@@ -91,7 +91,7 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Run for Decoding<T, H> {
     ) -> BoxFuture<'a, Verdict> {
         async move {
             // Another handler may have blocked the thread since the claim, or the process was frozen.
-            if latest <= Instant::now() || !batch.turns.may_start() {
+            if latest <= Instant::now() || !batch.timekeeper.may_start() {
                 return Verdict::no_time();
             }
             match record.message(self.decode, &batch.settings, &batch.deadline) {
@@ -113,10 +113,10 @@ async fn take_turn(
     latest: Instant,
     work: impl Future<Output = Result<(), HandlerError>>,
 ) -> Verdict {
-    let turn = batch.turns.begin();
+    let turn = batch.timekeeper.begin();
     let turn_ends = || {
         batch
-            .turns
+            .timekeeper
             .stop_at(turn, batch.contention(record.receive_count))
     };
     match batch
@@ -124,7 +124,7 @@ async fn take_turn(
         .await
     {
         Ok(()) => {
-            batch.turns.record_success(turn);
+            batch.timekeeper.record_success(turn);
             Verdict::processed()
         }
         Err(verdict) => verdict,

@@ -49,10 +49,10 @@ impl Engine for StreamEngine<'_> {
         })
     }
 
-    fn finish<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
+    fn post_commit<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             parking::finish_batch(&self.postgres.database, batch, self.states).await;
-            self.postgres.finish(batch).await;
+            self.postgres.post_commit(batch).await;
         })
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::claim::begin::Limits;
 use crate::claim::rows::{SetResult, arguments, sorted};
-use crate::claim::{Claim, ClaimOrConnection, Claimed, Failure, RowClaim};
+use crate::claim::{Claim, ClaimOrConnection, ClaimResult, Failure, RowClaim};
 use crate::connection::Connection;
 use crate::error::{Stage, StoreError};
 use crate::key::Entry;
@@ -25,7 +25,7 @@ impl Connection {
         entries: &[Arc<Entry>],
         are_new: bool,
         limits: &Limits,
-    ) -> Result<Claimed, Box<Failure>> {
+    ) -> Result<ClaimResult, Box<Failure>> {
         let order = sorted(entries.iter(), self.table().layout);
         let arguments = arguments(entries, &order, limits.claim_wait);
         let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
@@ -77,7 +77,7 @@ impl Connection {
                 ClaimOrConnection::Connection(transaction.connection.roll_back(limits.until).await)
             }
         };
-        Ok(Claimed {
+        Ok(ClaimResult {
             rows,
             claim_or_connection,
         })

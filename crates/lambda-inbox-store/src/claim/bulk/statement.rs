@@ -8,7 +8,7 @@ use super::citus::HAS_CITUS;
 use crate::claim::begin::{CLEAN_UP, Limits};
 use crate::claim::rows::{Columns, SetResult, sorted};
 use crate::claim::{
-    CarriedOver, Claim, ClaimOrConnection, Claimed, Failure, Hints, RowClaim, Settled,
+    CarriedOver, Claim, ClaimOrConnection, ClaimResult, Failure, Hints, RowClaim, Settled,
 };
 use crate::connection::Connection;
 use crate::error::{ErrorKind, Stage, StoreError};
@@ -246,7 +246,7 @@ impl Connection {
         error: StoreError,
     ) -> Result<(Vec<RowClaim>, Option<Connection>), Box<Failure>> {
         let entries: Vec<Arc<Entry>> = rows.iter().map(|row| Arc::clone(row.entry)).collect();
-        let Claimed {
+        let ClaimResult {
             rows,
             claim_or_connection,
         } = self.claim_keys(&entries, Hints::default(), limits).await?;

@@ -98,7 +98,7 @@ async fn query_findings(database: &Database, batch: &Batch) -> Option<String> {
     };
     let until = batch
         .deadline
-        .follow_up_until()
+        .post_commit_until()
         .min(Instant::now() + CHECK_MAX);
     let connection = slot.connection(until).await.ok()?;
     connection.check_consumer(&reader, until).await

@@ -24,7 +24,7 @@ pub(super) async fn write(store: &Store, batch: &Batch) {
     let settings = &batch.settings;
     let until = batch
         .deadline
-        .follow_up_until()
+        .post_commit_until()
         .min(Instant::now() + WRITE_MAX);
     let Some(slot) = store.try_slot() else {
         return warn_not_written(batch, failed.len(), "no connection was free");

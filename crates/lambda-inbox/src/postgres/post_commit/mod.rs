@@ -9,7 +9,7 @@ use super::database::Database;
 use crate::batch::Batch;
 
 /// Writes the failure log, sends what handlers have published, and checks the deployment.
-pub(super) async fn run_post_commit(database: &Database, batch: &Batch) {
+pub(super) async fn report_and_send(database: &Database, batch: &Batch) {
     if batch.settings.failure_log {
         failure_log::write(&database.store, batch).await;
     }

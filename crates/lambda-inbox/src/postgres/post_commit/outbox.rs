@@ -48,7 +48,7 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
         return;
     };
     let latest = Instant::now() + SEND_MAX + MARK_SENT_MAX;
-    let until = batch.deadline.follow_up_until().min(latest);
+    let until = batch.deadline.post_commit_until().min(latest);
     let send_until = until.checked_sub(MARK_SENT_MAX).unwrap_or(until);
     let work = async {
         let connection = slot.connection(send_until).await;
@@ -61,7 +61,7 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
                 .map_or(Duration::ZERO, |_| crate::postgres::sweep::LEAVES_FAILED),
             ..Search::default()
         };
-        let sent = send_all(connection.session(), table, search, send_until).await;
+        let sent = send_all(connection.pg_connection(), table, search, send_until).await;
         let Relayed { failed, parked, .. } = sent.map_err(|error| chain(&error))?;
         connection.keep();
         if failed + parked == 0 {
