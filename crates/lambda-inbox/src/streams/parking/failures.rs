@@ -76,7 +76,11 @@ pub(super) fn failure_cause(tracked: TrackedRecord<'_>, deadline: &Deadline) -> 
                 return Some(Cause::CutShort);
             }
         }
-        _ => {}
+        VerdictDetail::Stopped { .. }
+        | VerdictDetail::None
+        | VerdictDetail::Outage
+        | VerdictDetail::Skipped
+        | VerdictDetail::HandlerBug => {}
     }
     match verdict.outcome {
         Outcome::Poison | Outcome::Mismatch => Some(Cause::Hopeless),
