@@ -35,7 +35,7 @@ use tower::Service;
 pub struct InboxService {
     settings: Arc<Settings>,
     engine: Arc<dyn Engine>,
-    streams: StreamSupport,
+    streams: Arc<StreamSupport>,
 }
 
 impl InboxService {
@@ -47,7 +47,7 @@ impl InboxService {
         Self {
             settings,
             engine: Arc::new(engine),
-            streams,
+            streams: Arc::new(streams),
         }
     }
 

@@ -160,7 +160,7 @@ impl Inbox {
             is_bulk,
             seen_shards: Arc::clone(&self.seen_shards),
         };
-        (engine, StreamSupport::Supported(Arc::new(consumer)))
+        (engine, StreamSupport::Supported(consumer))
     }
 }
 

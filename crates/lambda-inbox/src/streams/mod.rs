@@ -17,12 +17,10 @@ use crate::error::{EventError, InboxError};
 use crate::record::Record;
 use crate::settings::Settings;
 use crate::source::system::System;
-use std::sync::Arc;
 
 /// Whether an inbox can process the events of streams.
-#[derive(Clone)]
 pub(crate) enum StreamSupport {
-    Supported(Arc<StreamConsumer>),
+    Supported(StreamConsumer),
     /// The engine cannot park records, so one bad record would block its shard forever. The
     /// function creates the error for an event from the given source.
     #[cfg_attr(not(any(feature = "dynamodb", feature = "redis")), expect(dead_code))]
