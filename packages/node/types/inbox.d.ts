@@ -54,6 +54,11 @@ export interface InboxOptions<Body = unknown> extends Options {
    */
   join?: boolean;
   /**
+   * Only for Kysely: the node-postgres `Pool` of its `PostgresDialect`. The inbox then holds the connection, as it does for other ORMs.
+   * That saves three round trips for each message, and lets it replace dead connections.
+   */
+  pool?: object;
+  /**
    * These fail the message, and otherwise get only a warning: a write through `db` outside of `tx`, a returned `statusCode` of 500 or
    * more, and a returned list of `Promise.allSettled` with a rejection. With `join`, the last two always fail it.
    */

@@ -1,7 +1,7 @@
 """Which client lacks which row of the suite, and why. A client is named by its language and its name in support/clients.py."""
 
 # The inbox cannot close these clients' connections. On Lambda it may end the process instead, and the next process must work.
-UNREACHABLE = ["node prisma", "node kysely", "node own", "python own"]
+UNREACHABLE = ["node kysely", "node own", "python own"]
 
 # psycopg2 sends a batch's first BEGIN and last COMMIT itself, which are two more round trips.
 ON_PSYCOPG2 = ["python psycopg2", "python psycopg2 by a function", "python sqlalchemy on psycopg2", "python sqlalchemy 1.4"]

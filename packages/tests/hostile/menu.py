@@ -10,7 +10,7 @@ _ORMS = ["drizzle on pg", "prisma", "knex", "typeorm", "sequelize"]
 _SDK = ["typed values", "plain values", "typed values without retries", "plain values without retries"]
 CLIENTS = {
     ("node", "own"): ["pg", "pg", "postgres", "one client", "postgres3", *_ORMS],
-    ("node", "short"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", "pg-promise", *_ORMS],
+    ("node", "short"): ["pg", "pg", "postgres", "drizzle on postgres", "kysely", "kysely with pool", "pg-promise", *_ORMS],
     ("node", "redis"): ["redis", "redis", "ioredis", "iovalkey", "redis cluster", "ioredis cluster"],
     ("node", "dynamodb"): _SDK,
     ("python", "own"): ["psycopg", "psycopg", "psycopg2", "sqlalchemy", "django", "asyncpg"],
@@ -46,7 +46,7 @@ DEFECTS = {"throws": 5, "refuses": 5, "lacks a column": 0}
 _WITHOUT_SQL = ["throws", "exits", "hangs", "is late", "catches the stop", "blocks", "blocks for a while"]
 
 # The guide says that with these, a write commits if it follows the handler's own ROLLBACK.
-_UNGUARDED = {"node": ["prisma", "kysely"], "python": ["own"]}
+_UNGUARDED = {"node": ["kysely"], "python": ["own"]}
 
 
 def acts_for(form):

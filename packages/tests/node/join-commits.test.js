@@ -8,7 +8,7 @@ const { deliver } = require('lambda-inbox/testing');
 const { Client, Pool } = require('pg');
 const ERRORS = require('../../../tests/conformance/handlers/joined_errors.json');
 const { outcomes, shop } = require('./forms');
-const { inboxOn, insert, orders } = require('./opened');
+const { inboxOn, insert, orders, roundTripsOfTen } = require('./opened');
 const { JOINING, ignore, refuse, service } = require('./services');
 
 const QUEUE = 'https://sqs.eu-west-1.amazonaws.com/123456789012/next.fifo';
@@ -102,8 +102,54 @@ test('without deferred constraints, a transaction and a plain SET take no more r
   await assertProcessed(db, handle, ['a']);
   assert.deepEqual(
     sent.map((sql) => /\w+/.exec(sql)[0]),
-    ['SAVEPOINT', 'INSERT', 'RELEASE', 'SAVEPOINT', 'SET'],
+    // The first savepoint has come with the claim, so the connection's one search for deferrable constraints is sent alone.
+    ['SELECT', 'INSERT', 'RELEASE', 'SET'],
   );
+});
+
+for (const name of JOINING) {
+  test(`ten messages of ${name} take 21 round trips with one joined statement or transaction each`, async (t) => {
+    const { joinable, run, transaction } = await service(t, name);
+    const inbox = joined(joinable);
+    const withStatement = inbox.handler(({ body }) => run(insert(body.id)).then(ignore));
+    const withTransaction = inbox.handler(({ body }) => transaction((own) => run(insert(body.id), own)).then(ignore));
+    assert.deepEqual([await roundTripsOfTen(withTransaction), await roundTripsOfTen(withStatement)], [21, 21]);
+    assert.equal((await shop.booked()).length, 22);
+  });
+}
+
+test('a first transaction that has ignored an error rolls back at its COMMIT, and the next one commits', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const handle = async () => {
+    await transaction((own) => run(insert('undone'), own).then(() => run('SELECT 1 / 0', own).catch(ignore)));
+    await transaction((own) => run(insert('kept'), own));
+    await transaction((own) => run(insert('undone'), own).then(refuse)).catch(ignore);
+  };
+  await assertProcessed(db, handle, ['kept']);
+});
+
+test('a rollback of the code never reaches the savepoint that has come with the claim', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const handler = joined(db).handler(async (_, tx) => {
+    await tx.query(`${insert('on tx')}; SAVEPOINT early`);
+    // This also releases the savepoint that stands for the transaction.
+    await transaction((own) => run('RELEASE early', own).then(refuse)).catch(ignore);
+    await run(insert('after'));
+  });
+  assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['failed, retried']);
+  assert.deepEqual(await shop.booked(), []);
+});
+
+test('the mode of a read-only transaction ends with its COMMIT', async (t) => {
+  const { db } = await service(t, 'typeorm');
+  db.subscribers.push({
+    beforeTransactionCommit: ({ queryRunner }) => queryRunner.data.isMessage && queryRunner.query(insert('listener')),
+  });
+  const handle = async (_, tx) => {
+    tx.queryRunner.data.isMessage = true;
+    await db.transaction((own) => own.query('SET TRANSACTION READ ONLY').then(() => own.query('SELECT 1')));
+  };
+  await assertProcessed(db, handle, ['listener']);
 });
 
 const LOCAL_SETTINGS = {

@@ -1,6 +1,7 @@
 'use strict';
 
 // For each client: the `db` for createInbox, how SQL runs on `db` or on a `tx`, and the client's own nested transaction.
+// Some also have the `options` that createInbox needs for them.
 // `max` is the size of the pool.
 
 const { Pool } = require('pg');
@@ -32,6 +33,12 @@ function withSavepoint(client) {
 
 const drizzle = (db) => ({ db, run: (on, sql) => on.execute(sql), nest: (tx, work) => tx.transaction(work) });
 
+async function kysely(pool) {
+  const { Kysely, PostgresDialect, sql } = await import(require.resolve('kysely'));
+  const db = new Kysely({ dialect: new PostgresDialect({ pool }) });
+  return withSavepoint({ db, run: (on, text) => sql.raw(text).execute(on) });
+}
+
 module.exports = {
   pg: (url, max) => withSavepoint({ db: pool(url, max), run: (on, sql) => on.query(sql) }),
 
@@ -53,10 +60,11 @@ module.exports = {
     return withSavepoint({ db, run: (on, sql) => on.$executeRawUnsafe(sql) });
   },
 
-  async kysely(url, max) {
-    const { Kysely, PostgresDialect, sql } = await import(require.resolve('kysely'));
-    const db = new Kysely({ dialect: new PostgresDialect({ pool: listeningPool(url, max) }) });
-    return withSavepoint({ db, run: (on, text) => sql.raw(text).execute(on) });
+  kysely: (url, max) => kysely(listeningPool(url, max)),
+
+  async 'kysely with pool'(url, max) {
+    const options = { pool: pool(url, max) };
+    return { ...(await kysely(options.pool)), options };
   },
 
   knex: (url, max) => ({

@@ -161,7 +161,7 @@ async function create({ client: name, url, consumer, form, options: { schema, lo
     options.logger = Object.fromEntries(['debug', 'info', 'warn', 'error'].map(method));
   }
   if (form === 'released') return released(consumer, client, options);
-  const inbox = createInbox(consumer, client.db, options);
+  const inbox = createInbox(consumer, client.db, { ...client.options, ...options });
   const handle = handlerFor(inbox, name, url, client);
   if (form === 'short') return inbox.handler(handle);
   return inbox.bulkHandler(async (messages, tx) => {

@@ -14,6 +14,9 @@ class Node(forms.InNode):
     def test_lending(self):
         self.passes("lending.test.js")
 
+    def test_prisma_and_kysely(self):
+        self.passes("prisma-and-kysely.test.js")
+
     def test_hooks(self):
         self.passes("hooks.test.js")
 

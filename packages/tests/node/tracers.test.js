@@ -56,7 +56,7 @@ const { outcomes, shop } = require('./forms');
 const { included } = require('./included');
 const { inboxOn, insert, open, orders } = require('./opened');
 
-const UNFENCED = ['prisma', 'kysely'];
+const UNFENCED = ['kysely'];
 
 for (const name of included(Object.keys(require('./short-clients'))).filter((client) => client !== 'own')) {
   test(`${name} works, and so do its guards`, async (t) => {

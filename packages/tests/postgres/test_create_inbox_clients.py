@@ -9,7 +9,7 @@ from support.create_inbox import SideBySide, for_each, message
 
 # If a handler ends the transaction by SQL and then writes, these clients commit that write without the key.
 UNFENCED = {
-    "node": ["prisma", "kysely", "own"],
+    "node": ["kysely", "own"],
     "python": [],
 }
 

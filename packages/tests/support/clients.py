@@ -2,7 +2,20 @@
 
 import os
 
-NODE = ["pg", "postgres", "drizzle on pg", "drizzle on postgres", "prisma", "kysely", "knex", "typeorm", "sequelize", "pg-promise", "own"]
+NODE = [
+    "pg",
+    "postgres",
+    "drizzle on pg",
+    "drizzle on postgres",
+    "prisma",
+    "kysely",
+    "kysely with pool",
+    "knex",
+    "typeorm",
+    "sequelize",
+    "pg-promise",
+    "own",
+]
 PYTHON = [
     "psycopg",
     "psycopg by a function",

@@ -80,7 +80,7 @@ export const withEachClient: SQSHandler[] = [
     // @ts-expect-error A transaction cannot disconnect.
     await tx.$disconnect();
   }),
-  createInbox('shop', new Kysely<{ account: { id: number; balance: number } }>({ dialect: new PostgresDialect({ pool }) }), { schema }).handler(
+  createInbox('shop', new Kysely<{ account: { id: number; balance: number } }>({ dialect: new PostgresDialect({ pool }) }), { schema, pool }).handler(
     async ({ body }, tx) => {
       await tx.insertInto('account').values(body).execute();
       // @ts-expect-error There is no such table.

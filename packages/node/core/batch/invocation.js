@@ -54,6 +54,8 @@ const { isBeforeClaim } = require('../record/state');
  * Runs messages one after the other.
  * @typedef {object} Worker
  * @property {(message: Message, limit: number, next: Next) => Promise<Attempt>} attempt
+ * @property {(message: Message, limit: () => number) => Promise<Attempt | undefined>} [claimAhead] Claims the first message before its
+ * turn, and replaces dead connections. Returns an attempt only if the database does not answer.
  * @property {() => Promise<void>} [close]
  */
 

@@ -40,17 +40,18 @@ class Lanes {
   #unsettled = [];
 
   /**
-   * `followsSets` if the sets of a bulk handler have had part of the time.
+   * `followsSets` if the sets of a bulk handler have had part of the time. `claimsAhead` if no look-up has tested the connections.
    * @param {Invocation} invocation
    * @param {Message[]} messages
-   * @param {{ parking?: Parking, watch?: Watch, followsSets?: boolean }} [options]
+   * @param {{ parking?: Parking, watch?: Watch, followsSets?: boolean, claimsAhead?: boolean }} [options]
    */
-  constructor(invocation, messages, { parking, watch, followsSets = false } = {}) {
+  constructor(invocation, messages, { parking, watch, followsSets = false, claimsAhead = false } = {}) {
     this.invocation = invocation;
     this.messages = messages;
     this.parking = parking;
     this.watch = watch;
     this.followsSets = followsSets;
+    this.claimsAhead = claimsAhead;
     this.guard = invocation.form.guard;
     this.isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
     const open = messages.filter((it) => isOpen(it) && !it.parking?.isBehind);
@@ -90,6 +91,12 @@ class Lanes {
   /** @type {(worker: Worker, lane: Message[], before?: Promise<void>) => Promise<void>} */
   async #work(worker, lane, before) {
     const { guard, watch, invocation } = this;
+    const [first] = lane;
+    if (this.claimsAhead && this.#limitOf(first)) {
+      const outage = await worker.claimAhead?.(first, () => this.#limitOf(first) ?? 0);
+      // Any other worker may only have found the pool busy.
+      if (outage && !before) return first.state.noteAttempt(outage);
+    }
     const peek = () => {
       if (!lane.length) {
         lane = this.lanes.shift() ?? [];

@@ -3,6 +3,9 @@
 // What we need of a client whose connections we hold: a plain driver, or an ORM on top of one. We send BEGIN and COMMIT ourselves,
 // together with other statements.
 
+const { within } = require('../ground/deadline');
+const { RESERVE_MS } = require('../record/messages');
+
 /** @import { Adapter } from '../../index.js' */
 /** @import { Hook } from './hooks.js' */
 /** @import { WatchNested } from './nested.js' */
@@ -42,7 +45,7 @@
 
 /**
  * @typedef {object} Driver
- * @property {() => Promise<Connection>} connect
+ * @property {() => Promise<Connection>} connect Throws `NotLent` if we cannot reach the ORM's pool.
  * @property {(sql: string, tx: any) => PromiseLike<unknown>} query Runs SQL in a transaction of the user's.
  * @property {number} size How many connections the pool can have.
  * @property {() => number} idle How many of them wait in the pool.
@@ -67,11 +70,23 @@
  * @property {Handle} handle
  * @property {() => Promise<void>} commit
  * @property {() => Promise<void>} rollBack
+ * @property {number} timeoutMs For an ORM that limits the duration of its transactions.
+ * @property {boolean} hasSavepoint Whether `FIRST_SAVEPOINT` was sent with the claim.
  * @property {Hook[]} hooks They run after the COMMIT. If there is one, the connection goes back to the pool first.
  */
 
-/** The ORM has not begun its transaction in the way that we know. No handler has run. */
+/** With `join`, this savepoint follows the claim, so that the handler's first statement or transaction need not wait for one. */
+const FIRST_SAVEPOINT = 'inbox_joined_first';
+
+/** The ORM has not taken its connection, or begun its transaction, in the way that we know. No handler has run. */
 class NotLent extends Error {}
+
+/** Rolls back and releases the connection, or closes it if that takes too long. @type {(connection?: Connection) => Promise<void>} */
+async function rollBack(connection) {
+  if (!connection) return;
+  const rolledBack = connection.run('ROLLBACK').then(() => connection.afterRollback?.());
+  await within(RESERVE_MS / 4, rolledBack).then(connection.release, connection.discard);
+}
 
 /**
  * Closes a connection that is dead or leads to a reader, and the pool's idle ones. Each of them would cost another try.
@@ -101,4 +116,4 @@ const isOurs = (name) => () => {
   throw new TypeError(`a handler must not call tx.${name}(): the inbox ends the transaction when the handler returns or throws`);
 };
 
-module.exports = { NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, renew };
+module.exports = { FIRST_SAVEPOINT, NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, renew, rollBack };

@@ -7,7 +7,7 @@ const { listenToServer } = require('./patches');
 const { Queries } = require('./queries');
 const { sqlIn } = require('./statement');
 
-/** @typedef {{ isIdle: boolean, hasCommitted: boolean, lacksStandby: boolean }} Session */
+/** @typedef {{ isIdle: boolean, isUsable: boolean, hasCommitted: boolean, lacksStandby: boolean }} Session */
 
 /** @type {WeakMap<object, Session>} */
 const sessions = new WeakMap();
@@ -17,11 +17,14 @@ const sessions = new WeakMap();
  * @type {(client: any) => Session}
  */
 function sessionOf(client) {
-  const session = sessions.get(client) ?? { isIdle: false, hasCommitted: false, lacksStandby: false };
+  const session = sessions.get(client) ?? { isIdle: false, isUsable: false, hasCommitted: false, lacksStandby: false };
   if (sessions.has(client)) return session;
   sessions.set(client, session);
   listenToServer(client, {
-    readyForQuery: ({ status }) => (session.isIdle = status === 'I'),
+    readyForQuery({ status }) {
+      session.isIdle = status === 'I';
+      session.isUsable = status === 'T';
+    },
     commandComplete: ({ text }) => (session.hasCommitted ||= text === 'COMMIT'),
     notice: (notice) => (session.lacksStandby ||= isCancelledWait(notice)),
   });
@@ -53,11 +56,17 @@ class Fence {
   afterRollback;
   queries = new Queries();
   #hasFailed = false;
+  /** False while the status of the session may be outdated, which is after an error and after the start of a cursor. */
+  #knowsStatus = true;
   #running = 0;
   #send;
 
-  /** @param {any} client A transaction is open on it. */
-  constructor(client) {
+  /**
+   * @param {any} client A transaction is open on it.
+   * @param {boolean} [isAtSavepoint] Whether `FIRST_SAVEPOINT` is the last statement that was sent.
+   */
+  constructor(client, isAtSavepoint = false) {
+    this.isAtSavepoint = isAtSavepoint;
     this.#send = client.query.bind(client);
     this.session = sessionOf(client);
     // An emitter writes to `this`, which must be the client itself.
@@ -71,6 +80,11 @@ class Fence {
     return this.session.isIdle;
   }
 
+  /** Whether we know that the transaction is open, and that no error has aborted it. */
+  get isUsable() {
+    return this.#knowsStatus && !this.#running && !this.isClosed && this.session.isUsable;
+  }
+
   /** @param {any[]} args */
   #query(...args) {
     if (args[0]?.submit && (this.isClosed || this.hasEnded)) throw hasEnded();
@@ -82,6 +96,7 @@ class Fence {
   async send(args) {
     if (this.isClosed) this.queries.onLate();
     if (this.isClosed) throw hasEnded();
+    this.isAtSavepoint = false;
     const earlier = this.drained;
     let end = () => {};
     this.drained = new Promise((resolve) => (end = resolve));
@@ -92,8 +107,10 @@ class Fence {
       if (this.#hasFailed) await this.#send('');
       this.#hasFailed = false;
       if (this.hasEnded) throw hasEnded();
+      this.#knowsStatus = !args[0]?.submit;
       return await this.#send(...args);
     } catch (error) {
+      this.#knowsStatus = false;
       this.#hasFailed = true;
       throw error;
     } finally {

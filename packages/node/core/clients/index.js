@@ -16,11 +16,14 @@ const JOIN_NEEDS =
   'Kysely, make a Pool, and pass it both to createInbox and to new PostgresDialect({ pool }). With other clients, use tx and the option ' +
   'strict';
 
-/** @type {(db: any, joins?: boolean) => Client} */
-function clientOf(db, joins = false) {
+const POOL_IS_FOR_KYSELY = 'the option pool is only for Kysely, because the inbox finds the pool of other clients by itself: remove it';
+
+/** @type {(db: any, options: { joins: boolean, pool?: unknown }) => Client} */
+function clientOf(db, { joins, pool }) {
   /** @param {string[]} names */
   const has = (...names) => names.every((name) => typeof db?.[name] === 'function');
   refuseUnfit(db);
+  if (pool !== undefined && !has('selectFrom', 'executeQuery')) throw new TypeError(POOL_IS_FOR_KYSELY);
   if (has('$queryRawUnsafe')) {
     outsideOfATransaction(db, !has('$connect'));
     return joins ? require('./orms/prisma-joined').joinedPrisma(db) : require('./orms/prisma').prisma(db);
@@ -28,7 +31,7 @@ function clientOf(db, joins = false) {
   if (has('then')) throw new TypeError(`${HINT}, and not a promise or a query of one: await it first`);
   if (has('unsafe')) return require('./postgres-js').postgresJs(outsideOfATransaction(db, !has('reserve')));
   if (has('connect', 'query', 'on') && !has('createQueryRunner')) return require('./node-postgres').nodePostgres(db);
-  if (has('selectFrom', 'executeQuery')) return require('./orms/kysely').kysely(outsideOfATransaction(db, db.isTransaction));
+  if (has('selectFrom', 'executeQuery')) return require('./orms/kysely').kysely(outsideOfATransaction(db, db.isTransaction), pool);
   if (has('raw', 'transaction')) return require('./orms/knex').knex(outsideOfATransaction(db, db.isTransaction));
   if (has('createQueryRunner', 'initialize')) return require('./orms/typeorm').typeorm(db);
   if (has('getQueryInterface', 'transaction')) return require('./orms/sequelize').sequelize(db);
@@ -75,8 +78,8 @@ function warnIfStrictCannotWatch(client, { isStrict, watched, log }) {
 
 /** With `join`, the inbox may have only the Pool of these two. @type {(tx: any) => Client | undefined} */
 function ormOf(tx) {
-  if (tx.$queryRawUnsafe) return require('./orms/prisma').prisma(tx);
-  return tx.selectFrom && require('./orms/kysely').kysely(tx);
+  if (tx.$queryRawUnsafe) return require('./orms/prisma').prismaAdapter(tx);
+  return tx.selectFrom && require('./orms/kysely').kyselyAdapter(tx);
 }
 
 module.exports = { clientOf, ormOf, warnIfStrictCannotWatch, watch };

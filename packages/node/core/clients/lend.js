@@ -6,6 +6,7 @@
 const { hasState } = require('../ground/errors');
 const { NotLent, hasEnded } = require('./driver');
 const { Fence, resultOf } = require('./fence');
+const { Queries } = require('./queries');
 
 /** @import { Handle, Loan, OrmAdapter } from './driver.js' */
 /** @import { Lend } from './node-postgres.js' */
@@ -16,7 +17,7 @@ const AROUND = /\/\*.*?\*\/|^set search_path to [^;]*|;/gs;
 /**
  * We read statements only before and after the handler, when they are the ORM's own. One that we do not know goes to the server, which
  * refuses each COMMIT without the proof.
- * @param {(client: any, work: Handle, hooks: Loan['hooks']) => PromiseLike<unknown>} transaction Runs the ORM's transaction on `client`.
+ * @param {(client: any, work: Handle, loan: Loan) => PromiseLike<unknown>} transaction Runs the ORM's transaction on `client`.
  * @param {string} [level] The client's isolation level. Our BEGIN has set it, unless the inbox has another.
  * @returns {Lend}
  */
@@ -44,11 +45,11 @@ const lendToOrm = (transaction, level) => async (fence, loan) => {
     return Promise.resolve(committed ? committed.catch(loan.rollBack) : loan.rollBack()).then(() => resultOf('ROLLBACK'));
   };
   /** @type {Handle} */
-  const work = async (tx) => {
+  const work = async (tx, queries) => {
     try {
       if (!hasBegun || fence.isClosed) throw new NotLent();
       fence.intercept = undefined;
-      await loan.handle(tx, fence.queries, fence);
+      await loan.handle(tx, queries instanceof Queries ? queries : fence.queries, fence);
       if (fence.hasEnded) throw hasEnded();
     } catch (error) {
       fence.isClosed = true;
@@ -62,8 +63,8 @@ const lendToOrm = (transaction, level) => async (fence, loan) => {
     // A wrapper may retry, on a connection that is not ours.
     await transaction(
       Object.assign(fence.view, { release() {} }),
-      (tx) => (handled ? Promise.reject(hasEnded()) : (handled = work(tx))),
-      loan.hooks,
+      (tx, queries) => (handled ? Promise.reject(hasEnded()) : (handled = work(tx, queries))),
+      loan,
     );
   } catch (error) {
     // A listener has set the isolation level, which only works before the claim.

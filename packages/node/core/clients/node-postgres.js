@@ -34,18 +34,20 @@ function hold(client, giveBack, lend) {
   const session = sessionOf(client);
   /** @type {InstanceType<typeof Fence> | undefined} */
   let fence;
+  // Kysely's queries reach the fence through a replacement of `client.query`, and ours must not.
+  const send = client.query.bind(client);
   ignoreErrors(client);
   return {
     async run(sql) {
       if (fence) await fence.drained;
       session.hasCommitted = session.lacksStandby = false;
-      const results = [await client.query(sql)].flat();
+      const results = [await send(sql)].flat();
       if (session.lacksStandby) throw lacksStandby();
       return results.flatMap(({ rows }) => rows);
     },
-    afterRollback: async () => fence?.afterRollback?.((...args) => client.query(...args)),
+    afterRollback: async () => fence?.afterRollback?.(send),
     hasCommitted: () => session.hasCommitted && !session.lacksStandby,
-    lend: (loan) => lend((fence = new Fence(client)), loan),
+    lend: (loan) => lend((fence = new Fence(client, loan.hasSavepoint)), loan),
     release: () => void giveBack(false),
     discard() {
       if (fence) fence.isClosed = true;

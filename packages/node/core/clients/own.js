@@ -7,10 +7,16 @@ const { first } = require('../ground/sql');
 const { Late, within } = require('../ground/deadline');
 const { hasState } = require('../ground/errors');
 const { actionOf } = require('../outcome/actions');
-const { renew } = require('./driver');
+const { NotLent, renew } = require('./driver');
 
 /** @import { Adapter } from '../../index.js' */
 /** @import { Connection, Driver } from './driver.js' */
+
+/** The longest that we wait for the answer to one of our own queries, because a connection may have died silently. */
+const ANSWER_MAX_MS = 10_000;
+
+/** The time limit of such a query, which leaves time for a second try. @param {number} ends The end of the invocation. */
+const answerLimit = (ends) => Math.min(ANSWER_MAX_MS, (ends - clock.now()) / 2);
 
 /**
  * @param {Adapter<any> | Driver} client
@@ -23,11 +29,17 @@ const isDriver = (client) => !('transaction' in client);
  * @type {(client: Adapter<any> | Driver, sql: string, ms: number) => Promise<unknown>}
  */
 function query(client, sql, ms) {
-  if (isDriver(client)) return onAConnection(client, ms, ({ run }) => run(sql));
+  if (isDriver(client)) return onAConnection(client, ms, ({ run }) => run(sql)).catch((error) => query(fallback(client, error), sql, ms));
   return within(
     ms,
     Promise.resolve(client.query(sql)).catch((error) => endAborted(client, error)),
   );
+}
+
+/** Returns the ORM's adapter if `error` says that we cannot reach its pool, and otherwise throws. @type {(driver: Driver, error: unknown) => Adapter<any>} */
+function fallback({ adapter }, error) {
+  if (error instanceof NotLent && adapter) return adapter;
+  throw error;
 }
 
 /**
@@ -46,7 +58,7 @@ async function inATransaction(client, work, ms) {
       await run('BEGIN');
       await work(async (sql) => first(await run(sql)));
       await run('COMMIT');
-    });
+    }).catch((error) => inATransaction(fallback(client, error), work, ms));
   }
   const ends = clock.now() + ms;
   /** @param {unknown} tx */
@@ -90,4 +102,4 @@ function onAConnection(driver, ms, work) {
   return Promise.all([used, within(ms, connecting)]).then(([result]) => result);
 }
 
-module.exports = { endAborted, inATransaction, isDriver, query };
+module.exports = { answerLimit, endAborted, inATransaction, isDriver, query };

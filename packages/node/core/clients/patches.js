@@ -80,8 +80,14 @@ const patchKyselyExecutors = (db, execute) => wrap(Object.getPrototypeOf(db.getE
 /** @type {(db: any, request: Wrapper) => void} */
 const patchPrismaRequests = (db, request) => wrap(db._requestHandler, 'request', request);
 
-/** Prisma creates a new adapter whenever it connects, so this patches their class. @type {(adapter: any, queryRaw: Wrapper) => void} */
-const patchPrismaAdapters = (adapter, queryRaw) => wrap(Object.getPrototypeOf(adapter), 'queryRaw', queryRaw);
+/**
+ * Prisma creates a new adapter whenever it connects, so this patches their class.
+ * @type {(adapter: any, wrappers: { queryRaw: Wrapper, startTransaction: Wrapper }) => void}
+ */
+function patchPrismaAdapters(adapter, { queryRaw, startTransaction }) {
+  wrap(Object.getPrototypeOf(adapter), 'queryRaw', queryRaw);
+  wrap(Object.getPrototypeOf(adapter), 'startTransaction', startTransaction);
+}
 
 /** @type {(source: any, initialize: Wrapper) => void} */
 const patchTypeormInitialize = (source, initialize) => wrap(source, 'initialize', initialize);

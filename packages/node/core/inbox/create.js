@@ -5,9 +5,8 @@
 const { begin } = require('../batch/invocation');
 const { clientOf, warnIfStrictCannotWatch, watch } = require('../clients/index');
 const { checkLevel } = require('../clients/isolation');
-const { inATransaction, isDriver, query } = require('../clients/own');
+const { answerLimit, inATransaction, isDriver, query } = require('../clients/own');
 const { apart, unwatched } = require('../clients/run');
-const { clock } = require('../ground/clock');
 const { Late, nextTurn } = require('../ground/deadline');
 const { isReadOnly, reason } = require('../ground/errors');
 const { here } = require('../ground/place');
@@ -31,13 +30,10 @@ const { Publications } = require('./publications');
 
 const OFFER = {
   name: 'createInbox',
-  known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel', 'join', 'strict'],
+  known: [...POSTGRES_OPTIONS, 'schema', 'json', 'sns', 'isolationLevel', 'join', 'strict', 'pool'],
   decodesBodies: true,
   publishes: true,
 };
-
-/** The longest that we wait for the answer to one of our own questions. A connection may have died without a sign. */
-const ANSWER_MAX_MS = 10_000;
 
 /** @type {typeof import('../../index.js').createInbox} See index.d.ts. */
 function createInbox(consumer, db, options = {}) {
@@ -47,7 +43,7 @@ function createInbox(consumer, db, options = {}) {
   schemaName();
   patience();
   const joins = flag(options.join, 'join');
-  const client = clientOf(db, joins);
+  const client = clientOf(db, { joins, pool: options.pool });
   const level = checkLevel(options.isolationLevel);
   if (options.schema !== undefined) checkSchema(options.schema);
   const isStrict = flag(options.strict, 'strict');
@@ -80,7 +76,9 @@ function createInbox(consumer, db, options = {}) {
       const invocation = invocationOf(settings, context, client, handler);
       // The test helper never sends.
       const sendInTime = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
-      return new Engine(invocation, { prepare: () => checkTrigger(invocation), streak, isBulk, send: sendInTime }).answer(event);
+      const canClaimAhead = isDriver(client) && !handler.needsAdapter && !isBulk;
+      const prepare = () => checkTrigger(invocation);
+      return new Engine(invocation, { prepare, streak, canClaimAhead, isBulk, send: sendInTime }).answer(event);
     };
     return async (event, context) =>
       unwatched(() => (joins ? require('../clients/join/index').oneAtATime(() => invoke(event, context)) : invoke(event, context)));
@@ -127,7 +125,7 @@ function invocationOf(settings, context, client, handler) {
         // What is proven stays done.
         settings.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
       }),
-    query: (sql) => query(client, sql, Math.min(ANSWER_MAX_MS, (invocation.ends - clock.now()) / 2)),
+    query: (sql) => query(client, sql, answerLimit(invocation.ends)),
     giveUp(error) {
       // We cannot replace an adapter's connections, which may be silent, lead to a reader, or belong to stopped handlers.
       if ((!isDriver(client) || handler.needsAdapter) && (error instanceof Late || isReadOnly(error))) endProcess(invocation, error);

@@ -6,7 +6,7 @@ const { endAborted } = require('../clients/own');
 const { first } = require('../ground/sql');
 const { actionOf } = require('../outcome/actions');
 const { RESERVE_MS } = require('../record/messages');
-const { Steps } = require('./steps');
+const { Steps, claimSqlOf } = require('./steps');
 
 /** @import { PostgresInvocation, Worker } from '../batch/invocation.js' */
 /** @import { Handler } from './steps.js' */
@@ -41,7 +41,7 @@ function adapterWorker(adapter, invocation, handler) {
         });
         const claim = async () => {
           if (handler.level) await adapter.query(`SET TRANSACTION ISOLATION LEVEL ${handler.level}`, tx);
-          return first(await adapter.query(steps.claimSql(message, limit), tx));
+          return first(await adapter.query(claimSqlOf(invocation, message, limit), tx));
         };
         const handle = async () => {
           const id = await claim().catch(async (error) => {

@@ -14,12 +14,22 @@ const ownNames = new Set();
 /** @type {Map<string, number>} */
 const due = new Map();
 
+const NOW = 'CAST(extract(epoch FROM now()) AS text)';
+
+/** A query for the time, and for whether the role may call `check_consumer`. It has no row if the role may not call `note_reader` either. */
+function accessSql() {
+  /** @param {string} sqlFunction */
+  const mayCall = (sqlFunction) => `has_function_privilege(to_regproc(${literal(`${schema()}.${sqlFunction}`)}), 'EXECUTE')`;
+  return `SELECT concat(${NOW}, ' ', ${mayCall('check_consumer')}) WHERE ${mayCall('note_reader')}`;
+}
+
 /**
  * Logs and counts the database's warnings, such as that another function uses this consumer's name.
  * @param {import('../batch/invocation.js').PostgresInvocation} invocation
  * @param {import('../record/messages.js').Message[]} messages
+ * @param {string} [access] The result of `accessSql`, if an earlier query of this invocation has included it.
  */
-async function checkDeployment({ consumer, form, log }, messages) {
+async function checkDeployment({ consumer, form, log }, messages, access) {
   const name = process.env.AWS_LAMBDA_FUNCTION_NAME;
   const { record, item } = messages[0] ?? {};
   // A self-managed Kafka has no ARN.
@@ -31,20 +41,17 @@ async function checkDeployment({ consumer, form, log }, messages) {
 
   /** @param {string} sql */
   const ask = async (sql) => String(first(await form.query(sql)) ?? '');
-  /** @param {string} sqlFunction */
-  const mayCall = (sqlFunction) => `has_function_privilege(to_regproc(${literal(`${schema()}.${sqlFunction}`)}), 'EXECUTE')`;
-  const now = 'CAST(extract(epoch FROM now()) AS text)';
   const reader = [consumer, name, queue].map(literal);
   try {
     // If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
-    const tables = await ask(`SELECT concat(${now}, ' ', ${mayCall('check_consumer')}) WHERE ${mayCall('note_reader')}`);
+    const tables = access ?? (await ask(accessSql()));
     if (!tables) return;
     const [began, areMigrated] = tables.split(' ');
     const check =
       areMigrated === 't'
         ? `${schema()}.check_consumer(${reader}, ARRAY[${[...ownNames].map(literal)}])`
         : `'{"warnings": {"shared_names": ' || CAST(to_json(${schema()}.note_reader(${reader})) AS text) || '}}'`;
-    const { warnings = {}, prune } = JSON.parse((await ask(`SELECT ${check} WHERE ${now} <> ${literal(began)}`)) || '{}');
+    const { warnings = {}, prune } = JSON.parse((await ask(`SELECT ${check} WHERE ${NOW} <> ${literal(began)}`)) || '{}');
     for (const [metric, warning] of Object.entries(warnings)) {
       log('warn', warning);
       count(consumer, [metric]);
@@ -63,4 +70,4 @@ function isDue(occasion) {
   return true;
 }
 
-module.exports = { checkDeployment, ownNames };
+module.exports = { accessSql, checkDeployment, ownNames };

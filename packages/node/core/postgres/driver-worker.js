@@ -3,23 +3,25 @@
 // Runs messages on a connection that we hold. BEGIN goes with the claim, and the proof and the COMMIT go with the next message's claim.
 // If that query fails and the driver cannot tell which part did, the table is asked.
 
-const { hasEnded, renew } = require('../clients/driver');
-const { within } = require('../ground/deadline');
+const { FIRST_SAVEPOINT, hasEnded, renew, rollBack } = require('../clients/driver');
 const { isDisconnect } = require('../ground/errors');
 const { first } = require('../ground/sql');
 const { isPlain } = require('../key/key');
 const { actionOf } = require('../outcome/actions');
 const { RESERVE_MS } = require('../record/messages');
-const { Steps } = require('./steps');
+const { claimFirst } = require('./first-claim');
+const { Steps, claimSqlOf } = require('./steps');
 
 /** @import { Next, PostgresInvocation, Worker } from '../batch/invocation.js' */
 /** @import { Connection, Driver, Loan } from '../clients/driver.js' */
 /** @import { Message } from '../record/messages.js' */
 /** @import { Handler } from './steps.js' */
 
-/** @typedef {{ message: Message, connection: Connection, id: unknown }} Carried A claim that was sent behind the last COMMIT. */
+/** @typedef {{ message: Message, connection: Connection, id: unknown }} Carried A claim that was sent before its message's turn. */
 
-/** How long the next message's claim waits for another delivery. The answer to this message's COMMIT waits with it. */
+/** @typedef {(message: Message, limit: number, waitMs?: number) => string} BeginSql Begins a transaction, and claims the message. */
+
+/** How long a claim before its message's turn waits for another delivery. The answer to the previous message's COMMIT waits with it. */
 const NEXT_WAIT_MS = 5;
 
 const IN_DOUBT = 'it has not run, because the COMMIT was not confirmed; if the message has committed, it never will';
@@ -28,6 +30,13 @@ const IN_DOUBT = 'it has not run, because the COMMIT was not confirmed; if the m
 function driverWorker(driver, invocation, handler) {
   /** @type {Carried | undefined} */
   let carried;
+  const level = handler.level ?? driver.level;
+  /** @type {BeginSql} */
+  const beginSql = (message, limit, waitMs) => {
+    const begin = level ? `BEGIN ISOLATION LEVEL ${level}` : 'BEGIN';
+    const savepoint = handler.rules.joins ? `; SAVEPOINT ${FIRST_SAVEPOINT}` : '';
+    return `${begin}; ${claimSqlOf(invocation, message, limit, waitMs)}${savepoint}`;
+  };
   const close = async () => {
     const connection = carried?.connection;
     carried = undefined;
@@ -35,10 +44,15 @@ function driverWorker(driver, invocation, handler) {
   };
   return {
     close,
+    async claimAhead(message, limit) {
+      const { claim, outage } = await claimFirst(driver, invocation.ends, () => beginSql(message, limit(), NEXT_WAIT_MS));
+      carried = claim && { message, ...claim };
+      return outage;
+    },
     async attempt(message, limit, next) {
       if (carried?.message !== message) await close();
       const steps = new Steps(invocation, handler, message, limit);
-      carried = await new Transaction(driver, steps, carried).run(limit, next);
+      carried = await new Transaction(driver, steps, beginSql, carried).run(limit, next);
       return steps.attempt;
     },
   };
@@ -55,15 +69,15 @@ class Transaction {
   /**
    * @param {Driver} driver
    * @param {InstanceType<typeof Steps>} steps
+   * @param {BeginSql} beginSql
    * @param {Carried} [carried]
    */
-  constructor(driver, steps, carried) {
-    const level = steps.handler.level ?? driver.level;
+  constructor(driver, steps, beginSql, carried) {
     this.driver = driver;
     this.steps = steps;
     this.#connection = carried?.connection;
     this.#id = carried?.id;
-    this.#beginSql = level ? `BEGIN ISOLATION LEVEL ${level}` : 'BEGIN';
+    this.#beginSql = beginSql;
   }
 
   /** @type {(limit: number, next: Next) => Promise<Carried | undefined>} */
@@ -89,7 +103,14 @@ class Transaction {
         if (hooks.length && steps.attempt.stage === 'committing' && isDisconnect(error)) steps.logHook(IN_DOUBT);
         throw error;
       });
-    await this.#connection?.lend({ handle: (...lent) => steps.handle(...lent), commit, rollBack: () => rollBack(this.#take()), hooks });
+    await this.#connection?.lend({
+      handle: (...lent) => steps.handle(...lent),
+      commit,
+      rollBack: () => rollBack(this.#take()),
+      timeoutMs: Math.ceil(limit + RESERVE_MS),
+      hasSavepoint: steps.handler.rules.joins,
+      hooks,
+    });
     await steps.runHooks(hooks);
   }
 
@@ -100,7 +121,7 @@ class Transaction {
     if (steps.attempt.wasStopped) return connection.release();
     this.#connection = connection;
     try {
-      this.#id = first(await connection.run(`${this.#beginSql}; ${steps.claimSql(steps.message, limit)}`));
+      this.#id = first(await connection.run(this.#beginSql(steps.message, limit)));
     } catch (error) {
       if (actionOf('claim', error) === 'reconnect') this.#renew();
       throw error;
@@ -113,7 +134,7 @@ class Transaction {
     if (!connection) throw hasEnded();
     const proof = steps.beginCommit();
     const following = chainable(next());
-    const claim = following ? `; ${this.#beginSql}; ${steps.claimSql(following.message, following.limit, NEXT_WAIT_MS)}` : '';
+    const claim = following ? `; ${this.#beginSql(following.message, following.limit, NEXT_WAIT_MS)}` : '';
     const rows = await connection.run(`${proof}; COMMIT${claim}`).catch((error) => {
       if (!connection.hasCommitted?.()) throw error;
     });
@@ -137,13 +158,6 @@ class Transaction {
     this.#connection = undefined;
     return connection;
   }
-}
-
-/** @type {(connection?: Connection) => Promise<void>} */
-async function rollBack(connection) {
-  if (!connection) return;
-  const rolledBack = connection.run('ROLLBACK').then(() => connection.afterRollback?.());
-  await within(RESERVE_MS / 4, rolledBack).then(connection.release, connection.discard);
 }
 
 /**

@@ -23,13 +23,17 @@ const { findDuplicates, insist } = require('./look-up');
 /**
  * The steps that not every function has.
  * @typedef {object} Extras
- * @property {() => Promise<void>} [prepare] Runs before the first question about a key.
+ * @property {() => Promise<string | void>} [prepare] Runs before the first question about a key. It may return the result of `accessSql`.
  * @property {InstanceType<typeof import('./skip-look-up.js').Streak>} [streak]
+ * @property {boolean} [canClaimAhead] Whether the workers have `claimAhead`, and the handler takes single messages.
  * @property {boolean} [isBulk] Whether the handler takes many messages at once.
  * @property {() => Promise<void>} [send] Sends what the handlers have published.
  */
 
 class Engine {
+  /** @type {string | undefined} */
+  #access;
+
   /**
    * @param {PostgresInvocation} invocation
    * @param {Extras} extras
@@ -49,21 +53,21 @@ class Engine {
   async #answer(event, messages, isWhole) {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;
-    const { prepare, streak, send } = this.extras;
+    const { prepare, streak, send, canClaimAhead = false } = this.extras;
 
     await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
-    if (isWhole || messages.some(({ key }) => key)) await prepare?.();
+    if (isWhole || messages.some(({ key }) => key)) this.#access = (await prepare?.()) ?? undefined;
     if (event.lambdaInbox === 'look-up') {
       await findDuplicates(invocation, messages);
       return require('../batch/verify').answerVerify(invocation, messages);
     }
-    const areProbablyNew = streak?.beginBatch(messages);
+    const areProbablyNew = streak?.beginBatch(messages, canClaimAhead);
     // Only SQS takes single messages back.
     if (isWhole) return this.#answerWhole(event, messages).finally(send);
 
     await this.#skipKnown(messages, areProbablyNew);
     hold(messages, log);
-    await this.#runHandlers(messages);
+    await this.#runHandlers(messages, { claimsAhead: areProbablyNew && canClaimAhead });
     const judged = await this.#report(messages);
     if (event.lambdaInbox === 'probe') return require('../batch/verify').answerVerify(invocation, messages);
     checkOutage(invocation, messages);
@@ -85,7 +89,7 @@ class Engine {
     const areDue = await parking.lookUp(messages);
     await this.#skipKnown(messages);
     await starts.open(this.invocation.consumer, messages);
-    await this.#runHandlers(messages, parking, starts.isWatched ? starts : undefined);
+    await this.#runHandlers(messages, { parking, watch: starts.isWatched ? starts : undefined });
     await parking.close();
     await starts.close(messages);
     const judged = await this.#report(messages);
@@ -107,7 +111,7 @@ class Engine {
       const due = await parking.takeDue(source);
       if (!due.length) return;
       await this.#skipKnown(due);
-      await this.#runHandlers(due, parking);
+      await this.#runHandlers(due, { parking });
       await parking.close();
       await this.#report(due);
       // If none is done or parked, the next round would get the same records.
@@ -123,13 +127,13 @@ class Engine {
     const { invocation } = this;
     warnOfNil(invocation.consumer, messages, invocation.log);
     await (this.extras.isBulk ? require('./bulk/look-up').skipKnown : findDuplicates)(invocation, messages, areProbablyNew);
-    await checkDeployment(invocation, messages);
+    await checkDeployment(invocation, messages, this.#access);
   }
 
-  /** @type {(messages: Message[], parking?: Parking, watch?: Watch) => Promise<void>} */
-  #runHandlers(messages, parking, watch) {
+  /** @type {(messages: Message[], options: { parking?: Parking, watch?: Watch, claimsAhead?: boolean }) => Promise<void>} */
+  #runHandlers(messages, options) {
     const Loop = this.extras.isBulk ? require('./bulk/sets').Sets : Lanes;
-    return new Loop(this.invocation, messages, { parking, watch }).run();
+    return new Loop(this.invocation, messages, options).run();
   }
 
   /** @param {Message[]} messages */

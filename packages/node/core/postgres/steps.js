@@ -37,6 +37,12 @@ const HOOK_WRITE =
 
 const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
 
+/** @type {(invocation: PostgresInvocation, message: Message, limit: number, waitMs?: number) => string} */
+function claimSqlOf({ consumer, settings }, message, limit, waitMs = settings.claimWaitMs) {
+  // The server ends the transaction a little later than we stop waiting.
+  return claimMessageSql(consumer, message, { leftMs: limit + RESERVE_MS, waitMs, callerCommits: false });
+}
+
 class Steps {
   /** @type {Attempt} */
   attempt = { stage: 'opening' };
@@ -58,12 +64,6 @@ class Steps {
     this.handler = handler;
     this.message = message;
     this.#ends = this.#began + limit;
-  }
-
-  /** @type {(message: Message, limit: number, waitMs?: number) => string} */
-  claimSql(message, limit, waitMs = this.invocation.settings.claimWaitMs) {
-    // The server ends the transaction a little later than we stop waiting.
-    return claimMessageSql(this.invocation.consumer, message, { leftMs: limit + RESERVE_MS, waitMs, callerCommits: false });
   }
 
   /**
@@ -197,4 +197,4 @@ class Steps {
   }
 }
 
-module.exports = { Steps };
+module.exports = { Steps, claimSqlOf };

@@ -32,7 +32,8 @@ function workerOf(client, invocation, handler) {
       const attempt = await held.attempt(...args);
       if (!(attempt.error instanceof NotLent)) return attempt;
       handler.needsAdapter = true;
-      invocation.log('info', NOT_LENT);
+      const { message: mistake } = attempt.error;
+      invocation.log(mistake ? 'warn' : 'info', mistake || NOT_LENT);
     }
     await held?.close?.();
     return require('./adapter-worker')
@@ -41,6 +42,7 @@ function workerOf(client, invocation, handler) {
   };
   return {
     close: held?.close,
+    claimAhead: held?.claimAhead,
     async attempt(message, limit, next) {
       const ends = clock.now() + limit;
       let attempt = await once(message, limit, next);

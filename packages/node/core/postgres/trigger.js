@@ -4,6 +4,7 @@
 
 const { count } = require('../batch/report');
 const { literal, schema } = require('../ground/sql');
+const { accessSql } = require('./checks');
 const { insist } = require('./look-up');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
@@ -12,20 +13,21 @@ const MISSING =
   "the trigger inbox_commit on the inbox's table was dropped or disabled, so messages could be lost: `npx lambda-inbox migrate` restores it";
 
 /**
- * Makes a check that asks until it has once found the trigger.
- * @type {() => (invocation: PostgresInvocation) => Promise<void>}
+ * Makes a check that asks until it has once found the trigger. To save a round trip, it also returns the result of `accessSql`.
+ * @type {() => (invocation: PostgresInvocation) => Promise<string | undefined>}
  */
 function triggerCheck() {
   let isThere = false;
   return async (invocation) => {
-    if (isThere) return;
+    if (isThere) return undefined;
     const { consumer } = invocation;
     // ENABLE TRIGGER ALL, as after a restore, leaves an O.
     const fires = "tgenabled = 'A' OR tgenabled = 'O' AND current_setting('session_replication_role') <> 'replica'";
     const ours = `tgrelid = CAST(${literal(`${schema()}.inbox`)} AS regclass) AND tgname = 'inbox_commit'`;
-    const sql = `SELECT coalesce((SELECT 'there' FROM pg_trigger WHERE ${ours} AND (${fires})), 'missing')`;
-    isThere = (await insist(invocation, sql)) !== 'missing';
-    if (isThere) return;
+    const sql = `SELECT coalesce((SELECT coalesce((${accessSql()}), '') FROM pg_trigger WHERE ${ours} AND (${fires})), 'missing')`;
+    const answer = await insist(invocation, sql);
+    isThere = answer !== 'missing';
+    if (isThere) return String(answer ?? '');
     count(consumer, ['outages']);
     throw new Error(`consumer ${consumer} cannot use its database: ${MISSING}`);
   };

@@ -35,7 +35,7 @@ const forms = {
 
   async short() {
     const client = await shortClients[name](url, pool);
-    const inbox = createInbox('hostile', client.db, { concurrency });
+    const inbox = createInbox('hostile', client.db, { ...client.options, concurrency });
     return inbox.handler((message, tx) =>
       perform(runOf(message.text), { sql: (text) => client.run(tx, text), publish: (body) => inbox.publish(tx, QUEUE, body) }),
     );
@@ -43,7 +43,7 @@ const forms = {
 
   async bulk() {
     const client = await shortClients[name](url, pool);
-    const inbox = createInbox('hostile', client.db, { concurrency });
+    const inbox = createInbox('hostile', client.db, { ...client.options, concurrency });
     return inbox.bulkHandler(async (messages, tx) => {
       for (const [message, run] of messages.map((it) => [it, runOf(it.text)])) {
         await perform(run, { message, sql: (text) => client.run(tx, text), publish: (body) => inbox.publish(tx, QUEUE, body, { causedBy: message }) });

@@ -22,6 +22,7 @@ const { mayAffectRows, settingsChangedBy } = require('./setting-changes');
 /**
  * @typedef {object} Transaction
  * @property {InstanceType<typeof LocalSettings>} localSettings
+ * @property {boolean} [isReadOnly]
  * @property {SettingQuery[]} settingQueries The transaction's statements that have changed session settings.
  * @property {Map<string, number>} savepoints For each savepoint that the code has created, the length of `settingQueries` at that time.
  */
@@ -253,10 +254,10 @@ class JoinedConnection {
   }
 
   /** @param {Transaction} transaction */
-  async #commit({ localSettings, settingQueries }) {
+  async #commit({ localSettings, settingQueries, isReadOnly = false }) {
     const { stack } = this;
     try {
-      await stack.commit(localSettings.restoreSql);
+      await stack.commit(localSettings.restoreSql, isReadOnly);
     } catch (error) {
       if (!stack.run.hasEnded) await stack.rollBack();
       // After an error, the server treats a COMMIT as a ROLLBACK.
@@ -274,7 +275,9 @@ class JoinedConnection {
     if (isStronger(level, 'read committed') && isStronger(level, first(await stack.control('SHOW transaction_isolation')))) {
       throw this.#fail(`a transaction of the handler asks for ${level}: give createInbox the option isolationLevel: '${level}'`);
     }
-    if (/\bread\s+only\b/i.test(words)) await stack.control('SET TRANSACTION READ ONLY');
+    if (!/\bread\s+only\b/i.test(words)) return;
+    if (this.#transaction) this.#transaction.isReadOnly = true;
+    await stack.control('SET TRANSACTION READ ONLY');
   }
 
   /** @param {string} why */

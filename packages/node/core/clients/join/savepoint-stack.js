@@ -6,7 +6,7 @@
 const { hasState, reason } = require('../../ground/errors');
 const { inOrder } = require('../../ground/in-order');
 const { caller } = require('../../ground/place');
-const { hasEnded } = require('../driver');
+const { FIRST_SAVEPOINT, hasEnded } = require('../driver');
 const { tablesIn } = require('../statement');
 const { CHECK_DEFERRED_SQL, FIND_DEFERRABLE_SQL } = require('./deferred-constraints');
 const { SessionSettings } = require('./session-settings');
@@ -15,6 +15,9 @@ const { TemporaryTables } = require('./temporary-tables');
 /** @import { Fence } from '../fence.js' */
 /** @import { Run } from '../run.js' */
 /** @import { Statement } from '../statement.js' */
+
+/** The name of each savepoint but the first. If the code has destroyed one, a rollback then fails instead of reaching the first. */
+const SAVEPOINT = 'inbox_joined';
 
 /** If the holder sends nothing for this long, we assume a deadlock: its code is waiting for a connection that is waiting for the turn. */
 const STALL_MS = 3000;
@@ -60,7 +63,10 @@ class SavepointStack {
   #waiting = [];
   #queue = inOrder();
   #busy = 0;
-  #mustRelease = false;
+  /** The names of our open savepoints, from the outermost. @type {string[]} */
+  #savepoints = [];
+  /** A RELEASE that goes with our next statement, which saves a round trip. The message's COMMIT needs none. */
+  #releaseSql = '';
   /** @type {Session} */
   #session;
   /** @type {NodeJS.Timeout | undefined} */
@@ -120,7 +126,7 @@ class SavepointStack {
 
   /** Sends a query of the handler. @param {any[]} args */
   async send(args) {
-    if (this.#mustRelease) await this.control('');
+    if (this.#releaseSql) await this.control('');
     try {
       return await this.#send(args);
     } catch (error) {
@@ -137,8 +143,8 @@ class SavepointStack {
 
   /** Sends SQL of our own, and returns the last result. @param {string} sql */
   async control(sql) {
-    const release = this.#mustRelease ? 'RELEASE inbox_joined; ' : '';
-    this.#mustRelease = false;
+    const release = this.#releaseSql;
+    this.#releaseSql = '';
     try {
       return [await this.#send([release + sql])].flat().at(-1);
     } catch (error) {
@@ -148,8 +154,25 @@ class SavepointStack {
   }
 
   /** Creates a savepoint. `sql` follows in the same round trip, and its result is returned. */
-  begin(sql = '') {
-    return this.control(`SAVEPOINT inbox_joined; ${sql}`);
+  async begin(sql = '') {
+    const { fence } = this;
+    if (fence.isAtSavepoint && !this.isOver) {
+      fence.isAtSavepoint = false;
+      this.#savepoints.push(FIRST_SAVEPOINT);
+      return sql ? this.control(sql) : undefined;
+    }
+    const result = await this.control(`SAVEPOINT ${SAVEPOINT}; ${sql}`);
+    this.#savepoints.push(SAVEPOINT);
+    return result;
+  }
+
+  get #innermost() {
+    return this.#savepoints.at(-1) ?? SAVEPOINT;
+  }
+
+  #releaseLater() {
+    this.#releaseSql += `RELEASE ${this.#innermost}; `;
+    this.#savepoints.pop();
   }
 
   /** Creates the savepoint of an explicit transaction. */
@@ -162,7 +185,7 @@ class SavepointStack {
     // An earlier statement's violation must not be raised by this transaction's COMMIT, where the code may catch it.
     await this.send([CHECK_DEFERRED_SQL]).catch(() => {
       this.mayHaveIncompleteRows = true;
-      return this.control('ROLLBACK TO inbox_joined');
+      return this.control(`ROLLBACK TO ${this.#innermost}`);
     });
   }
 
@@ -170,18 +193,24 @@ class SavepointStack {
     return this.#session.hasDeferrable && !this.mayHaveIncompleteRows;
   }
 
-  /** Checks the deferred constraints and releases the savepoint. If it throws, the savepoint is still there. @param {string} restoreSql */
-  async commit(restoreSql) {
-    const sql = `RELEASE inbox_joined; ${restoreSql}`;
+  /**
+   * Checks the deferred constraints and releases the savepoint. If it throws, the savepoint is still there.
+   * @param {string} restoreSql
+   * @param {boolean} isReadOnly That mode ends only with the RELEASE.
+   */
+  async commit(restoreSql, isReadOnly) {
+    const needsServer = this.#checksConstraints || restoreSql || isReadOnly || !this.fence.isUsable || this.isOver;
+    if (!needsServer) return this.#releaseLater();
+    const sql = `RELEASE ${this.#innermost}; ${restoreSql}`;
     await (this.#checksConstraints ? this.send([`${CHECK_DEFERRED_SQL} ${sql}`]) : this.control(sql));
+    this.#savepoints.pop();
   }
 
   /** Waits for a statement in autocommit, and ends its savepoint. @type {<T>(answer: Promise<T>) => Promise<T>} */
   async endStatement(answer) {
     try {
       const result = await answer;
-      // The RELEASE goes with our next statement, which saves a round trip. The message's COMMIT needs none.
-      this.#mustRelease = true;
+      this.#releaseLater();
       return result;
     } catch (error) {
       // If the rollback fails, `control` has already failed the message.
@@ -191,7 +220,9 @@ class SavepointStack {
   }
 
   rollBack() {
-    return this.control('ROLLBACK TO inbox_joined; RELEASE inbox_joined');
+    const name = this.#innermost;
+    this.#savepoints.pop();
+    return this.control(`ROLLBACK TO ${name}; RELEASE ${name}`);
   }
 
   /**

@@ -20,7 +20,7 @@ function knex(db) {
   );
   if (db.client?.driverName !== 'pg') return { ...adapter, name: `Knex with the driver ${db.client?.driverName}`, watchNested };
   let isWrapped = false;
-  const lend = lendToOrm((connection, work, hooks) => {
+  const lend = lendToOrm((connection, work, { hooks }) => {
     const transaction = db.transaction((/** @type {any} */ tx) => work(withHooks(tx, hooks)), { connection });
     // A wrapper returns a promise in place of Knex's own object.
     isWrapped = !transaction.txid;

@@ -1,19 +1,115 @@
 'use strict';
 
-// Kysely hides its connections, so it runs the transaction itself.
+// Kysely keeps its pool in private fields. With the option `pool`, it runs on a connection that we hold. Otherwise it takes one itself.
 
-const { hasEnded } = require('../driver');
+const { NotLent, hasEnded } = require('../driver');
+const { atCheckout, lendToOrm } = require('../lend');
+const { hasListeners, hold, nodePostgres } = require('../node-postgres');
 const { patchKyselyExecutors } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded, unwatched } = require('../run');
 const { wrap } = require('../wrap');
 
-/** @import { Client, Handle } from '../driver.js' */
+/** @import { Client, Handle, OrmAdapter, Watchable } from '../driver.js' */
 
 const FIX = 'use tx, or give createInbox the Pool and the option join';
 
-/** @type {(db: any) => Client} */
-function kysely(db) {
+const OTHER_POOL =
+  "the option pool is not the Pool of this Kysely's PostgresDialect, so Kysely now runs the transactions on connections of its own, " +
+  'which is slower: pass the same Pool to both';
+
+/** @type {(db: any, pool?: any) => Client} */
+function kysely(db, pool) {
+  const adapter = kyselyAdapter(db);
+  if (pool === undefined) return adapter;
+  if (typeof pool?.totalCount !== 'number')
+    throw new TypeError("the option pool must be the node-postgres Pool of Kysely's PostgresDialect");
+  const { size, idle } = nodePostgres(pool);
+  let isInitialized = false;
+  let hasSetupQueries = false;
+  return {
+    adapter,
+    size,
+    idle,
+    query: adapter.query,
+    watch: adapter.watch,
+    // The queries of onReserveConnection must precede each transaction.
+    needsItBack: () => hasSetupQueries || hasListeners(pool),
+    async connect() {
+      // Only an initialized driver asks the pool at once, as `atCheckout` requires.
+      isInitialized ||= await db.connection().execute(async () => true);
+      const { client, bound, hasSentQueries } = await reserve(db, pool);
+      hasSetupQueries = hasSentQueries;
+      return holdBound(client, bound);
+    },
+  };
+}
+
+/**
+ * Lets Kysely take a connection, so that its onCreateConnection and onReserveConnection run outside of any transaction. Returns the pool's
+ * client, and a Kysely that is bound to it. The caller releases the client.
+ * @type {(db: any, pool: any) => Promise<{ client: any, bound: any, hasSentQueries: boolean }>}
+ */
+function reserve(db, pool) {
+  /** @type {any} */
+  let client;
+  let hasSentQueries = false;
+  let restore = () => {};
+  const take = async () => {
+    client = await pool.connect();
+    const send = client.query.bind(client);
+    restore = redirectQueries(client, (/** @type {unknown[]} */ ...args) => {
+      hasSentQueries = true;
+      return send(...args);
+    });
+    return client;
+  };
+  return new Promise((resolve, reject) => {
+    const keep = async (/** @type {unknown} */ bound) => {
+      // The connection is from another pool.
+      if (!client) return;
+      restore();
+      resolve({ client, bound, hasSentQueries });
+      // If this callback ended, Kysely would release the client a second time.
+      await new Promise(() => {});
+    };
+    try {
+      atCheckout(pool, 'connect', take, () => db.connection().execute(keep)).catch((error) => {
+        client?.release(true);
+        reject(error);
+      });
+    } catch {
+      reject(new NotLent(OTHER_POOL));
+    }
+  });
+}
+
+/** @type {(client: any, bound: any) => import('../driver.js').Connection} */
+function holdBound(client, bound) {
+  let restore = () => {};
+  const lend = lendToOrm((view, work, loan) => {
+    restore = redirectQueries(client, view.query);
+    return Promise.resolve(kyselyAdapter(bound).transaction(work, loan)).finally(restore);
+  });
+  /** @param {boolean} closes */
+  const giveBack = (closes) => {
+    restore();
+    client.release(closes);
+  };
+  return hold(client, giveBack, lend);
+}
+
+/** Replaces the client's `query` until the returned function is called. @type {(client: any, query: unknown) => () => void} */
+function redirectQueries(client, query) {
+  const original = client.query;
+  client.query = query;
+  return () => {
+    if (client.query === query) client.query = original;
+  };
+}
+
+/** @type {(db: any) => OrmAdapter & Watchable} */
+function kyselyAdapter(db) {
   return {
     transaction: (/** @type {Handle} */ work) =>
       db.transaction().execute(async (/** @type {any} */ tx) => {
@@ -26,9 +122,13 @@ function kysely(db) {
           queries.onLate();
           throw hasEnded();
         };
-        await work(tx.withPlugin({ transformQuery, transformResult: async (/** @type {any} */ { result }) => result }), queries).finally(
-          () => (isClosed = true),
-        );
+        try {
+          await work(tx.withPlugin({ transformQuery, transformResult: async (/** @type {any} */ { result }) => result }), queries);
+        } finally {
+          isClosed = true;
+          // Older versions would send their ROLLBACK ahead of the queries that are still queued.
+          await queries.answered();
+        }
       }),
     query: (/** @type {string} */ sql, tx = db) =>
       tx.executeQuery({ sql, parameters: [], query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] }, queryId: {} }),
@@ -61,4 +161,4 @@ function noteQueries(executor, queries) {
   return executor;
 }
 
-module.exports = { kysely };
+module.exports = { kysely, kyselyAdapter };

@@ -1,13 +1,19 @@
 'use strict';
 
-// Prisma hides its connections, so it runs the transaction itself. We see its operations, and not their SQL.
+// With its adapter for node-postgres, Prisma runs on a connection that we hold. Otherwise it takes one itself. In both cases we watch its
+// operations rather than their SQL, because one operation can be several statements.
 
 const { nextTurn } = require('../../ground/deadline');
+const { NotLent } = require('../driver');
+const { levelOf } = require('../isolation');
+const { lendToOrm } = require('../lend');
+const { hasListeners, nodePostgres } = require('../node-postgres');
 const { patchPrismaRequests } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded } = require('../run');
+const { PrismaPool, hasClientEngine, hasPgAdapter, onClient } = require('./prisma-pool');
 
-/** @import { Client } from '../driver.js' */
+/** @import { Client, OrmAdapter, Watchable } from '../driver.js' */
 
 /** The open transactions of all inboxes, by their id. @type {Map<unknown, InstanceType<typeof Queries>>} */
 const ours = new Map();
@@ -18,12 +24,49 @@ const FIX = 'use tx, also in each Prisma extension, or give createInbox the Pool
 
 /** @type {(db: any) => Client} */
 function prisma(db) {
+  const adapter = prismaAdapter(db);
+  if (!hasClientEngine(db) || !hasPgAdapter(db) || hasOwnTransaction(db)) return adapter;
+  const pool = new PrismaPool(db);
+  const level = levelOf(db._engineConfig.transactionOptions?.isolationLevel);
+  const lend = lendToOrm(async (client, work, { timeoutMs }) => {
+    if (hasOwnTransaction(db)) throw new NotLent();
+    return onClient(client, () => adapter.transaction(work, { timeoutMs }));
+  }, level);
+  return {
+    adapter,
+    level,
+    query: adapter.query,
+    watch: adapter.watch,
+    watchNested,
+    size: pool.size,
+    idle: () => pool.current?.idleCount ?? 0,
+    needsItBack: () => !pool.current || hasListeners(pool.current),
+    async connect() {
+      const found = (await pool.patchAdapter()) && (await pool.find());
+      if (!found) throw new NotLent();
+      return nodePostgres(found, lend).connect();
+    },
+  };
+}
+
+/**
+ * Whether an extension, a subclass or a test has replaced `$transaction`. That code may send queries or begin transactions of its own.
+ * @type {(db: any) => boolean}
+ */
+function hasOwnTransaction(db) {
+  let owner = db._originalClient;
+  while (owner && !Object.hasOwn(owner, '_transactionWithCallback')) owner = Object.getPrototypeOf(owner);
+  return db.$transaction !== owner?.$transaction;
+}
+
+/** @type {(db: any) => OrmAdapter & Watchable} */
+function prismaAdapter(db) {
   return {
     // By default it gives up after 5 s, and waits 2 s for a connection.
     transaction: (work, { timeoutMs }) =>
       db.$transaction((/** @type {any} */ tx) => withQueries(tx, work), { timeout: timeoutMs, maxWait: timeoutMs }),
     query: (/** @type {string} */ sql, tx = db) => tx.$queryRawUnsafe(sql),
-    // A nested write is several statements, and would go on behind a ROLLBACK. We cannot reach the socket.
+    // A nested write is several statements, and would continue after a ROLLBACK. On this path we cannot reach the socket.
     discard: (tx) => tx.$queryRawUnsafe('SELECT pg_terminate_backend(pg_backend_pid())'),
     watch() {
       if (!db._createPrismaPromise || !db._requestHandler?.request) return [];
@@ -96,4 +139,4 @@ function watchNested(tx, nesting) {
   return tx.$transaction ? new Proxy(tx, { get: (_, name) => (name === '$transaction' ? nested : tx[name]) }) : tx;
 }
 
-module.exports = { prisma };
+module.exports = { prisma, prismaAdapter };

@@ -56,7 +56,7 @@ function sequelize(db) {
     return { ...adapter, name, watchNested, withoutImplicitTx, watch: () => watchCheckouts(checkouts(), false) };
   }
   const level = levelOf(db.options.isolationLevel);
-  const lend = lendToOrm((client, work, hooks) => {
+  const lend = lendToOrm((client, work, { hooks }) => {
     const begin = () =>
       db.transaction((/** @type {any} */ tx) => work(tx.connection === client ? withHooks(withoutRelease(tx), hooks) : tx));
     return atCheckout(db.connectionManager, 'getConnection', async () => client, begin);

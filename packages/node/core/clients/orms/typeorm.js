@@ -45,7 +45,7 @@ function typeorm(source) {
   );
   if (!isOnPg) return { ...adapter, name: `TypeORM with the type ${source.options?.type}`, watchNested };
   const level = levelOf(source.options.isolationLevel);
-  const lend = lendToOrm((databaseConnection, work, hooks) => {
+  const lend = lendToOrm((databaseConnection, work, { hooks }) => {
     const runner = () => withHooks(source, Object.assign(source.createQueryRunner(), { databaseConnection }), hooks);
     return atCheckout(source, 'createQueryRunner', runner, () => source.transaction(work));
   }, level);
