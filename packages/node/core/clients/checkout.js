@@ -37,8 +37,8 @@ const KEPT =
   'the handler uses a connection that cannot join, because it was taken before it began or by a bound connect: call pool.connect() in the handler';
 const NO_CONTEXT =
   "has no asynchronous context, so it has not joined the running message. If it is the handler's, it can happen twice. The native engine " +
-  'of Prisma 5 and 6 causes this: pass the PrismaClient to createInbox, which checks its engine. Bind other callbacks of the handler ' +
-  'with AsyncResource.bind, and start background work in inbox.outside()';
+  'of Prisma 5 and 6 causes this: use Prisma 7, or 6.16 or later with engineType = "client", and pass the PrismaClient to createInbox. ' +
+  'Bind other callbacks of the handler with AsyncResource.bind, and start background work in inbox.outside()';
 
 /** @type {(pool: any) => Checkout} */
 const ofPool = (pool) => ({

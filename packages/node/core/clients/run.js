@@ -33,6 +33,11 @@ let lastJoined;
 const OUTSIDE = 'If it must survive a rollback, put it into inbox.outside()';
 const STALE =
   'a write came from a timer, queue or socket of an earlier message, and cannot join: bind its callback with AsyncResource.bind';
+const REFUSED_AFTER_FAILURE = 'and it was refused, because a message has failed. The retry of that message will repeat the write';
+const REFUSED_AFTER_COMMIT =
+  'and it was refused, because a message has failed that may have sent it. If the write belongs to the earlier message, which has ' +
+  'committed, it MAY BE LOST';
+const AWAIT_IT = 'await that work, or put it into inbox.outside() if it may be repeated or lost';
 const USE_TX = 'use tx, or give createInbox the option join';
 
 /** @type {(text: string, place?: string) => string} */
@@ -145,9 +150,10 @@ class Run {
    * @type {(write: string, place: string | undefined, mayWait: boolean) => Promise<void>}
    */
   async #checkLate(write, place, mayWait) {
-    const isSafe = (await this.committed) && (!mayWait || (await this.outlastsOpenMessage(place)));
-    const fate = isSafe ? 'so a crash can lose it' : 'and it was refused, because a message has failed';
-    const text = `the handler writes outside of tx (${write}) after its end, ${fate}: await that work, or put it into inbox.outside()`;
+    const hasCommitted = await this.committed;
+    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place)));
+    const refusal = hasCommitted ? REFUSED_AFTER_COMMIT : REFUSED_AFTER_FAILURE;
+    const text = `the handler writes outside of tx (${write}) after its end, ${isSafe ? 'so a crash can lose it' : refusal}: ${AWAIT_IT}`;
     this.warn(text, place);
     if (!isSafe) throw new Error(text);
   }

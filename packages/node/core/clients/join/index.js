@@ -21,7 +21,7 @@ const UNFINISHED =
 
 const STILL_RUNNING =
   'work of a failed handler is still running after its message has ended. If it shares a limiter or queue with later messages, its ' +
-  'writes can happen twice: wait for it with Promise.allSettled before you throw, or start it in inbox.outside()';
+  'writes can happen twice: wait for it with Promise.allSettled before you throw, or start it in inbox.outside() if it may be repeated';
 
 /** Our wait ends this long before the message's time limit, so that a timeout does not hide the handler's own error. */
 const MARGIN_MS = 100;

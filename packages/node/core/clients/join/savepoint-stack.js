@@ -3,7 +3,7 @@
 // The message's connection, which all joined connections of a handler share. Savepoints form a stack and share their locks, so the
 // joined connections take turns: the one with an open transaction (the holder) has the turn, and the others wait.
 
-const { hasState, reason } = require('../../ground/errors');
+const { hasState, reason, sqlstate } = require('../../ground/errors');
 const { inOrder } = require('../../ground/in-order');
 const { caller } = require('../../ground/place');
 const { FIRST_SAVEPOINT, hasEnded } = require('../driver');
@@ -23,11 +23,20 @@ const SAVEPOINT = 'inbox_joined';
 const STALL_MS = 3000;
 
 /**
- * Joining can cause these errors, so they fail the message even if the code catches them. A conflict is retried as usual.
- * tests/conformance/handlers/joined_errors.json explains each.
+ * Joining can cause the errors in `CONFLICTS` and `FIXES`, so they fail the message even if the code catches them. A conflict is retried as
+ * usual. tests/conformance/handlers/joined_errors.json explains each.
  */
 const CONFLICTS = /^(40001|40P01)$/;
-const CAUSED_BY_JOINING = /^(25001|2D000|55006|55P04|42P03|53200)$/;
+
+/** The fix for each of the other errors. @type {Record<string, string | undefined>} */
+const FIXES = {
+  25001: 'remove it, or put it into inbox.outside()',
+  '2D000': 'remove the COMMIT, name the constraints in SET CONSTRAINTS, or put it into inbox.outside()',
+  55006: 'cursors and deferred checks can last until the message ends, so close the cursors first, or use DELETE',
+  '55P04': 'add the enum value in a migration, or in inbox.outside()',
+  '42P03': 'a joined commit does not close cursors, so close each named cursor',
+  53200: 'all locks last until the message ends, so use fewer tables and advisory locks in one message, or raise max_locks_per_transaction',
+};
 
 const STALLED =
   'waits for a transaction that the handler has open: pass that transaction to the query. With join, all queries share one connection, which an open transaction or a plain SET keeps to itself';
@@ -132,11 +141,8 @@ class SavepointStack {
     } catch (error) {
       if (hasState(error, /^57014$/) && !this.isOver) this.run.failure ??= new Error(CANCELLED);
       if (hasState(error, CONFLICTS)) this.run.failure ??= error;
-      if (hasState(error, CAUSED_BY_JOINING) && !this.isOver) {
-        this.run.fail(
-          `a statement cannot run in the message's transaction (${reason(error, 0)}): remove it, or put it into inbox.outside()`,
-        );
-      }
+      const fix = FIXES[sqlstate(error) ?? ''];
+      if (fix && !this.isOver) this.run.fail(`a statement cannot run in the message's transaction (${reason(error, 0)}): ${fix}`);
       throw error;
     }
   }
