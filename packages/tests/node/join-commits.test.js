@@ -34,6 +34,8 @@ test('an error that joining may have caused is not caught', async (t) => {
     const rows = (await shop.booked()).filter((row) => row === sqlstate).length;
     const expected = { retry: ['processed', 2, 1], fail: ['failed', 1, 0], catchable: ['processed', 1, 1] }[outcome];
     assert.deepEqual([result.outcome, runs, rows], expected, sqlstate);
+    // Work in inbox.outside() is repeated with each retry, so it is no fix for an error that the code can avoid.
+    if (['55006', '42P03', '53200'].includes(sqlstate)) assert.doesNotMatch(result.reason, /inbox\.outside/);
   }
 });
 

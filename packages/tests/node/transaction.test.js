@@ -331,3 +331,17 @@ test('a published message has the trace of its own invocation, if these run at o
   const rows = await shop.database.query(`DELETE FROM lambda_inbox.outbox WHERE destination = '${queue}' RETURNING body, trace`);
   assert.deepEqual(rows.map(({ body, trace }) => `${body} ${trace}`).sort(), ['a Root=a', 'b Root=b']);
 });
+
+test('idempotencyKey can be copied and assigned like the other properties of a message', async () => {
+  const seen = [];
+  const handler = inboxOn(shop.pool).handler(async (message) => {
+    seen.push(message.idempotencyKey);
+    message.key.id = 'changed';
+    seen.push({ ...message }.idempotencyKey, JSON.parse(JSON.stringify(message)).idempotencyKey, new Proxy(message, {}).idempotencyKey);
+    message.idempotencyKey = 'assigned';
+    seen.push({ ...message }.idempotencyKey);
+  });
+  await deliver(handler, orders('a'));
+  assert.match(seen[0], /^[\da-f]{8}-[\da-f]{4}-5/);
+  assert.deepEqual(seen, [...Array(4).fill(seen[0]), 'assigned']);
+});

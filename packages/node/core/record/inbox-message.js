@@ -16,6 +16,23 @@ const { idempotencyKey } = require('../key/key');
  */
 const recordsGetters = {};
 
+const COMPUTE_KEY = Symbol('computes idempotencyKey');
+
+/**
+ * Most handlers never read `idempotencyKey`, so it is computed on demand. It can be copied and assigned like the other properties.
+ * @type {PropertyDescriptor & ThisType<{ [COMPUTE_KEY]: () => string }>}
+ */
+const LAZY_KEY = {
+  enumerable: true,
+  configurable: true,
+  get() {
+    return this[COMPUTE_KEY]();
+  },
+  set(value) {
+    Object.defineProperty(this, 'idempotencyKey', { value, writable: true });
+  },
+};
+
 /** @type {(consumer: string, message: Message, body: any, context: any, takes?: string) => InboxMessage<any>} */
 function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body, context, takes = '(message, tx)') {
   const { source, id } = /** @type {Key} */ (key);
@@ -25,7 +42,6 @@ function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body
     text: textOf(record),
     id: record.messageId,
     key: { source, id },
-    idempotencyKey: idempotencyKey(consumer, { source, id }),
     attributes: attributesOf(record),
     group: MessageGroupId ?? (group || undefined),
     kafkaKey: KafkaKey === undefined ? undefined : Buffer.from(KafkaKey, 'base64'),
@@ -36,6 +52,8 @@ function messageOf(consumer, { record, raw, key, group, sns, eventBridge }, body
     record: raw,
     context,
   };
+  Object.defineProperty(message, COMPUTE_KEY, { value: () => idempotencyKey(consumer, { source, id }) });
+  Object.defineProperty(message, 'idempotencyKey', LAZY_KEY);
   // If the body is no text, the handler must read record.bytes. The record's getter throws an error that says so.
   const asText = { get: () => record.body, enumerable: false };
   Object.defineProperty(message, 'Records', (recordsGetters[takes] ??= { get: isNoEvent.bind(null, takes) }));
