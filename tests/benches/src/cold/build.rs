@@ -50,7 +50,15 @@ pub(super) fn build(recipes: &[Recipe], folder: &Path) -> Result<Vec<Function>> 
 
 /// Returns the path that Cargo reports, because Cargo's configuration may move the target folder.
 fn cargo_build(package: &str, features: &str) -> Result<PathBuf> {
-    let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // `cargo run` sets these variables, and ring's build script watches them. If Cargo inherited them, it would compile ring
+    // and all its dependents again after each build from a shell.
+    for (name, _) in std::env::vars_os() {
+        if name == "CARGO_MANIFEST_DIR" || name.to_string_lossy().starts_with("CARGO_PKG_") {
+            cargo.env_remove(name);
+        }
+    }
+    let output = cargo
         .args(["build", "--release", "--message-format"])
         .args(["json-render-diagnostics", "--manifest-path"])
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml"))
