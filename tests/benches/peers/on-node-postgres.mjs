@@ -40,6 +40,30 @@ function withCreateInbox() {
 }
 
 /** @returns {Consumer} */
+function joinedStatement() {
+  return createInbox('bench', pool, { join: true }).handler(async (message) => {
+    await pool.query({ ...CREDIT, values: [accountOf(message.body)] });
+  });
+}
+
+/** @returns {Consumer} */
+function joinedTransaction() {
+  return createInbox('bench', pool, { join: true }).handler(async (message) => {
+    const client = await pool.connect();
+    try {
+      await client.query('BEGIN');
+      await client.query({ ...CREDIT, values: [accountOf(message.body)] });
+      await client.query('COMMIT');
+    } catch (error) {
+      await client.query('ROLLBACK');
+      throw error;
+    } finally {
+      client.release();
+    }
+  });
+}
+
+/** @returns {Consumer} */
 function withExactlyOnce() {
   return exactlyOnce('bench', (sql) => pool.query(sql), async (record, claim) => {
     const client = await pool.connect();
@@ -65,6 +89,13 @@ function bulk() {
 }
 
 /** @type {Record<string, () => Consumer | Promise<Consumer>>} */
-const CONSUMERS = { by_hand: byHand, create_inbox: withCreateInbox, exactly_once: withExactlyOnce, bulk };
+const CONSUMERS = {
+  by_hand: byHand,
+  create_inbox: withCreateInbox,
+  joined_statement: joinedStatement,
+  joined_transaction: joinedTransaction,
+  exactly_once: withExactlyOnce,
+  bulk,
+};
 
 await serve(await CONSUMERS[process.argv[2]]());

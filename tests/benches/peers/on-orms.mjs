@@ -8,6 +8,7 @@ import { accountOf, serve } from './peer.mjs';
 /**
  * @typedef {object} Orm
  * @property {any} db
+ * @property {{ pool: object }} [options] The options that `createInbox` needs for this ORM.
  * @property {(work: (tx: any) => Promise<void>) => Promise<unknown>} transaction
  * @property {(tx: any, id: string) => Promise<number>} claim Returns how many keys it has stored. It is raw SQL, which costs the loop least.
  * @property {(tx: any, id: number) => Promise<unknown>} credit
@@ -89,9 +90,11 @@ const ORMS = {
 
   async Kysely() {
     const { CompiledQuery, Kysely, PostgresDialect, sql } = load('kysely');
-    const db = new Kysely({ dialect: new PostgresDialect({ pool: new (load('pg').Pool)(config) }) });
+    const pool = new (load('pg').Pool)(config);
+    const db = new Kysely({ dialect: new PostgresDialect({ pool }) });
     return {
       db,
+      options: { pool },
       transaction: (work) => db.transaction().execute(work),
       claim: async (tx, id) => Number((await tx.executeQuery(CompiledQuery.raw(CLAIM, [id]))).numAffectedRows),
       credit: (tx, id) =>
@@ -127,8 +130,8 @@ function byHand({ transaction, claim, credit }) {
 }
 
 /** @type {(orm: Orm) => Consumer} */
-function withCreateInbox({ db, credit }) {
-  return createInbox('bench', db).handler(async (message, tx) => {
+function withCreateInbox({ db, options, credit }) {
+  return createInbox('bench', db, options).handler(async (message, tx) => {
     await credit(tx, accountOf(message.body));
   });
 }

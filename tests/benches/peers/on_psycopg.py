@@ -7,6 +7,7 @@ from typing import Any
 import psycopg
 from lambda_inbox import Claim, InboxMessage, create_inbox, exactly_once
 from peer import CLAIM, CREDIT, Event, Function, Record, account_of, serve
+from psycopg_pool import ConnectionPool
 
 CREDIT_ALL = """
     UPDATE account SET balance = balance + credit.amount
@@ -16,6 +17,10 @@ CREDIT_ALL = """
 
 def connect() -> psycopg.Connection[Any]:
     return psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
+
+
+def make_pool() -> ConnectionPool:
+    return ConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=2, kwargs={"autocommit": True}, open=True)
 
 
 def by_hand() -> Function:
@@ -49,6 +54,26 @@ def with_create_inbox() -> Function:
     return create_inbox("bench", connect).handler(credit)
 
 
+def joined_statement() -> Function:
+    pool = make_pool()
+
+    def credit(message: InboxMessage[Any]) -> None:
+        with pool.connection() as connection:
+            connection.execute(CREDIT, [message.body["account"]])
+
+    return create_inbox("bench", pool, join=True).handler(credit)
+
+
+def joined_transaction() -> Function:
+    pool = make_pool()
+
+    def credit(message: InboxMessage[Any]) -> None:
+        with pool.connection() as connection, connection.transaction():
+            connection.execute(CREDIT, [message.body["account"]])
+
+    return create_inbox("bench", pool, join=True).handler(credit)
+
+
 def with_exactly_once() -> Function:
     connection = connect()
 
@@ -71,6 +96,8 @@ CONSUMERS = {
     "by_hand": by_hand,
     "executemany": executemany,
     "create_inbox": with_create_inbox,
+    "joined_statement": joined_statement,
+    "joined_transaction": joined_transaction,
     "exactly_once": with_exactly_once,
     "bulk": bulk,
 }

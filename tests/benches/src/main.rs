@@ -32,7 +32,8 @@ use crate::server::NotOnce;
 ///
 /// A loop is what people write by hand: BEGIN, INSERT INTO inbox .. ON CONFLICT DO NOTHING, UPDATE, COMMIT, with prepared
 /// statements on one held connection. Each row is compared with the loop that has its language and client. An ORM's
-/// loop uses that ORM's transaction and pool, and prepares a statement only if the ORM does.
+/// loop uses that ORM's transaction and pool, and prepares a statement only if the ORM does. Joined handlers are compared
+/// with the same loop as handlers that use `tx`, and a batch of one with a loop that gets one message at a time.
 ///
 /// The limit is the least that is possible: one round trip, a plain INSERT, the UPDATE and one flush. A floor adds the round
 /// trips and the table that our promises need. Floors are written in Rust. Each row is compared with the floor that has as

@@ -20,7 +20,7 @@ pub(crate) const CREATE_ACCOUNTS: &str = "
 
 /// The server must do nothing of its own during a measurement: no checkpoint, no vacuum. All variants keep their connections open.
 const SETTINGS: [(&str, &str); 6] = [
-    ("max_connections", "200"),
+    ("max_connections", "250"),
     ("shared_buffers", "512MB"),
     ("max_wal_size", "8GB"),
     ("min_wal_size", "1GB"),

@@ -58,6 +58,10 @@ pub(super) enum Form {
     CreateInbox(usize),
     ExactlyOnce(usize),
     WholeBatch,
+    /// With the option `join`: the handler sends one statement through the pool.
+    JoinedStatement,
+    /// With the option `join`: the handler runs that statement in its own transaction.
+    JoinedTransaction,
 }
 
 impl Kind {
@@ -89,7 +93,9 @@ impl Kind {
             Self::Peer(Program::Executemany) => Handler::Bulk,
             Self::Ours(handler) => handler,
             Self::Peer(Program::OnPostgres(_, form)) => match form {
-                Form::ByHand => Handler::FlushEach(1),
+                Form::ByHand | Form::JoinedStatement | Form::JoinedTransaction => {
+                    Handler::FlushEach(1)
+                }
                 Form::CreateInbox(k) | Form::ExactlyOnce(k) => Handler::FlushEach(k),
                 Form::WholeBatch => Handler::Bulk,
             },
@@ -150,6 +156,8 @@ impl fmt::Display for Program {
             Form::CreateInbox(k) => write!(f, "{language}, {create_inbox}, {k} at once"),
             Form::ExactlyOnce(k) => write!(f, "{language}, {exactly_once}, {k} at once"),
             Form::WholeBatch => write!(f, "{language}, bulk handler"),
+            Form::JoinedStatement => write!(f, "{language}, joined, one statement"),
+            Form::JoinedTransaction => write!(f, "{language}, joined, one transaction"),
         }
     }
 }

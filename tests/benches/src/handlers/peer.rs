@@ -73,6 +73,8 @@ fn on_postgres(language: Language, form: Form) -> Result<Command> {
         Form::CreateInbox(k) => ("create_inbox", k),
         Form::ExactlyOnce(k) => ("exactly_once", k),
         Form::WholeBatch => ("bulk", 1),
+        Form::JoinedStatement => ("joined_statement", 1),
+        Form::JoinedTransaction => ("joined_transaction", 1),
     };
     let mut command = match language {
         Language::Node => node(&install_node()?, "on-node-postgres.mjs", peer)?,

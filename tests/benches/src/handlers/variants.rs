@@ -1,6 +1,8 @@
 //! Everything that can be measured, in the order of measuring, and what each variant is compared with.
 
-use super::kind::Form::{self, ByHand, CreateInbox, ExactlyOnce, WholeBatch};
+use super::kind::Form::{
+    self, ByHand, CreateInbox, ExactlyOnce, JoinedStatement, JoinedTransaction, WholeBatch,
+};
 use super::kind::Handler::{Bulk, FlushEach, PerMessage, Statement};
 use super::kind::Kind::{
     self, Defaults, Floor, LimitOfAll, LimitOfOne, Loop, OnRedis, Ours, Peer, Pgbench,
@@ -45,6 +47,8 @@ pub(crate) const VARIANTS: &[Variant] = &[
 
     fresh("node_postgres", node(ByHand), 10),
     usual("node_create_inbox", node(CreateInbox(1)), 10),
+    usual("node_joined_statement", node(JoinedStatement), 10),
+    usual("node_joined_transaction", node(JoinedTransaction), 10),
     usual("node_exactly_once", node(ExactlyOnce(1)), 10),
     usual("node_create_inbox_k10", node(CreateInbox(10)), 100),
     fresh("node_exactly_once_k10", node(ExactlyOnce(10)), 100),
@@ -52,6 +56,8 @@ pub(crate) const VARIANTS: &[Variant] = &[
 
     fresh("psycopg", python(ByHand), 10),
     usual("python_create_inbox", python(CreateInbox(1)), 10),
+    usual("python_joined_statement", python(JoinedStatement), 10),
+    usual("python_joined_transaction", python(JoinedTransaction), 10),
     usual("python_exactly_once", python(ExactlyOnce(1)), 10),
     fresh("psycopg_asyncio", asyncio(ByHand), 10),
     fresh("asyncio_create_inbox", asyncio(CreateInbox(1)), 10),
@@ -60,6 +66,15 @@ pub(crate) const VARIANTS: &[Variant] = &[
     usual("python_bulk_1000", python(WholeBatch), 1_000),
     usual("psycopg_executemany_1000", Peer(Executemany), 1_000),
     fresh("psycopg_executemany_10", Peer(Executemany), 10),
+
+    fresh("baseline_single", Loop, 1),
+    fresh("floor_default_single", Floor(DEFAULTS), 1),
+    usual("rust_single", Defaults, 1),
+    fresh("floor_single", Floor(FlushEach(1)), 1),
+    fresh("node_postgres_single", node(ByHand), 1),
+    usual("node_single", node(CreateInbox(1)), 1),
+    fresh("psycopg_single", python(ByHand), 1),
+    usual("python_single", python(CreateInbox(1)), 1),
 
     fresh("drizzle_loop", node_orm("Drizzle", ByHand), 10),
     usual("drizzle", node_orm("Drizzle", CreateInbox(1)), 10),
@@ -143,8 +158,17 @@ impl Variant {
 
     fn other(&self, fits: impl Fn(&Self) -> bool) -> Option<&'static str> {
         let mut others = VARIANTS.iter().filter(|other| other.name != self.name);
-        let found = others.find(|other| other.duplicates == self.duplicates && fits(other));
+        let found = others.find(|other| self.has_same_traffic(other) && fits(other));
         found.map(|other| other.name)
+    }
+
+    fn has_same_traffic(&self, other: &Self) -> bool {
+        self.duplicates == other.duplicates && self.is_single() == other.is_single()
+    }
+
+    /// Whether each invocation has only one message. pgbench has no invocations.
+    fn is_single(&self) -> bool {
+        self.batch == 1 && !matches!(self.kind, Pgbench(_))
     }
 }
 
@@ -222,5 +246,19 @@ mod tests {
         }
         assert!(!runs(Some("bulk_10000")));
         assert_eq!(select(&Choice::of(&["all"])).len(), VARIANTS.len());
+    }
+
+    #[test]
+    fn only_a_batch_of_one_is_compared_with_a_loop_that_gets_one_message() {
+        for (name, expected) in [
+            ("rust_single", "baseline_single"),
+            ("node_single", "node_postgres_single"),
+            ("python_single", "psycopg_single"),
+            ("node_joined_transaction", "node_postgres"),
+            ("pgbench_c1", "baseline"),
+        ] {
+            let variant = VARIANTS.iter().find(|variant| variant.name == name);
+            assert_eq!(variant.unwrap().own_loop(), Some(expected), "{name}");
+        }
     }
 }
