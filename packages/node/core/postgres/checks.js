@@ -3,6 +3,7 @@
 // Asks now and then whether the deployment is sound. The rules and warnings are in migrations/0021_consumer_checks.sql, for all languages.
 
 const { count, writeMetrics } = require('../batch/report');
+const { isDisconnect } = require('../ground/errors');
 const { first, literal, schema } = require('../ground/sql');
 
 /** How often a process asks, for each consumer and queue. */
@@ -41,10 +42,12 @@ async function checkDeployment({ consumer, form, log }, messages, access) {
 
   /** @param {string} sql */
   const ask = async (sql) => String(first(await form.query(sql)) ?? '');
+  // Without a look-up, this may be the first query after a pause, and its connection may have died.
+  const askAccess = () => ask(accessSql()).catch((error) => (isDisconnect(error) ? ask(accessSql()) : Promise.reject(error)));
   const reader = [consumer, name, queue].map(literal);
   try {
     // If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
-    const tables = access ?? (await ask(accessSql()));
+    const tables = access ?? (await askAccess());
     if (!tables) return;
     const [began, areMigrated] = tables.split(' ');
     const check =
