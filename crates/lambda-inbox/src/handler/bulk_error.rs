@@ -12,7 +12,8 @@ pub enum BulkError {
     /// that every message that can succeed does.
     Whole(HandlerError),
     /// The messages with these SQS MessageIds failed. They are reported as failures, and the other
-    /// messages are retried without them.
+    /// messages are retried without them. After a transient error, such as a deadlock, all messages
+    /// are retried first.
     Messages(Vec<(String, HandlerError)>),
 }
 

@@ -1,7 +1,6 @@
 //! Rolls back after a handler has failed, panicked or run out of time, and classifies the failure
 //! so that [`retry`](super::retry) can decide what follows.
 
-use super::record_set::RecordSet;
 use super::retry::AttemptError;
 use super::verdicts;
 use super::worker::Worker;
@@ -12,7 +11,6 @@ use crate::handler::{BulkError, HandlerError};
 use crate::outcome::Verdict;
 use lambda_inbox_connect::{Pooler, chain};
 use lambda_inbox_store::{BoundaryViolation, Claim};
-use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -31,7 +29,6 @@ const LOST_STATEMENT: &str = "unnamed prepared statement does not exist";
 pub(super) async fn roll_back(
     worker: &mut Worker<'_>,
     claim: Claim,
-    set: &mut RecordSet,
     fault: Fault<BulkError>,
     turn: Turn,
 ) -> AttemptError {
@@ -62,7 +59,7 @@ pub(super) async fn roll_back(
             });
             let connection = claim.roll_back(until).await;
             worker.return_connection(connection.filter(|_| !must_close));
-            fail_listed_messages(batch, set, &failed.into_iter().collect())
+            classify_listed_errors(batch, failed, is_reused_session)
         }
         Fault::Panicked(message) => {
             // After a panic, the connection is reused only if a type lookup was the cause: this
@@ -122,7 +119,7 @@ pub(super) fn boundary_violation(
     }
 }
 
-/// Classifies an error that the handler returned for the whole set.
+/// Classifies an error that the handler returned, either for the whole set or for one message.
 fn classify_handler_error(
     batch: &Batch,
     error: &HandlerError,
@@ -142,23 +139,30 @@ fn classify_handler_error(
     }
 }
 
-/// Sets the verdicts of the messages that a bulk handler listed as failed. The other records stay
-/// in the set, so that they can run again.
-fn fail_listed_messages(
+/// Classifies the errors of the messages that a bulk handler listed as failed.
+///
+/// If one error calls for a retry, the whole set is retried, because the other errors may only be
+/// its consequences. For example, every statement after a deadlock fails too.
+fn classify_listed_errors(
     batch: &Batch,
-    set: &mut RecordSet,
-    failed: &HashMap<String, HandlerError>,
+    failed: Vec<(String, HandlerError)>,
+    is_reused_session: bool,
 ) -> AttemptError {
-    let original_len = set.positions.len();
-    set.set_verdicts(batch, |record| {
-        let error = failed.get(record.id()?)?;
-        Some(verdicts::handler_failed(error, &batch.settings.consumer))
-    });
-    if set.positions.len() < original_len {
-        AttemptError::RolledBackWithOthers
-    } else {
-        AttemptError::Failed(Verdict::failed(
-            "the handler named no message of the batch as failed",
-        ))
+    let cause = failed
+        .iter()
+        .map(|(_, error)| classify_handler_error(batch, error, is_reused_session))
+        .find(|error| !matches!(error, AttemptError::Failed(_)))
+        .unwrap_or_else(|| {
+            let reason = "the handler named no message of the batch as failed";
+            AttemptError::Failed(Verdict::failed(reason))
+        });
+    let consumer = &batch.settings.consumer;
+    let verdicts = failed
+        .into_iter()
+        .map(|(id, error)| (id, verdicts::handler_failed(&error, consumer)))
+        .collect();
+    AttemptError::Listed {
+        verdicts,
+        cause: Box::new(cause),
     }
 }

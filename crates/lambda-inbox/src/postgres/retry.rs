@@ -11,6 +11,7 @@ use crate::outcome::Verdict;
 use futures_util::future::BoxFuture;
 use lambda_inbox_connect::chain;
 use lambda_inbox_store::{ErrorKind, Stage, StoreError};
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -41,8 +42,14 @@ pub(crate) trait HandlerKind: Send + Sync {
 pub(crate) enum AttemptError {
     /// The handler failed, and retrying the same records at once would not help.
     Failed(Verdict),
-    /// The records were rolled back only because other records in their transaction failed.
-    RolledBackWithOthers,
+    /// A bulk handler listed the messages that failed.
+    Listed {
+        /// The verdicts by message id, which apply if the attempt is not retried.
+        verdicts: HashMap<String, Verdict>,
+        /// Decides whether the attempt is retried. It also applies to the whole set if no listed
+        /// message belongs to the set.
+        cause: Box<AttemptError>,
+    },
     /// A transient error, such as a deadlock or a serialization failure, rolled the attempt back.
     Conflict(String),
     /// Behind a pooler, a query failed only because sqlx had to look up a type first.
@@ -65,7 +72,7 @@ pub(crate) enum RetryEnd {
     Busy(Verdict),
     /// The connection was lost, and no further reconnect is allowed.
     Abandoned(Verdict),
-    /// See [`AttemptError::RolledBackWithOthers`]. This needs a set of several records.
+    /// The remaining records were rolled back only because others in their transaction failed.
     RolledBackWithOthers,
     /// A set of several records lost a new connection too, so one of them is the likely cause.
     ConnectionLostTwice,
@@ -90,6 +97,8 @@ pub(crate) async fn retry_attempt(
     let mut type_lookup_retries = 0;
     // The verdict from a dirty session, which applies if no new connection can be opened.
     let mut dirty_session_verdict = None;
+    // The verdicts of the messages that the latest attempt listed as failed.
+    let mut listed = HashMap::new();
     loop {
         let has_time = has_time_to_retry(batch, set);
         let may_reconnect = has_time && !has_just_reconnected;
@@ -99,6 +108,11 @@ pub(crate) async fn retry_attempt(
             error = AttemptError::Conflict(chain(cause));
         }
         let needs_new_connection = match error {
+            AttemptError::Listed { verdicts, cause } => {
+                listed = verdicts;
+                error = *cause;
+                continue;
+            }
             AttemptError::Conflict(_) if conflict_retries < CONFLICT_RETRIES_MAX && has_time => {
                 sleep(CONFLICT_BACKOFF * 2_u32.pow(conflict_retries)).await;
                 conflict_retries += 1;
@@ -132,15 +146,12 @@ pub(crate) async fn retry_attempt(
             }
             AttemptError::Database(cause) => return end_with_database_error(batch, set, &cause),
             AttemptError::Conflict(reason) | AttemptError::TypeLookup(reason) => {
-                return Ok(RetryEnd::Failed(Verdict::failed(reason)));
+                let verdict = Verdict::failed(reason);
+                return Ok(end_with_failure(batch, set, &listed, verdict));
             }
             AttemptError::Failed(verdict) | AttemptError::DirtySession(verdict) => {
-                return Ok(RetryEnd::Failed(verdict));
+                return Ok(end_with_failure(batch, set, &listed, verdict));
             }
-            AttemptError::RolledBackWithOthers if set.positions.is_empty() => {
-                return Ok(RetryEnd::Decided);
-            }
-            AttemptError::RolledBackWithOthers => return Ok(RetryEnd::RolledBackWithOthers),
         };
         // Never reconnect twice in a row. A conflict or a type lookup in between shows that the
         // connection worked, and resets this.
@@ -148,6 +159,7 @@ pub(crate) async fn retry_attempt(
         if needs_new_connection {
             worker.require_new_connection();
         }
+        listed.clear();
         match handler.attempt(worker, set).await {
             Ok(()) => return Ok(RetryEnd::Decided),
             Err(next_error) => error = next_error,
@@ -160,6 +172,25 @@ fn has_time_to_retry(batch: &Batch, set: &RecordSet) -> bool {
         .time_limit
         .is_none_or(|limit| limit.latest > Instant::now());
     batch.deadline.may_start() && is_within_limit
+}
+
+/// Gives the `listed` messages their verdicts, and leaves the other records in the set so that they
+/// can run again. If no record of the set is listed, the whole set fails with `verdict`.
+fn end_with_failure(
+    batch: &Batch,
+    set: &mut RecordSet,
+    listed: &HashMap<String, Verdict>,
+    verdict: Verdict,
+) -> RetryEnd {
+    let original_len = set.positions.len();
+    set.set_verdicts(batch, |record| listed.get(record.id()?).cloned());
+    if set.positions.len() == original_len {
+        RetryEnd::Failed(verdict)
+    } else if set.positions.is_empty() {
+        RetryEnd::Decided
+    } else {
+        RetryEnd::RolledBackWithOthers
+    }
 }
 
 /// Classifies a database error that is not retried: either it concerns these records, or it is an

@@ -63,7 +63,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let turn = worker.batch.timekeeper.begin();
         let is_reused_session = claim.has_reused_session();
         if let Err(fault) = self.handle(worker, set, &messages, &mut claim, turn).await {
-            return Err(failed::roll_back(worker, claim, set, fault, turn).await);
+            return Err(failed::roll_back(worker, claim, fault, turn).await);
         }
 
         // Settle: verify that the transaction is intact, and commit key and effect together.

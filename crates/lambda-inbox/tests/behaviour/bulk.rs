@@ -1,11 +1,12 @@
 //! One handler for the whole batch: one poison row never takes the others with it.
 
-use crate::support::{MINUTE, World, many};
+use crate::support::{MINUTE, World, many, store_id};
 use Outcome::{Busy, Duplicate, Failed, Poison, Processed};
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::{BulkError, BulkHandler, HandlerError, Message, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::Value;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -382,9 +383,80 @@ async fn a_named_message_that_failed_because_of_its_session_gets_a_new_one() {
     let deliver = |record| world.deliver(&service, MINUTE, batch([record]));
     assert_eq!(deliver(("first", "1")).await, Ok(vec![]));
     for record in [("returned", "1"), ("ignored", "2")] {
-        assert_eq!(deliver(record).await, Ok(vec![record.0.to_owned()]));
         assert_eq!(deliver(record).await, Ok(vec![]), "{record:?}");
     }
+    assert_eq!((world.keys().await, world.effects().await), (3, 3));
+}
+
+#[tokio::test]
+async fn a_named_message_is_not_failed_by_an_earlier_deallocate_or_by_a_deadlock() {
+    static HAS_DEADLOCKED: AtomicBool = AtomicBool::new(false);
+
+    async fn process(message: &Message<i64>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        store_id(message, tx).await?;
+        let sql = match message.message_id() {
+            "deallocates" => "DEALLOCATE ALL",
+            "deadlocks once" if !HAS_DEADLOCKED.swap(true, Relaxed) => {
+                "DO $$ BEGIN RAISE deadlock_detected; END $$"
+            }
+            "fails" => "SELECT 1 / 0",
+            _ => return Ok(()),
+        };
+        sqlx::raw_sql(sql).execute(tx).await?;
+        Ok(())
+    }
+    async fn name_the_first_failure(
+        messages: &[Message<i64>],
+        tx: &mut PgConnection,
+    ) -> Result<(), BulkError> {
+        for message in messages {
+            let result = process(message, tx).await;
+            result.map_err(|error| BulkError::messages([(message, error)]))?;
+        }
+        Ok(())
+    }
+    let world = World::new().await;
+    let inbox = world.inbox().build().unwrap();
+    let service = inbox.bulk_handler(name_the_first_failure);
+    for (ids, failed) in [
+        (&["deallocates"][..], None),
+        // The session prepares the claim of a set only now, so the handler is the first to miss a
+        // prepared statement.
+        (&["m-1", "m-2"], None),
+        (&["deadlocks once", "fails", "m-3"], Some("fails")),
+    ] {
+        let event = batch(ids.iter().map(|id| (*id, "1")));
+        let answer = world.deliver(&service, MINUTE, event).await;
+        assert_eq!(answer, Ok(Vec::from_iter(failed.map(str::to_owned))));
+    }
+    assert_eq!((world.keys().await, world.effects().await), (5, 5));
+}
+
+#[tokio::test]
+async fn a_named_message_that_always_deadlocks_fails_without_halving_its_set() {
+    static CALLS: AtomicU32 = AtomicU32::new(0);
+
+    async fn name_the_deadlock(
+        messages: &[Message<i64>],
+        tx: &mut PgConnection,
+    ) -> Result<(), BulkError> {
+        CALLS.fetch_add(1, Relaxed);
+        if let Some(message) = messages.iter().find(|it| it.message_id() == "m-00007") {
+            let deadlock = sqlx::raw_sql("DO $$ BEGIN RAISE deadlock_detected; END $$");
+            let result = deadlock.execute(&mut *tx).await;
+            result.map_err(|error| BulkError::messages([(message, HandlerError::from(error))]))?;
+        }
+        store_all(messages, tx).await
+    }
+    let world = World::new().await;
+    let inbox = world.inbox().build().unwrap();
+    let service = inbox.bulk_handler(name_the_deadlock);
+    let (ids, event) = numbered(10);
+    let answer = world.deliver(&service, MINUTE, event).await;
+    assert_eq!(answer, Ok(vec![ids[7].clone()]));
+    assert_eq!((world.keys().await, world.effects().await), (9, 9));
+    // The first attempt, three retries, and one attempt without the named message.
+    assert_eq!(CALLS.load(Relaxed), 5);
 }
 
 #[tokio::test]
