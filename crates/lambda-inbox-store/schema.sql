@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 23.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 24.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. The files in migrations/ explain each
 -- column and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -186,12 +186,20 @@ DECLARE
     shared text := "lambda_inbox".note_reader(consumer, function_name, queue);
     former text := "lambda_inbox".former_name(consumer, function_name, queue, own_names);
     lacks_script boolean;
+    prune json;
 BEGIN
     IF to_regclass('pg_dist_partition') IS NOT NULL THEN
         lacks_script := NOT EXISTS (SELECT FROM pg_dist_partition WHERE logicalrelid = to_regclass('"lambda_inbox".inbox_two_phase'))
             OR EXISTS (
                 SELECT FROM pg_class AS c WHERE oid IN (to_regclass('"lambda_inbox".inbox'), to_regclass('"lambda_inbox".inbox_by_time'))
                     AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'two_phase' AND tgenabled = 'A'));
+    END IF;
+    -- gauges_of_stopped_prune() returns null unless it finds a prune function's row without a report in the last 75 minutes.
+    IF EXISTS (
+        SELECT FROM "lambda_inbox".inbox_retention AS r
+        WHERE r.function_name IS NOT NULL AND (r.reported_at > now() - interval '75 minutes') IS NOT TRUE
+    ) THEN
+        prune := "lambda_inbox".gauges_of_stopped_prune(consumer);
     END IF;
     RETURN json_strip_nulls(json_build_object(
         'warnings', json_build_object(
@@ -202,7 +210,7 @@ BEGIN
             'boundary_violations', CASE WHEN lacks_script THEN
                 'this database has Citus, and citus_two_phase.sql is not in effect, so a crash can process a message twice. Run that '
                 'script on the coordinator. The command `migrate --print-citus` of inboxctl or of the package prints it' END),
-        'prune', "lambda_inbox".gauges_of_stopped_prune(consumer)))::text;
+        'prune', prune))::text;
 END $function$;
 
 CREATE OR REPLACE FUNCTION lambda_inbox.check_prune(consumers text[], function_name text)
@@ -526,6 +534,10 @@ CREATE OR REPLACE FUNCTION lambda_inbox.former_name(consumer text, function_name
 AS $function$
 #variable_conflict use_column
 BEGIN
+    -- The result is a row of `other` below, which has this same condition.
+    IF NOT EXISTS (SELECT FROM "lambda_inbox".inbox_reader WHERE (function_name, queue) = ($2, $3) AND consumer <> ALL (own_names)) THEN
+        RETURN NULL;
+    END IF;
     RETURN (
         WITH other AS (
             SELECT * FROM "lambda_inbox".inbox_reader WHERE (function_name, queue) = ($2, $3) AND consumer <> ALL (own_names)
@@ -983,7 +995,8 @@ DECLARE
     this_quarter timestamptz := date_bin('15 minutes', now(), 'epoch');
 BEGIN
     -- People read these texts in a terminal, and paste the name into SQL.
-    IF $1 !~ '^[A-Za-z0-9_.:/-]{1,128}$' OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
+    -- The name's length is tested separately, because a pattern with {1,128} is slow to compile.
+    IF $1 !~ '^[A-Za-z0-9_.:/-]+$' OR octet_length($1) > 128 OR $2 || $3 ~ '[[:cntrl:]]' OR octet_length($2 || $3) > 512 THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
             MESSAGE = 'give a consumer''s name as claim() takes it, and at most 512 bytes of printable text for function and queue';
     END IF;
@@ -999,6 +1012,10 @@ BEGIN
         ON CONFLICT (consumer, function_name, queue)
         DO UPDATE SET last_seen = now(), quarters = (this_quarter || array_remove(r.quarters, this_quarter))[:96];
         DELETE FROM "lambda_inbox".inbox_reader WHERE last_seen < now() - interval '90 days' AND NOT is_accepted;
+    END IF;
+    -- shared_names() reports a name only if two different functions have used it, and at most one of them is the caller.
+    IF NOT EXISTS (SELECT FROM "lambda_inbox".inbox_reader WHERE consumer = $1 AND function_name <> $2) THEN
+        RETURN NULL;
     END IF;
     RETURN (
         SELECT format('several functions share the consumer name %s: %s. If two of them get the same event, the second skips '

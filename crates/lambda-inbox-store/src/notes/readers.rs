@@ -1,4 +1,4 @@
-//! What a consumer asks about its deployment. The rules and warnings are in `migrations/0021_consumer_checks.sql`, for all languages.
+//! What a consumer asks about its deployment. The rules and warnings are in the SQL function `check_consumer`, for all languages.
 
 use super::failure_log::FailureLogError;
 use crate::connection::Connection;

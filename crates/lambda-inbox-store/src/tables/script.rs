@@ -110,6 +110,11 @@ const MIGRATIONS: &[(i64, &str, &str)] = &[
         "traceparent",
         include_str!("../../migrations/0023_traceparent.sql"),
     ),
+    (
+        24,
+        "cheap checks",
+        include_str!("../../migrations/0024_cheap_checks.sql"),
+    ),
 ];
 
 /// The version of the tables that this build makes.
@@ -125,7 +130,7 @@ pub(crate) fn missing(version: i64) -> impl Iterator<Item = String> {
 /// repeats them in their order, so the latest definition of a function wins.
 /// A new migration that replaces a function belongs here.
 const REPEATED: &[i64] = &[
-    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
+    3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24,
 ];
 
 /// What [`migrate`](crate::migrate()) runs, as a script for `psql`. It is one transaction, and right for tables of any version.

@@ -189,3 +189,41 @@ async fn a_function_is_told_of_a_new_name_unless_it_has_the_keys_or_several_inbo
         assert_eq!(answer.contains("name from old to new"), is_told, "{case:?}");
     }
 }
+
+async fn check(connection: &mut PgConnection) -> String {
+    let check = sqlx::query_scalar("SELECT check_consumer('c', 'f', 'q', '{c}')");
+    check.fetch_one(connection).await.unwrap()
+}
+
+#[tokio::test]
+async fn the_check_plans_no_long_query_if_there_is_nothing_to_find() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = migrated(&database).await;
+    // Each long query needs one of these functions, and would now fail.
+    let setup = "SELECT note_reader('other', 'g', 'q'), note_reader('c', 'f', 'r'); \
+        INSERT INTO inbox_retention (consumer, function_name, reported_at) VALUES ('c', 'prune', now()); \
+        DROP FUNCTION shared_names, last_commit, gauges_of_stopped_prune";
+    connection.execute(setup).await.unwrap();
+    assert_eq!(check(&mut connection).await, r#"{"warnings":{}}"#);
+}
+
+#[tokio::test]
+async fn the_check_reports_a_prune_of_this_consumer_that_has_missed_a_run() {
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = migrated(&database).await;
+    for case @ (consumer, reported_at, is_reported) in [
+        ("c", "now() - interval '70 minutes'", false),
+        ("c", "now() - interval '76 minutes'", true),
+        ("*", "now() - interval '76 minutes'", true),
+        ("other", "now() - interval '76 minutes'", false),
+        ("c", "NULL", true),
+    ] {
+        let setup = format!(
+            "DELETE FROM inbox_retention; \
+             INSERT INTO inbox_retention (consumer, function_name, reported_at) VALUES ('{consumer}', 'prune', {reported_at})"
+        );
+        connection.execute(AssertSqlSafe(setup)).await.unwrap();
+        let findings = check(&mut connection).await;
+        assert_eq!(findings.contains("gauges"), is_reported, "{case:?}");
+    }
+}
