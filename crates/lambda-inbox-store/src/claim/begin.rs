@@ -30,6 +30,10 @@ pub(crate) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE"
 /// was frozen, in which case no response ever arrives.
 const REUSED_RESPONSE_MAX: Duration = Duration::from_secs(2);
 
+/// After a pause, a statement shares its round trip with BEGIN only if it is expected to take at
+/// most this long. A slower one could be mistaken for a dead connection.
+const QUICK_STATEMENT_MAX: Duration = Duration::from_secs(1);
+
 /// Extra time for a claim on a slow server. Giving up earlier would open another connection, which
 /// would slow the server further.
 pub(super) const SLOW_SERVER_ALLOWANCE: Duration = Duration::from_secs(2);
@@ -82,7 +86,7 @@ impl Connection {
     /// Opens a transaction and runs a prepared statement in it, normally in one round trip.
     ///
     /// BEGIN gets a round trip of its own if this is the connection's first transaction, if the
-    /// statement must be prepared, or if the connection has been idle and may be dead.
+    /// statement must be prepared, or if the connection has been idle and the statement may be slow.
     ///
     /// `expected_wait` is how long the statement itself may have to wait. A reused connection
     /// counts as dead if its first response takes much longer than that.
@@ -106,8 +110,15 @@ impl Connection {
             statement.prepare()
         };
         let execute = statement.execute(arguments);
+        // A connection that has been idle is more likely to be dead than slow, so it gets no extra
+        // time. That leaves time to repeat the claim on a new connection.
+        let (may_share_round_trip, extra_time) = if self.has_idled() {
+            (expected_wait <= QUICK_STATEMENT_MAX, Duration::ZERO)
+        } else {
+            (true, SLOW_SERVER_ALLOWANCE + expected_wait)
+        };
         let fits_one_round_trip =
-            self.session.has_raised_depth && prepare_sql.is_none() && !self.has_idled();
+            self.session.has_raised_depth && prepare_sql.is_none() && may_share_round_trip;
         let (mut transaction, sql) = if fits_one_round_trip {
             // The clean-up removes the session settings of SQL-statement handlers.
             self.session.has_statement_settings = false;
@@ -134,7 +145,7 @@ impl Connection {
         };
         let until = transaction
             .connection
-            .first_response_deadline(limits.until, SLOW_SERVER_ALLOWANCE + expected_wait);
+            .first_response_deadline(limits.until, extra_time);
         let rows = match timeout_at(until, transaction.connection.simple_query(sql)).await {
             Ok(rows) => rows.map_err(|error| StoreError::new(Stage::Claim, error)),
             Err(_) => Err(StoreError::no_response(Stage::Claim)),
@@ -279,8 +290,12 @@ mod tests {
     }
 
     async fn commit(connection: Connection, id: &str) -> Connection {
+        commit_within(connection, id, &limits()).await
+    }
+
+    async fn commit_within(connection: Connection, id: &str, limits: &Limits) -> Connection {
         let claimed = connection
-            .claim(&[entry(id)], Hints::default(), &limits())
+            .claim(&[entry(id)], Hints::default(), limits)
             .await
             .unwrap();
         let ClaimOrConnection::Claim(claim) = claimed.claim_or_connection else {
@@ -294,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_but_begin_is_waited_for_on_a_connection_that_has_idled() {
+    async fn after_a_pause_only_a_claim_that_may_be_slow_sends_begin_separately() {
         let database = TestDatabase::create().await.unwrap();
         let schema = Schema::default();
         crate::migrate(&mut database.connect().await.unwrap(), &schema)
@@ -321,26 +336,37 @@ mod tests {
         connection.session.idle_since = SystemTime::now() - MINUTE;
         proxy.reset_round_trips();
         connection = commit(connection, "m-3").await;
+        assert_eq!(proxy.round_trips(), 2);
+
+        connection.keep();
+        connection = slot.connection(until).await.unwrap();
+        connection.session.idle_since = SystemTime::now() - MINUTE;
+        let patient = Limits {
+            claim_wait: MINUTE,
+            ..limits()
+        };
+        proxy.reset_round_trips();
+        connection = commit_within(connection, "m-4", &patient).await;
         assert_eq!(proxy.round_trips(), 3);
 
-        // The firewall has dropped the connection. We notice it in seconds, not at the deadline.
+        // A firewall has dropped the connection, which is noticed long before the deadline.
         connection.keep();
         connection = slot.connection(until).await.unwrap();
         connection.session.idle_since = SystemTime::now() - MINUTE;
         proxy.black_hole(true);
+        tokio::time::pause();
+        let started = Instant::now();
         let failure = connection
-            .claim(&[entry("m-4")], Hints::default(), &limits())
+            .claim(&[entry("m-5")], Hints::default(), &limits())
             .await
             .unwrap_err();
-        assert_eq!(
-            (failure.error.stage(), failure.error.kind()),
-            (Stage::Begin, ErrorKind::Connection)
-        );
+        assert_eq!(started.elapsed().as_secs(), REUSED_RESPONSE_MAX.as_secs());
+        assert_eq!(failure.error.kind(), ErrorKind::Connection);
         assert!(failure.connection.is_none());
     }
 
     #[tokio::test]
-    async fn a_statement_is_not_risked_on_a_connection_that_is_reused() {
+    async fn a_statement_is_not_risked_on_a_connection_that_may_be_dead() {
         let database = TestDatabase::create().await.unwrap();
         let table = crate::Table::default();
         let mut admin = database.connect().await.unwrap();

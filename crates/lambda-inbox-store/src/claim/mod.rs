@@ -126,9 +126,10 @@ impl Connection {
     /// one consumer. The transaction is READ COMMITTED, read-write and durable. On a direct
     /// connection, it has its own timeouts and inherits no settings from an earlier handler.
     ///
-    /// This takes one round trip, or two if the connection is new or has been idle for more than
-    /// five seconds. It takes one more if a single key already exists, or if another delivery
-    /// commits keys of a set while this claim waits, and two more if an entry has a legacy key.
+    /// This takes one round trip. It takes two if the connection is new, or if it has been idle for
+    /// more than five seconds and the claim may take more than a second. It takes one more if a
+    /// single key already exists, or if another delivery commits keys of a set while this claim
+    /// waits, and two more if an entry has a legacy key.
     ///
     /// Cancel safe: dropping the future closes the connection.
     ///

@@ -46,7 +46,7 @@ use tokio::time::{Instant, timeout_at};
 /// The time limit for one attempt to connect.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a connection may be idle before its next use first checks that it is alive.
+/// How long a connection may be idle before its next use must expect it to be dead.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
 /// The age at which an idle connection is replaced, as in sqlx's pool. sqlx caches types for the
@@ -364,7 +364,7 @@ impl Connection {
         self.reused = false;
     }
 
-    /// Returns whether the connection has been idle for so long that it should be tested first.
+    /// Returns whether the connection has been idle for so long that it may well be dead.
     pub(crate) fn has_idled(&self) -> bool {
         // If the clock was set back, the idle time is unknown and counts as too long.
         let idle_time = self.session.idle_since.elapsed();

@@ -1,6 +1,6 @@
 //! With a network, speed is the number of round trips. Timings are never asserted; these are.
 
-use crate::support::{MINUTE, World, many, store_effect};
+use crate::support::{MINUTE, World, many, one, store_effect};
 use lambda_inbox::sqlx::{Connection, PgConnection};
 use lambda_inbox_testkit::event::{Record, event};
 use std::time::Duration;
@@ -30,6 +30,41 @@ async fn a_fresh_message_takes_one_round_trip_and_the_handlers_own_and_the_last_
     let world = World::new().await;
     let ids = ["m-1", "m-2", "m-3", "m-4", "m-5"];
     assert_eq!(round_trips(&world, &["m-0"], &ids).await, 5 * (1 + 1) + 1);
+    assert_eq!(round_trips(&world, &["m-6"], &["m-7"]).await, 3);
+}
+
+/// The cases share one pause, because the inbox measures idle time on the system's clock.
+#[tokio::test]
+async fn after_a_pause_one_message_takes_three_round_trips_and_survives_a_dead_connection() {
+    let world = World::new().await;
+    let warm_function = async |id: &str| {
+        let proxy = world.proxy().await;
+        let inbox = world.inbox_behind(&proxy).build().unwrap();
+        let service = inbox.text_handler(store_effect);
+        assert_eq!(world.deliver(&service, MINUTE, one(id)).await, Ok(vec![]));
+        (proxy, service)
+    };
+    let healthy = warm_function("m-1").await;
+    let closed = warm_function("m-2").await;
+    let silent = warm_function("m-3").await;
+
+    closed.0.cut();
+    let _silence = silent.0.hold_before(b"BEGIN");
+    tokio::time::sleep(Duration::from_millis(5100)).await;
+
+    for (id, (proxy, service), connections) in [
+        ("healthy", &healthy, 1),
+        ("closed", &closed, 2),
+        ("silent", &silent, 2),
+    ] {
+        proxy.reset_round_trips();
+        let answer = world.deliver(service, MINUTE, one(id)).await;
+        let result = (answer, proxy.connections());
+        assert_eq!(result, (Ok(vec![]), connections), "{id}");
+    }
+    // The claim, the handler's statement and the COMMIT.
+    assert_eq!(healthy.0.round_trips(), 3);
+    assert_eq!((world.keys().await, world.effects().await), (6, 6));
 }
 
 #[tokio::test]
