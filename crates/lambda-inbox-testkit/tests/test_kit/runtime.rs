@@ -114,8 +114,7 @@ async fn a_killer_ends_the_process_in_the_middle_of_an_invocation() {
 async fn a_process_killed_between_two_invocations_is_replaced_unnoticed() {
     let mut function = started().await;
     assert!(function.killer().kill());
-    // The signal may take effect during the next invocation, which is then a crash like any other.
-    while function.invoke(&order("echo")).await == Invocation::Crashed {}
+    assert_ne!(function.invoke(&order("echo")).await, Invocation::Crashed);
     assert_eq!(function.starts(), 2);
 }
 

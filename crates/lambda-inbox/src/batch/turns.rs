@@ -255,8 +255,8 @@ pub(crate) fn finished_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
 /// finished messages are acknowledged first.
 ///
 /// Redelivered messages are postponed if the highest receive count of a finished message is 3, 5, 7
-/// and so on. An even count defers nothing, because an application that fails its invocation for
-/// any unfinished message would otherwise never run them.
+/// and so on. An even count postpones nothing, because an application that fails its invocation
+/// for any unfinished message would otherwise never run them.
 pub(crate) fn postponed_positions(messages: &[LookedUp<'_>]) -> Vec<usize> {
     let highest = finished_positions(messages)
         .into_iter()

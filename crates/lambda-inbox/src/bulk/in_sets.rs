@@ -47,8 +47,8 @@ pub(crate) async fn process_in_sets(
         let mut queue = PartQueue::new(initial_parts(&worker, &wave));
         while let Some(mut part) = queue.pop() {
             let set = &mut part.set;
-            // This checks only the deadline, and not `batch.turns`: one set's duration says little
-            // about the next one's, and a set that was stopped must get the chance to be halved.
+            // This checks only the deadline, and not `batch.timekeeper`: one set's duration says
+            // little about the next one's, and a stopped set must get the chance to be halved.
             if !batch.deadline.may_start() {
                 let verdict = set.last_verdict.take();
                 let verdict = verdict.unwrap_or_else(|| Verdict::could_not_start(batch));

@@ -116,7 +116,7 @@ impl HandlerError {
     /// Returns whether a query failed only because sqlx looked up a type. See
     /// [`is_lost_statement`].
     pub(crate) fn is_caused_by_type_lookup(&self) -> bool {
-        self.source.is::<NewType>() || is_lost_statement(&*self.source)
+        self.source.is::<TypeLookup>() || is_lost_statement(&*self.source)
     }
 
     /// Returns whether the handler continued after an earlier error had aborted the transaction.
@@ -209,7 +209,7 @@ pub(crate) enum Advice {
 /// ignored the error.
 #[derive(Debug, thiserror::Error)]
 #[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
-pub(crate) struct NewType;
+pub(crate) struct TypeLookup;
 
 /// A `nested` call failed with an error that is typical of a replaced type, and the handler may
 /// have ignored it.

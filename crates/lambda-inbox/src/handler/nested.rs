@@ -1,7 +1,7 @@
 //! Nested transactions, for the parts of a handler's work that may fail or be cancelled.
 
 use super::bulk_error::BulkError;
-use super::error::{HandlerError, NewType, ReplacedType, has_sqlstate, is_lost_statement};
+use super::error::{HandlerError, ReplacedType, TypeLookup, has_sqlstate, is_lost_statement};
 use crate::error::BoxError;
 use lambda_inbox_connect::{Pooler, sources};
 use sqlx::PgConnection;
@@ -101,7 +101,7 @@ impl NestedCalls {
     /// has used.
     pub(crate) fn reason_to_retry(&self, is_reused_session: bool) -> Option<HandlerError> {
         if self.has_met_new_type.get() {
-            return Some(NewType.into());
+            return Some(TypeLookup.into());
         }
         (is_reused_session && self.has_met_replaced_type.get()).then(|| ReplacedType.into())
     }

@@ -178,7 +178,7 @@ impl KeyStrategy {
         Ok(self.key(record, &content)?.key)
     }
 
-    /// Returns the key of a record whose envelopes have been removed. A [`WeakId`] id is replaced.
+    /// Returns the key of a record whose envelopes have been removed. A [`WeakId`] is replaced.
     pub(crate) fn key(&self, record: &RawRecord, content: &Unwrapped) -> Result<Keyed, KeyFailure> {
         let subject = Subject { record, content };
         let is_kafka_tombstone = record.is_tombstone() && record.is_from(System::Kafka);
