@@ -1,7 +1,11 @@
 """Connections that are open and useless: they lead to a reader, are silent, or are in an aborted transaction."""
 
-from bad_days.stage import FEW_SECONDS, batch, has_pool, is_plain, row
+from bad_days.stage import FEW_SECONDS, batch, has_pool, is_held, is_plain, row
+from support.create_inbox import message
 from support.events import kinesis
+
+# Long enough for a message to succeed on a busy machine, after the inbox has waited half of this time for a silent connection.
+OUTLASTS_SILENCE = 16
 
 
 class Connections:
@@ -68,6 +72,37 @@ class Connections:
         function.warm_up(pool=4)
         function.fill_pool()
         self.falls_silent(function)
+
+    def fill_if_pooled(self, function):
+        function.warm_up(pool=3)
+        if has_pool(function):
+            function.fill_pool()
+        function.wire.trips.clear()
+
+    @row("silence", only=is_held)
+    def test_connections_that_were_closed_during_a_pause_cost_no_message_a_receive(self, function):
+        self.fill_if_pooled(function)
+        function.wire.cut()
+        self.assert_back(function, records := batch(2), [], still_clock=True, idle=300)
+        self.assert_booked(function, *records)
+        self.assertFalse(function.has_looked_up())
+
+    @row("silence", only=is_held)
+    def test_connections_that_fell_silent_during_a_pause_cost_no_message_a_receive(self, function):
+        self.fill_if_pooled(function)
+        function.wire.silence()
+        self.assert_back(function, records := batch(2), [], seconds=OUTLASTS_SILENCE, idle=5.1)
+        self.assert_booked(function, *records)
+        self.assertFalse(function.has_looked_up())
+
+    @row("silence", only=is_plain)
+    def test_a_dead_connection_does_not_suppress_the_deployment_check(self, function):
+        function.warm_up(pool=1)
+        for queue, kill in ("closed", function.wire.cut), ("silent", function.wire.silence):
+            kill()
+            # The check is due for each new queue, as it is every ten minutes.
+            self.assert_back(function, [message() | {"eventSourceARN": queue}], [], seconds=OUTLASTS_SILENCE)
+            self.assertIn(queue, function.column("SELECT queue FROM lambda_inbox.inbox_reader"))
 
     @row("aborted transaction")
     def test_connections_in_an_aborted_transaction_cost_no_message(self, function):

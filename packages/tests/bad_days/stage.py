@@ -84,6 +84,10 @@ class OnLambda(Function):
 
         wait_until(is_full, "the pool is full")
 
+    def has_looked_up(self):
+        """Whether any round trip since `wire.trips.clear()` has looked keys up."""
+        return any(b"look_up" in trip for trip in self.wire.trips)
+
     def metric(self, name):
         return sum(line.get(f"lambda_inbox.inbox.{name}", 0) for line in self.lines("_aws"))
 
@@ -167,6 +171,11 @@ def row(name, only=lambda function: True):
 def is_plain(function):
     """One client in each language, for what is the same with all. Only these have a consumer with exactlyOnce."""
     return function.client in ("pg", "psycopg")
+
+
+def is_held(function):
+    """Whether the inbox holds the client's connections, and so can replace them."""
+    return function.name not in UNREACHABLE
 
 
 def has_pool(function):

@@ -38,13 +38,32 @@ class Statements:
             function.restart()
         function.warm_up(pool=1)
         counted = []
-        # A driver prepares a statement once, and a pause of the machine costs a look-up. So the best batch counts.
+        # A driver prepares a statement once, so the best batch counts.
         for _ in range(3):
             function.wire.trips.clear()
             self.assert_back(function, batch(10), [])
             counted.append([trip[:90] for trip in function.wire.trips])
         self.assertEqual(function.column("SELECT count(*) FROM effect"), [30])
         self.assertIn(min(map(len, counted)) - 2 * (function.name in ON_PSYCOPG2), range(10, 23), counted[-1])
+
+    @row("round trips")
+    def test_one_message_takes_three_round_trips_also_after_a_pause(self, function):
+        if function.name == "python asyncpg":
+            # The pools of earlier tests would connect again by themselves, through the same wire.
+            function.restart()
+        function.warm_up(pool=1)
+        # The pool of asyncpg resets a connection that it gets back.
+        expected = 3 + (function.name == "python asyncpg") + 2 * (function.name in ON_PSYCOPG2)
+        for idle in 0, 300:
+            counted = []
+            # A driver prepares a statement once, so the best batch counts.
+            for _ in range(3):
+                function.wire.trips.clear()
+                self.assert_back(function, batch(1), [], still_clock=True, idle=idle)
+                counted.append([trip[:90] for trip in function.wire.trips])
+                self.assertFalse(function.has_looked_up())
+            self.assertEqual(min(map(len, counted)), expected, counted[-1])
+        self.assertEqual(function.column("SELECT count(*) FROM effect"), [6])
 
     def assert_no_pin(self, function, sql=()):
         def order(does):

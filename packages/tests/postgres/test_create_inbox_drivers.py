@@ -1,9 +1,24 @@
 """The short form on the plain drivers, which send a COMMIT together with the next message's claim."""
 
+import re
+import socket
+import uuid
+from functools import partial
+from itertools import groupby
+
 import psycopg
-from support import PgBouncer
+from support import PgBouncer, record
 from support.create_inbox import SideBySide, for_each, message
+from support.events import kinesis
 from support.wire import Wire
+
+# The round trips of a process's first message, once it has connected. asyncpg takes two for each query whose value we read, and its
+# pool resets each connection that it gets back.
+FIRST_BATCH = {"pg": 5, "postgres": 5, "psycopg": 6, "async psycopg": 6, "asyncpg": 12}
+
+
+def is_plain(function):
+    return function.client in ("pg", "psycopg")
 
 
 def is_async(function):
@@ -34,7 +49,7 @@ class PlainDrivers(SideBySide):
         self.assertEqual([len(it) - resets for it in trips[1:]], [11, 31], trips[1])
 
     @for_each
-    def test_keys_are_looked_up_unless_new_messages_follow_new_messages(self, function):
+    def test_keys_are_looked_up_after_a_duplicate_or_a_failure_and_for_redeliveries_and_groups(self, function):
         wire, good = self.wire(function), [message(id=f"order-{number}") for number in range(9)]
         copy, other, bad = message(id="order-0"), message(id="order-1", amount=2), message("fails", id="bad")
         good[6]["attributes"]["ApproximateReceiveCount"] = "2"
@@ -44,7 +59,7 @@ class PlainDrivers(SideBySide):
             self.assert_back(function, batch, back, url=wire.url, options={"key": "/id"}, still_clock=True, idle=idle)
             return b"look_up" in next(trip for trip in wire.trips if b"look_up" in trip or b"claim_message" in trip)
 
-        self.assertTrue(looks_up(good[:2]))
+        self.assertFalse(looks_up(good[:2]))
         self.assertFalse(looks_up([copy, good[2], other], [other]))
         self.assertEqual(function.report(other)["outcome"], "mismatch")
         self.assertTrue(looks_up([good[3]]))
@@ -53,12 +68,80 @@ class PlainDrivers(SideBySide):
         self.assertTrue(looks_up([good[6]]))
         function.end_sessions()
         self.assertFalse(looks_up([good[7]]))
-        self.assertTrue(looks_up([good[8]], idle=5.1))
+        self.assertFalse(looks_up([good[8]], idle=5.1))
         good.append(message(None, "a", id="in a group"))
         self.assertTrue(looks_up([good[9]]))
         self.assert_booked(function, *good)
 
-    @for_each(only=lambda function: function.client in ("pg", "psycopg"))
+    def looks_up_first(self, function, wire, event, **setup):
+        """Delivers the event, and returns whether keys were looked up before the first claim."""
+        wire.trips.clear()
+        self.assertEqual(function.invoke(event, url=wire.url, still_clock=True, **setup), {"batchItemFailures": []}, function.logged())
+        first_claim = next(position for position, trip in enumerate(wire.trips) if re.search(rb"\.claim(_message|_set)?\(", trip))
+        return any(b"look_up" in trip for trip in wire.trips[:first_claim])
+
+    @for_each(only=is_plain)
+    def test_streams_keys_of_an_earlier_kind_and_exactly_once_keep_the_look_up(self, function):
+        wire = self.wire(function)
+        looks_up = partial(self.looks_up_first, function, wire)
+        by_attribute = {"attribute": "id"}
+        for _ in range(2):
+            self.assertTrue(looks_up({"Records": [message()]}, form="released"))
+        self.assertFalse(looks_up({"Records": [message()]}))
+        self.assertTrue(looks_up(kinesis(("shardId-7:1", "customer", "{}"))))
+        self.assertFalse(looks_up({"Records": [record("{}", attributes={"id": "order-1"})]}, options=by_attribute))
+        # An earlier release has stored an all-zero id as the key.
+        self.assertTrue(looks_up({"Records": [record("{}", attributes={"id": str(uuid.UUID(int=0))})]}, options=by_attribute))
+
+    @for_each(only=is_plain)
+    def test_bulk_handlers_and_adapters_skip_the_look_up_only_within_five_seconds(self, function):
+        wire = self.wire(function)
+        for setup in {"form": "bulk"}, {"client": "own"}:
+            seen = [self.looks_up_first(function, wire, {"Records": [message(), message()]}, idle=idle, **setup) for idle in (0, 4.9, 5.1)]
+            self.assertEqual(seen, [True, False, True], setup)
+
+    @for_each
+    def test_the_first_batch_adds_two_queries_for_its_checks_and_no_look_up(self, like):
+        function = self.start(like, AWS_LAMBDA_FUNCTION_NAME="payments")
+        wire = self.wire(function)
+        self.assert_back(function, [message()], [], url=wire.url, pool=1)
+        # The driver's own statements are left out, and asyncpg sends some of ours twice.
+        steps = "pg_trigger|has_function_privilege|check_consumer\\(|look_up|claim_message|INSERT INTO effect|prove|COMMIT"
+        sent = [set(found) for sql, _ in groupby(wire.statements()) if (found := re.findall(steps, sql))]
+        checks = [{"pg_trigger", "has_function_privilege"}, {"check_consumer("}]
+        # In a query of its own, Python asks whether the first handler has written anything.
+        proofs = [{"prove"}] * (function.language == "python") + [{"prove", "COMMIT"}]
+        self.assertEqual(sent, [*checks, {"claim_message"}, {"INSERT INTO effect"}, *proofs])
+        first = next(position for position, trip in enumerate(wire.trips) if b"pg_trigger" in trip)
+        self.assertEqual(len(wire.trips) - first, FIRST_BATCH[function.client], [trip[:60] for trip in wire.trips[first:]])
+
+    @for_each
+    def test_a_first_key_that_is_busy_is_no_outage(self, function):
+        held, last = message(), message()
+        with psycopg.connect(function.database.url) as other:
+            other.execute("SELECT lambda_inbox.claim('payments', %s)", [held["messageId"]])
+            self.assert_back(function, [held, last], [held], copy="busy first key")
+            other.rollback()
+        self.assert_booked(function, last)
+        self.assertEqual((function.report(held)["outcome"], function.warnings()), ("busy", []))
+
+    @for_each
+    def test_a_database_that_fell_silent_during_a_pause_fails_the_invocation_and_blames_no_message(self, like):
+        function = self.start(like, AWS_LAMBDA_FUNCTION_NAME="payments")
+        wire = self.wire(function)
+        setup = {"url": wire.url, "options": {"concurrency": 2 if is_async(function) else 1}}
+        self.assert_back(function, [message()], [], **setup)
+        function.forget()
+        with socket.create_server(("127.0.0.1", 0)) as deaf:
+            wire.lead_to(f"postgres://127.0.0.1:{deaf.getsockname()[1]}")
+            wire.silence()
+            answer = function.invoke({"Records": [message(), message(), message()]}, seconds=4, **setup)
+        self.assertIn("cannot use its database", str(answer), function.logged())
+        counts = [sum(line.get(f"lambda_inbox.inbox.{name}", 0) for line in function.lines("_aws")) for name in ("outages", "failed")]
+        self.assertEqual(counts, [1, 0], function.logged())
+        self.assert_booked(function)
+
+    @for_each(only=is_plain)
     def test_an_outage_between_two_batches_fails_the_invocation(self, function):
         wire = self.wire(function)
         self.assert_back(function, [message()], [], url=wire.url)

@@ -175,7 +175,7 @@ class Stops(Case):
         for driver in "psycopg", "psycopg2":
             engine = sqlalchemy.create_engine(wire.url.replace("postgresql:", f"postgresql+{driver}:"), poolclass=sqlalchemy.NullPool)
             function = create_inbox("payments", engine).handler(lambda message, tx: tx.add(Effect(id=message.id)))
-            wire.ignores = b"look_up"
+            wire.ignores = b"claim_message"
             with ThreadPoolExecutor() as threads:
                 threads.submit(wait_out_the_silence)
                 self.assertEqual(self.deliver(function, ""), [BOOKED], driver)

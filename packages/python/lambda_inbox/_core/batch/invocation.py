@@ -39,6 +39,13 @@ class Worker(Protocol):
     async def close(self) -> None: ...
 
 
+class HeldWorker(Worker, Protocol):
+    """The worker of a form that holds its connections."""
+
+    async def claim_ahead(self, message: Message, turn: Callable[[], float | None]) -> Attempt | None:
+        """Claims the first message before its turn, and replaces dead connections. Returns an attempt only in an outage."""
+
+
 class Form(ABC):
     """How one kind of function runs its handlers. The inbox on DynamoDB is a third kind."""
 
@@ -48,6 +55,11 @@ class Form(ABC):
     settles_after_stop = False
     # Whether the tables in Postgres cannot compare bodies, because they were not migrated.
     has_old_tables = False
+
+    @property
+    def holds_connections(self) -> bool:
+        """Whether its workers are HeldWorkers, on connections that we can replace. This is known only after `prepare`."""
+        return False
 
     @abstractmethod
     def new_worker(self, invocation: Invocation) -> Worker: ...
@@ -97,6 +109,8 @@ class Invocation:
         # The response acknowledges those of them that are not open. Another source than SQS has them here only once none is open.
         self.answers_for: list[Message] = []
         self.has_counted_outage = False
+        # The answer to the deployment check's first query, if that query was sent together with the trigger check.
+        self.privileges: str | None = None
         # With `join`: how much longer we may wait for the threads of failed handlers, in seconds. The other messages need the rest.
         self.wait_budget = self.left / 4
         # The helper for tests sets it.

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections import deque
 from functools import partial
-from typing import Protocol
+from typing import Protocol, cast
 
 from ..ground import clock
 from ..record.messages import Message
 from ..record.state import Attempt
-from .invocation import Invocation, Worker
+from .invocation import HeldWorker, Invocation, Worker
 from .turns import Turns, Waiting, at_once, in_order, is_patient, lanes_of
 
 # We ask the table after this many messages, so that the last question fits into the reserve.
@@ -48,29 +48,38 @@ class Lanes:
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
         self._waiting = Waiting(unfinished, lambda it: it.state.can_run)
         self._turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
-        self._follows_sets = False
+        self._follows_sets = self._claims_ahead = False
 
-    async def run(self, follows_sets: bool = False) -> None:
-        """Runs each message that is open, and finds out which have committed. `follows_sets` if a bulk handler has had part of the time."""
+    async def run(self, follows_sets: bool = False, claims_ahead: bool = False) -> None:
+        """Runs each message that is open, and finds out which have committed. `follows_sets` if a bulk handler has had part of the time.
+        With `claims_ahead`, each worker claims its first message before that message's turn, so a dead connection costs no turn."""
         self._follows_sets = self._turns.has_any_started = follows_sets
+        self._claims_ahead = claims_ahead
         # Each worker has its first lane before any starts, so that those lanes do not count as waiting.
         firsts = [deque(self._take()) for _ in range(min(self._turns.workers, len(self._lanes)))]
         if len(firsts) > 1:
             import asyncio
 
-            for error in await asyncio.gather(*map(self._work, firsts), return_exceptions=True):
+            workers = (self._work(lane, is_first=lane is firsts[0]) for lane in firsts)
+            for error in await asyncio.gather(*workers, return_exceptions=True):
                 if error is not None:
                     raise error
         elif firsts:
-            await self._work(firsts[0])
+            await self._work(firsts[0], is_first=True)
         if not self._settles_each:
             # A handler that was stopped may have committed since we asked.
             last = {id(it) for it in self._unsettled}
             await self._form.settle(self._invocation, [it for it in self._messages if _was_stopped(it) or id(it) in last])
 
-    async def _work(self, lane: deque[Message]) -> None:
+    async def _work(self, lane: deque[Message], is_first: bool) -> None:
         worker = self._form.new_worker(self._invocation)
         try:
+            if self._claims_ahead and lane:
+                outage = await cast(HeldWorker, worker).claim_ahead(lane[0], partial(self._turn_of, lane[0]))
+                # Any other worker may only have found the pool busy.
+                if outage and is_first:
+                    lane[0].state.note_attempt(outage)
+                    return
             while message := self._peek(lane):
                 if self._watch and message.state.can_run and self._turn_of(message) and not await self._watch.begin(message):
                     self._waiting.remove(lane.popleft())

@@ -26,7 +26,7 @@ from ..outbox.outbox import Outbox
 from ..outcome.actions import STAYS_OPEN
 from ..postgres.checks import own_names
 from ..postgres.engine import Engine
-from ..postgres.lease import ANSWER_MAX, Lease
+from ..postgres.lease import Lease, answer_time
 from ..postgres.look_up import settle
 from ..postgres.skip_look_up import Streak
 from ..postgres.transaction import Handling
@@ -251,8 +251,12 @@ class _InboxCommits(Form):
     def __init__(self, handling: Handling, can_replace: bool):
         self._handling, self._can_replace, self._trigger = handling, can_replace, Trigger()
 
+    @property
+    def holds_connections(self) -> bool:
+        return self._handling.client.has_plain_links
+
     async def prepare(self, invocation: Invocation) -> None:
-        await self._trigger.check(invocation)
+        await self._trigger.check(invocation, with_privileges=True)
 
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
         """A pool replaces a dead connection by itself, but keeps one that is silent or leads to a reader."""
@@ -270,7 +274,7 @@ class _InboxCommits(Form):
         # Each query has a connection and a transaction of its own, so there is nothing to roll back.
         if sql.startswith("ROLLBACK"):
             return None
-        return await self._handling.new_lease().query(sql, min(ANSWER_MAX, (invocation.ends - clock.now()) / 2))
+        return await self._handling.new_lease().query(sql, answer_time(invocation))
 
 
 def _takes(function: Any, count: int) -> bool:

@@ -17,6 +17,8 @@ from ..record.messages import Message
 # How often a process asks, for each consumer and queue, in seconds.
 EVERY = 600
 
+NOW = "CAST(extract(epoch FROM now()) AS text)"
+
 # The consumer names of all inboxes in this process.
 own_names: set[str] = set()
 
@@ -45,18 +47,27 @@ async def check_deployment(invocation: Invocation, messages: list[Message]) -> N
             write_metrics(group, gauges, function_name=answer["prune"]["function_name"])
 
 
+def privileges_sql() -> str:
+    """Answers with now() and whether we may call check_consumer. It returns no row if we may not even call note_reader."""
+    return f"SELECT concat({NOW}, ' ', {_may_call('check_consumer')}) WHERE {_may_call('note_reader')}"
+
+
 async def _ask(invocation: Invocation, reader: str) -> str | None:
     """If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now()."""
-    now = "CAST(extract(epoch FROM now()) AS text)"
-    sql = f"SELECT concat({now}, ' ', {_may_call('check_consumer')}) WHERE {_may_call('note_reader')}"
-    if not (tables := await _first(await _execute(invocation.query, sql))):
+    if (tables := invocation.privileges) is None:
+        try:
+            tables = await _first(await _execute(invocation.query, privileges_sql()))
+        except TimeoutError:
+            # Without a look-up, this is the first query after a pause. It has just replaced a silent connection.
+            tables = await _first(await _execute(invocation.query, privileges_sql()))
+    if not tables:
         return None
     began, are_migrated = tables.split(" ")
     if are_migrated == "t":
         check = f"{_schema()}.check_consumer({reader}, ARRAY[{', '.join(map(_literal, own_names))}])"
     else:
         check = f"""'{{"warnings": {{"shared_names": ' || CAST(to_json({_schema()}.note_reader({reader})) AS text) || '}}}}'"""
-    answer: str | None = await _first(await _execute(invocation.query, f"SELECT {check} WHERE {now} <> {_literal(began)}"))
+    answer: str | None = await _first(await _execute(invocation.query, f"SELECT {check} WHERE {NOW} <> {_literal(began)}"))
     return answer
 
 

@@ -46,7 +46,8 @@ class Engine:
         if question_of(event) == "look-up":
             await find_duplicates(invocation, messages, False)
             return answer_verify(invocation, messages)
-        are_probably_new = streak is not None and streak.begin_batch(messages)
+        can_claim_ahead = invocation.form.holds_connections and not self._is_bulk
+        are_probably_new = streak is not None and streak.begin_batch(messages, can_claim_ahead)
         # Only SQS takes single messages back.
         if is_whole:
             return await self._answer_whole(event, messages)
@@ -54,7 +55,7 @@ class Engine:
         await self._skip_known(messages, are_probably_new)
         invocation.answers_for = messages
         hold(messages, invocation.log)
-        await self._run_handlers(messages)
+        await self._run_handlers(messages, claims_ahead=are_probably_new and can_claim_ahead)
         if streak and are_probably_new:
             await streak.check_for_outage(invocation, messages)
         judged = await self._report(messages)
@@ -103,7 +104,7 @@ class Engine:
                 return
 
     async def _skip_known(self, messages: list[Message], are_probably_new: bool = False) -> None:
-        """What has committed before needs no handler. If the connection has died while the function was frozen, this notices it."""
+        """What has committed before needs no handler. The look-up also replaces a connection that died during a freeze."""
         invocation = self._invocation
         warn_of_nil(invocation.consumer, messages, invocation.log)
         if self._is_bulk:
@@ -115,13 +116,15 @@ class Engine:
         if messages:
             await check_deployment(invocation, messages)
 
-    async def _run_handlers(self, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None) -> None:
+    async def _run_handlers(
+        self, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None, claims_ahead: bool = False
+    ) -> None:
         if self._is_bulk:
             from .bulk.sets import Sets
 
             await Sets(self._invocation, messages, parking, watch).run()
         else:
-            await Lanes(self._invocation, messages, parking, watch).run()
+            await Lanes(self._invocation, messages, parking, watch).run(claims_ahead=claims_ahead)
 
     def _fail_in_an_outage(self, messages: list[Message]) -> None:
         """If a message is done, the response must say so. The next invocation then meets the outage."""

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from ..batch.invocation import RESERVE
-from ..clients.base import Client, Link
+from ..batch.invocation import RESERVE, Invocation
+from ..clients.base import Client, Link, PlainLink
 from ..ground import clock
 from ..ground.deadline import GRACE, Deadline, called_after
 from ..ground.driver import is_a, shut_socket
@@ -20,6 +20,11 @@ ANSWER_MAX = 10.0
 
 # We connect again only if the first try has failed faster than this, in seconds. Otherwise a stop would hide its reason.
 QUICK = 0.5
+
+
+def answer_time(invocation: Invocation) -> float:
+    """How long we wait for an answer outside of a message's turn, in seconds."""
+    return min(ANSWER_MAX, (invocation.ends - clock.now()) / 2)
 
 
 class Lease:
@@ -36,6 +41,7 @@ class Lease:
             try:
                 self.link = await self._client.open()
                 self._driver = self.link.driver()
+                self._client.has_plain_links = isinstance(self.link, PlainLink)
                 return await step(self.link)
             except Exception as error:
                 if isinstance(error, Unusable) or action_of("claim", error) != "reconnect":
@@ -45,6 +51,10 @@ class Lease:
                 await self.close_idle()
                 if cannot_connect or tries >= self._client.tries:
                     raise
+
+    async def start_within(self, seconds: float, step: Callable[[Link], Awaitable[Any]]) -> Any:
+        """Like `start`, with a time limit. The lease keeps the connection only if the step succeeds."""
+        return await self._once(seconds, step, keeps_link=True)
 
     async def release(self) -> None:
         with suppress(Exception):
@@ -73,7 +83,7 @@ class Lease:
     async def end(self) -> None:
         """Like `release`, with a time limit of its own."""
         with suppress(TimeoutError):
-            await self._within(RESERVE / 4, self.release())
+            await self._within(Deadline(RESERVE / 4, self._is_async), self.release())
 
     async def query(self, sql: str, seconds: float) -> Any:
         """The first value of a query that commits by itself."""
@@ -113,7 +123,9 @@ class Lease:
         is_needed = not self._is_async and "psycopg2" in sys.modules and (not self.link or is_a(self._driver, "psycopg2", "connection"))
         return called_after(deadline.until - clock.now() + 0.01, interrupt) if is_needed else nullcontext()
 
-    async def _once(self, seconds: float, first: Callable[[Link], Awaitable[Any]], then: Any = None) -> Any:
+    async def _once(self, seconds: float, first: Callable[[Link], Awaitable[Any]], then: Any = None, keeps_link: bool = False) -> Any:
+        deadline = Deadline(seconds, self._is_async)
+
         async def steps() -> Any:
             try:
                 result = await self.start(first)
@@ -121,18 +133,20 @@ class Lease:
             except Exception as error:
                 await (self.discard() if sqlstate(error) and action_of("claim", error) == "reconnect" else self.release())
                 raise
-            await self.release()
+            # A task can outlive its cancellation, and nobody would release its connection then.
+            if not keeps_link or deadline.has_stopped:
+                await self.release()
             return result
 
-        return await self._within(seconds, steps())
+        return await self._within(deadline, steps())
 
-    async def _within(self, seconds: float, steps: Any) -> Any:
-        deadline = Deadline(seconds, self._is_async)
+    async def _within(self, deadline: Deadline, steps: Any) -> Any:
         try:
             with self.watched(deadline):
                 return await deadline.run(steps)
-        finally:
+        except BaseException:
             # We still hold the connection only if the steps were stopped.
             await self.discard()
             if deadline.has_stopped:
                 await self.close_idle()
+            raise

@@ -1,4 +1,4 @@
-"""Saves a busy function the round trip that looks a batch's keys up. Each claim finds a duplicate anyway, as it does after a race."""
+"""Saves the round trip that looks a batch's keys up. Each claim finds a duplicate anyway, as it does after a race."""
 
 from __future__ import annotations
 
@@ -7,21 +7,23 @@ from ..ground import clock
 from ..record.messages import Message
 from .look_up import insist
 
-# After a longer pause the look-up is needed, because it finds a dead connection before that costs a message its turn. In seconds.
+# After a longer pause, a connection may be dead. Unless we claim ahead, only the look-up finds that outside of a turn. In seconds.
 PAUSE_MAX = 5.0
 
 
 class Streak:
     """A run of batches whose messages were all new, and have committed. It is only for handlers that start after their claim."""
 
+    _is_broken = False
     # By the wall clock, which goes on while the environment is frozen.
     _last_ended = float("-inf")
 
-    def begin_batch(self, messages: list[Message]) -> bool:
+    def begin_batch(self, messages: list[Message], can_claim_ahead: bool) -> bool:
         """Returns whether it is probably as new as the last. The streak is broken until `end_batch`."""
-        is_recent, self._last_ended = clock.wall_time() - self._last_ended < PAUSE_MAX, float("-inf")
+        continues = not self._is_broken and (can_claim_ahead or clock.wall_time() - self._last_ended < PAUSE_MAX)
+        self._is_broken = True
         # In a group, a claim that gets no answer would hold up all messages behind it.
-        return is_recent and all(not it.item and it.group is None and it.state.can_run and it.receives == 1 for it in messages)
+        return continues and all(not it.item and it.group is None and it.state.can_run and it.receives == 1 for it in messages)
 
     async def check_for_outage(self, invocation: Invocation, messages: list[Message]) -> None:
         """Without the look-up, nothing else would fail the invocation in an outage."""
@@ -34,4 +36,5 @@ class Streak:
     def end_batch(self, messages: list[Message]) -> None:
         states = (it.state for it in messages)
         if messages and all(it.is_done and it.attempt and it.attempt.has_tried_to_commit and it.error is None for it in states):
+            self._is_broken = False
             self._last_ended = clock.wall_time()

@@ -28,7 +28,7 @@ from ..record.state import Attempt
 from ..source.item import Permanent
 from .claim_sql import cancel_sql, claim_message_sql, prove_sql
 from .late_reads import lend_read_only
-from .lease import Lease
+from .lease import Lease, answer_time
 from .warnings import NOTHING_WRITTEN, Habit, Warnings, failure_in
 
 if TYPE_CHECKING:
@@ -81,6 +81,17 @@ class Transaction:
         self._has_returned = self._has_hooks = self._needs_cancel = False
         # What should follow its error.
         self.action: Action | None = None
+
+    async def claim_ahead(self, limit: float) -> bool:
+        """Sends the claim before `run`, and returns whether it succeeded. It barely waits for a lock, so only silence times it out."""
+        claim = self._claim_sql(self.message, limit, NEXT_WAIT_MS)
+        try:
+            self._id = await self.lease.start_within(answer_time(self._invocation), lambda link: self._begin(link, claim))
+        except Unusable:
+            raise
+        except Exception as error:  # noqa: BLE001 - each driver has its own errors
+            self._note(error)
+        return self.attempt.error is None
 
     async def run(self, limit: float, next: Next) -> Transaction | None:
         """Returns the transaction of the next message, if its claim went with this COMMIT."""

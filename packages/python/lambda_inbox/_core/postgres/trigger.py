@@ -5,6 +5,7 @@ from __future__ import annotations
 from ..batch.invocation import Invocation
 from ..ground.errors import Outage
 from ..ground.sql import _literal, _schema
+from .checks import privileges_sql
 from .look_up import count_outage, insist
 
 MISSING = "the trigger of the inbox's table is missing or disabled, so messages could be lost: run `python -m lambda_inbox migrate`"
@@ -13,14 +14,18 @@ MISSING = "the trigger of the inbox's table is missing or disabled, so messages 
 class Trigger:
     _has_passed = False
 
-    async def check(self, invocation: Invocation) -> None:
+    async def check(self, invocation: Invocation, with_privileges: bool = False) -> None:
+        """`with_privileges` saves the deployment check its first query. That is safe only if each query has its own transaction."""
         if self._has_passed:
             return
         fires = "tgenabled = 'A' OR tgenabled = 'O' AND current_setting('session_replication_role') <> 'replica'"
         ours = f"pg_trigger JOIN pg_proc ON pg_proc.oid = tgfoid WHERE tgrelid = inbox AND proname = 'refuse_other_commits' AND ({fires})"
         # If the table itself is missing, the next query says so.
         cases = f"CASE WHEN inbox IS NULL THEN 'unknown' WHEN EXISTS (SELECT FROM {ours}) THEN 'fires' ELSE 'missing' END"
-        answer = await insist(invocation, f"SELECT {cases} FROM to_regclass({_literal(f'{_schema()}.inbox')}) AS inbox")
+        column = f"concat({cases}, ' ', ({privileges_sql()}))" if with_privileges else cases
+        answer = await insist(invocation, f"SELECT {column} FROM to_regclass({_literal(f'{_schema()}.inbox')}) AS inbox")
+        if with_privileges:
+            answer, _, invocation.privileges = str(answer).partition(" ")
         if answer == "missing":
             count_outage(invocation)
             raise Outage(f"consumer {invocation.consumer} cannot use its database: {MISSING}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 
 from ..batch.invocation import Invocation, Next
 from ..ground import clock
@@ -23,6 +24,18 @@ class TransactionWorker:
     def __init__(self, invocation: Invocation, handling: Handling):
         self._invocation, self._handling = invocation, handling
         self._carried: Transaction | None = None
+
+    async def claim_ahead(self, message: Message, turn: Callable[[], float | None]) -> Attempt | None:
+        """Tries twice if the connection is dead or silent, as the look-up does. After any other error, `attempt` claims again."""
+        for _ in range(2):
+            if (limit := turn()) is None:
+                return None
+            transaction = Transaction(self._invocation, self._handling, message)
+            if await transaction.claim_ahead(limit):
+                self._carried = transaction
+            if transaction.action != "reconnect":
+                return None
+        return transaction.attempt
 
     async def attempt(self, message: Message, limit: float, next: Next) -> Attempt:
         if self._carried and self._carried.message is not message:
