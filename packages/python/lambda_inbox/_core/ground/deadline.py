@@ -139,10 +139,12 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         yield stops
         return
 
+    has_ended = False
+
     def stop(_: int, frame: FrameType | None) -> None:
         nonlocal grace
         # A stop in the cleanup below would leave the timer running.
-        if repeats_in and not repeats_in.cr_running:
+        if has_ended or (repeats_in and not repeats_in.cr_running):
             return
         # A stop within an import would leave that package half loaded for the life of the process.
         if repeats_in and _is_importing(frame, repeats_in):
@@ -166,7 +168,7 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         yield stops
     finally:
         # A signal that is on its way must not set the timer again.
-        signal.signal(signal.SIGALRM, lambda *_: None)
+        has_ended = True
         clock.set_alarm(0)
         # Python cannot restore a handler that was installed from C.
         signal.signal(signal.SIGALRM, signal.SIG_IGN if own_handler is None else own_handler)

@@ -4,6 +4,7 @@ import inspect
 import logging
 import os
 from contextlib import suppress
+from functools import lru_cache
 from typing import Any
 
 # The status of a connection of psycopg that waits for an answer.
@@ -71,7 +72,13 @@ def _started(steps: Any) -> Any:
 
 def is_a(value: Any, package: str, *names: str) -> bool:
     """Like isinstance, without an import. A tracer's wrapper has the `__class__` of what it wraps."""
-    return any(kind.__name__ in names and kind.__module__.partition(".")[0] == package for kind in value.__class__.__mro__)
+    return _inherits(value.__class__, package, names)
+
+
+# A tracer may make a class for each connection, so the cache needs a limit.
+@lru_cache(256)
+def _inherits(kind: type, package: str, names: tuple[str, ...]) -> bool:
+    return any(base.__name__ in names and base.__module__.partition(".")[0] == package for base in kind.__mro__)
 
 
 def unwrapped(value: Any) -> Any:

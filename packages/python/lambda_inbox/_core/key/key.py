@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import re
-import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
@@ -13,7 +12,8 @@ from typing import NamedTuple
 from ..source.envelope import EventBridgeEnvelope, SnsEnvelope
 from ..source.item import WHITE_SPACE, Item, Permanent, Record, _decode, _get, is_blank, is_nil
 
-UUID = re.compile("(?ai)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+# Patterns that few messages need are compiled at their first use, to shorten the cold start.
+UUID = "(?ai)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 
 # A UUID that has a time: one of version 1, 6 or 7.
 TIMED = "[0-9a-f]{8}-[0-9a-f]{4}-[167][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}"
@@ -116,8 +116,13 @@ def idempotency_key(consumer: str, key: Key) -> str:
     """A UUID for the services that a handler calls. The lengths tell ("ab", "c") from ("a", "bc")."""
     id = key.id.encode()
     it = hashlib.sha1(_name_before_id(consumer, key.source) + len(id).to_bytes(8, "big") + id, usedforsecurity=False).hexdigest()
-    # This is version 5. uuid.UUID takes longer to write it than we take to hash.
-    return f"{it[:8]}-{it[8:12]}-5{it[13:16]}-{'89ab'[int(it[16], 16) % 4]}{it[17:20]}-{it[20:32]}"
+    # This is version 5.
+    return _as_uuid(f"{it[:12]}5{it[13:16]}{'89ab'[int(it[16], 16) % 4]}{it[17:32]}")
+
+
+def _as_uuid(digits: str) -> str:
+    """Formats 32 hexadecimal digits. Importing the module `uuid` would lengthen each cold start."""
+    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
 @lru_cache(maxsize=16)
@@ -155,7 +160,7 @@ def stored_id(id: str) -> str:
     if len(id) <= 36 and id == id.lower():
         return id
     trimmed = id.strip(WHITE_SPACE)
-    return trimmed.lower() if UUID.fullmatch(trimmed) else id
+    return trimmed.lower() if re.fullmatch(UUID, trimmed) else id
 
 
 def system_attribute(record: Record, name: str) -> str:
@@ -181,7 +186,7 @@ def by_attribute(subject: Subject, name: str) -> Found:
     attribute, own = (_get(it.get("messageAttributes"), name) for it in (subject.record, subject.raw))
     id, binary = _field(attribute, "stringValue"), _decode(_field(own, "binaryValue"))
     if _get(attribute, "stringValue") is None and binary and len(binary) == 16:
-        id = str(uuid.UUID(bytes=binary))
+        id = _as_uuid(binary.hex())
     problem = "" if id else f'its attribute "{name}" is not there, or no text or UUID; the producer must set it'
     return Found(name, id, problem=problem, field=name)
 

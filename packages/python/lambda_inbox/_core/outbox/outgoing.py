@@ -10,7 +10,8 @@ from datetime import date, time
 from decimal import Decimal
 from enum import Enum
 from typing import Any
-from uuid import UUID
+
+from ..ground.driver import is_a
 
 
 def body_text(body: object) -> str:
@@ -42,7 +43,7 @@ def _plain(value: Any) -> object:
         return value.model_dump(mode="json", by_alias=True)
     if dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if isinstance(value, (Decimal, UUID)):
+    if isinstance(value, Decimal) or is_a(value, "uuid", "UUID"):
         return str(value)
     if isinstance(value, (date, time)):
         return value.isoformat()

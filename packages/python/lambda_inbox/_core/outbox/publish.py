@@ -6,9 +6,9 @@ import re
 from base64 import b64encode
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
-from uuid import UUID
 
 from ..ground.address import Address, address_of
+from ..ground.driver import is_a
 from ..ground.errors import _chain, sqlstate
 from ..ground.sql import _literal, _schema
 from ..ground.trace_context import active_traceparent, untraced
@@ -64,7 +64,7 @@ async def publish(
             "the destination must be the URL or the ARN of an SQS queue, or the ARN of an SNS topic (a URL without a region needs "
             "AWS_REGION)"
         )
-    if group is not None and not isinstance(group, (str, int, UUID)):
+    if group is not None and not isinstance(group, (str, int)) and not is_a(group, "uuid", "UUID"):
         raise TypeError("group must be a text, a whole number or a UUID")
     call = "publish("
     if origin := caused_by is not None and origin_of(caused_by):

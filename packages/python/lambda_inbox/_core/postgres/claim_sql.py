@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 
 from ..ground.sql import _literal, _schema, from_hex
 from ..key.key import Key, is_storable
@@ -10,6 +11,9 @@ from ..record.messages import Message
 from ..record.released_keys import FormerKey
 
 MILLISECONDS = re.compile(r"[0-9]{1,14}")
+
+# For a consumer's name and a key's source, which most messages share.
+_repeated_literal = lru_cache(32)(_literal)
 
 
 def claim_sql(consumer: str, key: Key, delivery: str, seconds_left: float) -> str:
@@ -65,7 +69,7 @@ def committed_sql(consumer: str, keys: list[Key | FormerKey]) -> str:
 
 
 def _key_values(consumer: str, key: Key | FormerKey) -> str:
-    return ", ".join(map(_literal, [consumer, key.id, key.source]))
+    return f"{_repeated_literal(consumer)}, {_literal(key.id)}, {_repeated_literal(key.source)}"
 
 
 def _delivery_values(key: Key, delivery: str, seconds_left: float) -> str:

@@ -12,9 +12,9 @@ from .messages import Message
 from .reading import Reading
 
 # What the last release took for an all-zero id, an outbox's id and a stamp.
-NIL = re.compile(r"(?ai)\s*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?\s*")
-OUTBOX_ID = re.compile(r"(?i)\s*[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}\s*")
-STAMP = re.compile("v1;[^;\0]+;[0-9]{1,19}")
+NIL = r"(?ai)\s*(urn:uuid:|\{)?(0{8}(-0{4}){3}-0{12}|0{32})\}?\s*"
+OUTBOX_ID = r"(?i)\s*[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}\s*"
+STAMP = "v1;[^;\0]+;[0-9]{1,19}"
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ def former_keys(message: Message, reading: Reading) -> list[FormerKey]:
     stamped = [stored_id(it.id) for it in given if it.source == "sqs" and not it.problem]
     deliveries = list(filter(is_storable, dict.fromkeys([str(record["messageId"]), *stamped])))
     ids = [found]
-    if NIL.fullmatch(found.id):
+    if re.fullmatch(NIL, found.id):
         # No release has stored such an id for a source other than SQS, where a MessageId is ASCII.
         deliveries = [] if item else list(filter(is_plain, deliveries))
         ids += _replacements(record, given) if attribute else []
@@ -62,6 +62,6 @@ def _replacements(record: Record, given: list[Found]) -> list[Found]:
     """What the last release took in place of an all-zero attribute: the earliest id, or the MessageId if it refused that. A redrive
     changes the MessageId of SQS, and the stamp has the one from before."""
     name, rule = ("inbox-id", OUTBOX_ID) if "inbox-id" in record["messageAttributes"] else ("inbox-redrive", STAMP)
-    if rule.fullmatch(_text(record, name) or "") and not NIL.fullmatch(given[0].id):
+    if re.fullmatch(rule, _text(record, name) or "") and not re.fullmatch(NIL, given[0].id):
         return given[:1]
     return [it for it in given if it.source == "sqs"] if given[-1].source == "sqs" else given[-1:]

@@ -121,7 +121,7 @@ def _utf8(value: bytes | None) -> str | None:
 WHITE_SPACE = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 
 
-NIL = re.compile("(?ai)[{}]*(urn:uuid:)?(0{8}(-0{4}){3}-0{12}|0{32})[{}]*")
+NIL = "(?ai)[{}]*(urn:uuid:)?(0{8}(-0{4}){3}-0{12}|0{32})[{}]*"
 
 
 def is_blank(text: str) -> bool:
@@ -129,7 +129,7 @@ def is_blank(text: str) -> bool:
 
 
 def is_nil(id: str) -> bool:
-    return "000000000000" in id and bool(NIL.fullmatch(id.strip(WHITE_SPACE)))
+    return "000000000000" in id and bool(re.fullmatch(NIL, id.strip(WHITE_SPACE)))
 
 
 def _get(fields: object, name: str) -> Any:
