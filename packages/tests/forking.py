@@ -110,7 +110,7 @@ def _connect(modules):
 
 def _start_server(modules, address, owner_pipe):
     """The option -I keeps our PYTHONPATH and this folder out of the server's module path."""
-    with socket.socket(socket.AF_UNIX) as listener, open(owner_pipe) as owner:
+    with socket.socket(socket.AF_UNIX) as listener, open(owner_pipe, opener=_open_without_waiting) as owner:
         listener.bind(address)
         listener.listen()
         command = [sys.executable, "-BI", __file__, str(listener.fileno()), *modules]
@@ -119,10 +119,23 @@ def _start_server(modules, address, owner_pipe):
         _started_servers.append(subprocess.Popen(command, pass_fds=[listener.fileno()], env=_variables, **streams))
 
 
+def _open_without_waiting(path, flags):
+    """Opening a named pipe for reading would otherwise wait for a writer, who never comes if the owner has exited."""
+    return os.open(path, flags | os.O_NONBLOCK)
+
+
+def _is_owner_running():
+    """Reads from the pipe, because select() does not report its end if the owner exited before the pipe was opened."""
+    try:
+        return bool(os.read(sys.stdin.fileno(), 1))
+    except BlockingIOError:
+        return True
+
+
 def _serve(listener):
     """Returns only in a forked process, with the request that it must run."""
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-    while sys.stdin not in select.select([sys.stdin, listener], [], [])[0]:
+    while _is_owner_running() and sys.stdin not in select.select([sys.stdin, listener], [], [])[0]:
         with listener.accept()[0] as connection:
             if os.fork() == 0:
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)

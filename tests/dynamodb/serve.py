@@ -64,7 +64,7 @@ def listens(port: int) -> bool:
 
 def main() -> None:
     for stop in signal.SIGINT, signal.SIGTERM:
-        signal.signal(stop, lambda *_: sys.exit())
+        signal.signal(stop, lambda number, _frame: sys.exit(128 + number))
     with shared_or_own_ministack() as port:
         if command := sys.argv[1:]:
             sys.exit(subprocess.run(command, env=os.environ | {SHARED_PORT: str(port)}, check=False).returncode)

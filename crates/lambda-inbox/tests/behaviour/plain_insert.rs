@@ -8,10 +8,25 @@ use lambda_inbox::sqlx;
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::Value;
 use std::ops::Range;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 fn batch(numbers: Range<u32>) -> Value {
     let record = |n| Record::new("1").message_id(format!("m-{n}"));
     event(numbers.map(record))
+}
+
+/// Waits until the server has received the clean-up that follows a statement. The inbox responds
+/// without waiting for it, so the proxy could otherwise count it as part of the next batch.
+async fn wait_for_clean_up(world: &World) {
+    let sql = "SELECT count(*) FROM pg_stat_activity \
+               WHERE datname = current_database() AND query LIKE 'RESET SESSION AUTHORIZATION%'";
+    let wait = async {
+        while world.count(sql).await == 0 {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(MINUTE, wait).await.unwrap();
 }
 
 #[tokio::test]
@@ -26,6 +41,9 @@ async fn a_known_key_among_new_ones_is_a_duplicate_and_costs_round_trips_only_on
             proxy.reset_round_trips();
             let answer = world.deliver(&service, MINUTE, batch(numbers)).await;
             assert_eq!((answer, world.outcomes()), (Ok(vec![]), expected), "{kind}");
+            if *kind == "statement" {
+                wait_for_clean_up(&world).await;
+            }
             proxy.round_trips()
         };
         // These prepare both statements.
