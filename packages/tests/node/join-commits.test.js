@@ -120,6 +120,14 @@ for (const name of JOINING) {
   });
 }
 
+test('a joined handler that begins on tx writes in the top-level transaction, and ten messages take 21 round trips', async (t) => {
+  const { db } = await service(t, 'pg');
+  const sql = "INSERT INTO booking VALUES ('top') RETURNING xmin = xid(pg_current_xact_id()) AS is_top";
+  const handler = joined(db).handler(async (_, tx) => assert.deepEqual((await tx.query(sql)).rows, [{ is_top: true }]));
+  assert.equal(await roundTripsOfTen(handler), 21);
+  assert.equal((await shop.booked()).length, 11);
+});
+
 test('a first transaction that has ignored an error rolls back at its COMMIT, and the next one commits', async (t) => {
   const { db, run, transaction } = await service(t, 'pg');
   const handle = async () => {

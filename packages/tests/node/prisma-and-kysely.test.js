@@ -4,11 +4,12 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { deliver } = require('lambda-inbox/testing');
+const { createDatabase, deliver } = require('lambda-inbox/testing');
 const { Pool } = require('pg');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, orders, roundTripsOfTen } = require('./opened');
 const { PrismaClient, PrismaPg } = require('./prisma');
+const clock = require('./still-clock');
 
 const BOOK_LEVEL = "INSERT INTO booking VALUES (current_setting('transaction_isolation'))";
 const config = (max = 1) => ({ connectionString: shop.database.url, max });
@@ -32,6 +33,7 @@ async function kyselyOn(t, dialect) {
 const PRISMA_SETUPS = {
   'its own pool': (t) => prismaOn(t, new PrismaPg(config())),
   'an extension': (t) => prismaOn(t, new PrismaPg(config())).$extends({ query: { $allOperations: ({ args, query }) => query(args) } }),
+  'a pool size that is NaN': (t) => prismaOn(t, new PrismaPg(config(NaN))),
   "the user's pool": (t) => prismaOn(t, new PrismaPg(new Pool(config()), { disposeExternalPool: true })),
 };
 
@@ -66,6 +68,76 @@ test("a transaction that a handler begins on the PrismaClient does not get the m
   assert.deepEqual(outcomes(await deliver(handler, orders('a'))), ['failed, retried']);
   assert.deepEqual(await shop.booked(), ['outside']);
   assert.match(shop.logged, /writes outside of tx/);
+});
+
+test('a proxy that switches to another PrismaClient takes the messages along', async (t) => {
+  const other = await createDatabase();
+  await other.query('CREATE TABLE booking (id text)');
+  const clients = [config(), { connectionString: other.url }].map((it) => prismaOn(t, new PrismaPg(it)));
+  t.after(() => other.drop());
+  const handler = booking(inboxOn(new Proxy({}, { get: (_, name) => clients[0][name] })), runOnPrisma);
+  await deliver(handler, orders('before'));
+  clients.shift();
+  await deliver(handler, orders('after'));
+  assert.deepEqual([await shop.booked(), await other.query('TABLE booking')], [['before'], [{ id: 'after' }]]);
+});
+
+test("a Pool that resets a setting in its own connect does so for each of Prisma's messages", async (t) => {
+  class ResettingPool extends Pool {
+    async connect(callback) {
+      if (callback) return super.connect(callback);
+      const client = await super.connect();
+      await client.query("SET shop.tenant = 'none'");
+      return client;
+    }
+  }
+  const db = prismaOn(t, new PrismaPg(new ResettingPool(config()), { disposeExternalPool: true }));
+  const handler = inboxOn(db).handler(async (_, tx) => {
+    await runOnPrisma(tx, "INSERT INTO booking VALUES (current_setting('shop.tenant'))");
+    await runOnPrisma(tx, "SET shop.tenant = 'south'");
+  });
+  await deliver(handler, orders('a', 'b'));
+  assert.deepEqual(await shop.booked(), ['none', 'none']);
+});
+
+test("a query that waits for Prisma's only connection gets it between two messages", async (t) => {
+  const pool = new Pool(config());
+  const db = prismaOn(t, new PrismaPg(pool, { disposeExternalPool: true }));
+  const inbox = inboxOn(db);
+  let audit;
+  const handler = inbox.handler(async (_, tx) => {
+    if (audit) return void (await runOnPrisma(tx, "INSERT INTO booking SELECT 'after ' || id FROM booking"));
+    audit = inbox.outside(() => runOnPrisma(db, insert('audit')));
+    while (!pool.waitingCount) await new Promise(setImmediate);
+  });
+  await deliver(handler, orders('a', 'b'));
+  await audit;
+  assert.deepEqual(await shop.booked(), ['after audit', 'audit']);
+});
+
+test("a wrapper of Prisma's adapter that waits before a transaction loses neither the pool nor a connection", async (t) => {
+  const pool = new Pool(config(2));
+  const factory = new PrismaPg(pool, { disposeExternalPool: true });
+  class Delaying {
+    constructor(inner) {
+      Object.assign(this, { inner, provider: inner.provider, adapterName: inner.adapterName });
+    }
+    async startTransaction(level) {
+      await new Promise(setImmediate);
+      return this.inner.startTransaction(level);
+    }
+  }
+  for (const name of ['queryRaw', 'executeRaw', 'getConnectionInfo', 'dispose', 'underlyingDriver']) {
+    Delaying.prototype[name] = function (...args) {
+      return this.inner[name](...args);
+    };
+  }
+  const { provider, adapterName } = factory;
+  const db = prismaOn(t, { provider, adapterName, connect: async () => new Delaying(await factory.connect()) });
+  await deliver(booking(inboxOn(db), runOnPrisma), orders('a', 'b'));
+  assert.deepEqual(await shop.booked(), ['a', 'b']);
+  // This waits until each connection has been released.
+  await db.$disconnect();
 });
 
 /** Each has a pool of one, so it would hang if the inbox held that connection. */
@@ -127,6 +199,24 @@ test("what Kysely's onReserveConnection sets holds for each message", async (t) 
   });
   await deliver(handler, orders('a', 'b', 'c'));
   assert.deepEqual(await shop.booked(), ['north', 'north', 'north']);
+});
+
+test("a connection on which Kysely's onReserveConnection gets no answer is replaced", async (t) => {
+  const pool = new Pool(config());
+  let reservations = 0;
+  const onReserveConnection = async (connection) => {
+    // The first reservation only initializes Kysely.
+    if (++reservations !== 2) return;
+    const answer = runOnKysely(connection, 'SELECT pg_sleep(600)');
+    // This ends the wait for the inbox's query, and then the wait for this hook.
+    clock.endWait();
+    clock.endWait();
+    await answer;
+  };
+  const handler = booking(inboxOn(await kyselyOn(t, { pool, onReserveConnection }), { pool }), runOnKysely);
+  clock.standStill(t);
+  await deliver(handler, orders('a'));
+  assert.deepEqual(await shop.booked(), ['a']);
 });
 
 test("Kysely refuses an earlier message's tx, although the next message has the same connection", async (t) => {

@@ -40,7 +40,7 @@ class Lanes {
   #unsettled = [];
 
   /**
-   * `followsSets` if the sets of a bulk handler have had part of the time. `claimsAhead` if no look-up has tested the connections.
+   * `followsSets` if the sets of a bulk handler have had part of the time. `claimsAhead` if no look-up has tested the connection of the only worker.
    * @param {Invocation} invocation
    * @param {Message[]} messages
    * @param {{ parking?: Parking, watch?: Watch, followsSets?: boolean, claimsAhead?: boolean }} [options]
@@ -94,8 +94,7 @@ class Lanes {
     const [first] = lane;
     if (this.claimsAhead && this.#limitOf(first)) {
       const outage = await worker.claimAhead?.(first, () => this.#limitOf(first) ?? 0);
-      // Any other worker may only have found the pool busy.
-      if (outage && !before) return first.state.noteAttempt(outage);
+      if (outage) return first.state.noteAttempt(outage);
     }
     const peek = () => {
       if (!lane.length) {

@@ -48,7 +48,8 @@ const lendToOrm = (transaction, level) => async (fence, loan) => {
   const work = async (tx, queries) => {
     try {
       if (!hasBegun || fence.isClosed) throw new NotLent();
-      fence.intercept = undefined;
+      // After we have stopped a handler, Prisma 6 sends ROLLBACK from a timer, where a rejection would crash the process.
+      fence.intercept = (sql) => (fence.isClosed && sql === 'ROLLBACK' ? resultOf('ROLLBACK') : undefined);
       await loan.handle(tx, queries instanceof Queries ? queries : fence.queries, fence);
       if (fence.hasEnded) throw hasEnded();
     } catch (error) {

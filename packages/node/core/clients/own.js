@@ -102,4 +102,4 @@ function onAConnection(driver, ms, work) {
   return Promise.all([used, within(ms, connecting)]).then(([result]) => result);
 }
 
-module.exports = { answerLimit, endAborted, inATransaction, isDriver, query };
+module.exports = { ANSWER_MAX_MS, answerLimit, endAborted, inATransaction, isDriver, query };

@@ -26,6 +26,9 @@ const NEXT_WAIT_MS = 5;
 
 const IN_DOUBT = 'it has not run, because the COMMIT was not confirmed; if the message has committed, it never will';
 
+/** @param {Handler} handler */
+const sendsSavepoint = ({ rules }) => rules.joins && !rules.skipsFirstSavepoint;
+
 /** @type {(driver: Driver, invocation: PostgresInvocation, handler: Handler) => Worker} */
 function driverWorker(driver, invocation, handler) {
   /** @type {Carried | undefined} */
@@ -34,7 +37,7 @@ function driverWorker(driver, invocation, handler) {
   /** @type {BeginSql} */
   const beginSql = (message, limit, waitMs) => {
     const begin = level ? `BEGIN ISOLATION LEVEL ${level}` : 'BEGIN';
-    const savepoint = handler.rules.joins ? `; SAVEPOINT ${FIRST_SAVEPOINT}` : '';
+    const savepoint = sendsSavepoint(handler) ? `; SAVEPOINT ${FIRST_SAVEPOINT}` : '';
     return `${begin}; ${claimSqlOf(invocation, message, limit, waitMs)}${savepoint}`;
   };
   const close = async () => {
@@ -108,7 +111,7 @@ class Transaction {
       commit,
       rollBack: () => rollBack(this.#take()),
       timeoutMs: Math.ceil(limit + RESERVE_MS),
-      hasSavepoint: steps.handler.rules.joins,
+      hasSavepoint: sendsSavepoint(steps.handler),
       hooks,
     });
     await steps.runHooks(hooks);

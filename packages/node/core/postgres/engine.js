@@ -53,7 +53,9 @@ class Engine {
   async #answer(event, messages, isWhole) {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;
-    const { prepare, streak, send, canClaimAhead = false } = this.extras;
+    const { prepare, streak, send } = this.extras;
+    // Several workers could not tell an outage from a busy pool, so they rely on the look-up.
+    const canClaimAhead = Boolean(this.extras.canClaimAhead) && Math.min(messages.length, settings.concurrency) === 1;
 
     await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
     if (isWhole || messages.some(({ key }) => key)) this.#access = (await prepare?.()) ?? undefined;

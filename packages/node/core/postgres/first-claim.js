@@ -1,6 +1,6 @@
 'use strict';
 
-// A worker's first claim in a batch that has skipped the look-up. The connection may have died while the function was frozen, and
+// The first claim in a batch that has skipped the look-up. The connection may have died while the function was frozen, and
 // waiting for it must not use up a message's turn. So this claim is sent before the turn begins, with the look-up's time limit.
 
 const { NotLent, renew, rollBack } = require('../clients/driver');

@@ -135,6 +135,7 @@ class SavepointStack {
 
   /** Sends a query of the handler. @param {any[]} args */
   async send(args) {
+    this.#releaseUnusedSavepoint();
     if (this.#releaseSql) await this.control('');
     try {
       return await this.#send(args);
@@ -149,6 +150,7 @@ class SavepointStack {
 
   /** Sends SQL of our own, and returns the last result. @param {string} sql */
   async control(sql) {
+    this.#releaseUnusedSavepoint();
     const release = this.#releaseSql;
     this.#releaseSql = '';
     try {
@@ -170,6 +172,17 @@ class SavepointStack {
     const result = await this.control(`SAVEPOINT ${SAVEPOINT}; ${sql}`);
     this.#savepoints.push(SAVEPOINT);
     return result;
+  }
+
+  /**
+   * Queries on `tx` belong to the top-level transaction, which `xmin` and `pg_export_snapshot()` can tell. Later messages get no
+   * savepoint with their claim, because releasing it costs a round trip.
+   */
+  #releaseUnusedSavepoint() {
+    if (!this.fence.isAtSavepoint) return;
+    this.fence.isAtSavepoint = false;
+    this.run.rules.skipsFirstSavepoint = true;
+    this.#releaseSql = `RELEASE ${FIRST_SAVEPOINT}; `;
   }
 
   get #innermost() {

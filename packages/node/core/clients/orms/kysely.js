@@ -2,9 +2,11 @@
 
 // Kysely keeps its pool in private fields. With the option `pool`, it runs on a connection that we hold. Otherwise it takes one itself.
 
+const { clock } = require('../../ground/clock');
 const { NotLent, hasEnded } = require('../driver');
 const { atCheckout, lendToOrm } = require('../lend');
-const { hasListeners, hold, nodePostgres } = require('../node-postgres');
+const { hold, needsItsConnections, nodePostgres } = require('../node-postgres');
+const { ANSWER_MAX_MS } = require('../own');
 const { patchKyselyExecutors } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded, unwatched } = require('../run');
@@ -16,7 +18,7 @@ const FIX = 'use tx, or give createInbox the Pool and the option join';
 
 const OTHER_POOL =
   "the option pool is not the Pool of this Kysely's PostgresDialect, so Kysely now runs the transactions on connections of its own, " +
-  'which is slower: pass the same Pool to both';
+  'which is slower: pass the same Pool to both. If it is the same, upgrade to Kysely 0.27 or later';
 
 /** @type {(db: any, pool?: any) => Client} */
 function kysely(db, pool) {
@@ -34,7 +36,7 @@ function kysely(db, pool) {
     query: adapter.query,
     watch: adapter.watch,
     // The queries of onReserveConnection must precede each transaction.
-    needsItBack: () => hasSetupQueries || hasListeners(pool),
+    needsItBack: () => hasSetupQueries || needsItsConnections(pool),
     async connect() {
       // Only an initialized driver asks the pool at once, as `atCheckout` requires.
       isInitialized ||= await db.connection().execute(async () => true);
@@ -55,8 +57,11 @@ function reserve(db, pool) {
   let client;
   let hasSentQueries = false;
   let restore = () => {};
+  let cancelTimer = () => {};
   const take = async () => {
     client = await pool.connect();
+    // If the connection is silent, a hook's query never ends, and our caller has no connection to discard.
+    cancelTimer = clock.setTimer(ANSWER_MAX_MS, () => client.connection.stream.destroy());
     const send = client.query.bind(client);
     restore = redirectQueries(client, (/** @type {unknown[]} */ ...args) => {
       hasSentQueries = true;
@@ -68,6 +73,7 @@ function reserve(db, pool) {
     const keep = async (/** @type {unknown} */ bound) => {
       // The connection is from another pool.
       if (!client) return;
+      cancelTimer();
       restore();
       resolve({ client, bound, hasSentQueries });
       // If this callback ended, Kysely would release the client a second time.
@@ -75,6 +81,7 @@ function reserve(db, pool) {
     };
     try {
       atCheckout(pool, 'connect', take, () => db.connection().execute(keep)).catch((error) => {
+        cancelTimer();
         client?.release(true);
         reject(error);
       });
@@ -114,14 +121,18 @@ function kyselyAdapter(db) {
     transaction: (/** @type {Handle} */ work) =>
       db.transaction().execute(async (/** @type {any} */ tx) => {
         const queries = new Queries();
-        noteQueries(tx.getExecutor(), queries);
         // Older versions take queries after the end.
         let isClosed = false;
-        const transformQuery = (/** @type {any} */ { node }) => {
-          if (!isClosed) return node;
+        const checkOpen = () => {
+          if (!isClosed) return;
           queries.onLate();
           throw hasEnded();
         };
+        const transformQuery = (/** @type {any} */ { node }) => {
+          checkOpen();
+          return node;
+        };
+        noteQueries(tx.getExecutor(), queries, checkOpen);
         try {
           await work(tx.withPlugin({ transformQuery, transformResult: async (/** @type {any} */ { result }) => result }), queries);
         } finally {
@@ -149,14 +160,22 @@ function kyselyAdapter(db) {
   };
 }
 
-/** @type {(executor: any, queries: InstanceType<typeof Queries>) => unknown} */
-function noteQueries(executor, queries) {
+/**
+ * Compiled queries skip the plugins, so this calls `checkOpen` too.
+ * @type {(executor: any, queries: InstanceType<typeof Queries>, checkOpen: () => void) => unknown}
+ */
+function noteQueries(executor, queries, checkOpen) {
   wrap(executor, 'executeQuery', (send, args) => {
+    try {
+      checkOpen();
+    } catch (error) {
+      return Promise.reject(error);
+    }
     const answer = unwatched(() => send(...args));
     return queries.note(args[0].sql, answer);
   });
   for (const method of ['withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins']) {
-    wrap(executor, method, (derive, args) => noteQueries(derive(...args), queries));
+    wrap(executor, method, (derive, args) => noteQueries(derive(...args), queries, checkOpen));
   }
   return executor;
 }

@@ -35,7 +35,13 @@ class PrismaPool {
     this.#db = db;
     this.#factory = db._engineConfig.adapter;
     this.current = this.#factory.externalPool;
-    this.size = this.#factory.config?.max ?? 10;
+    // As in node-postgres, 0 and NaN mean the default.
+    this.size = this.#factory.config?.max || 10;
+  }
+
+  /** Whether `db` is a proxy that now leads to another client, and so perhaps to another database. */
+  get isReplaced() {
+    return this.#db._engineConfig?.adapter !== this.#factory;
   }
 
   /** Returns whether we know the class of the adapter, and so can find its pool and lend it a connection. */
@@ -62,12 +68,11 @@ const onClient = (client, begin) => requests.run({ client }, begin);
 
 /** @type {(factory: any) => Promise<boolean>} */
 async function patchAdapterOf(factory) {
-  // We need an adapter only to see its class. It gets a pool of its own, which never connects, because `dispose` may end the pool.
+  // We need an adapter only to see its class. Its own pool never connects, and we skip `dispose`, which could end the user's pool.
   const sample = await Object.create(factory, { externalPool: { value: null } }).connect();
   const methods = ['queryRaw', 'startTransaction', 'underlyingDriver'];
   if (!methods.every((name) => typeof Object.getPrototypeOf(sample)[name] === 'function')) return false;
   patchPrismaAdapters(sample, { queryRaw: answerProbe, startTransaction: startOnLentClient });
-  if (sample.underlyingDriver() !== factory.externalPool) await sample.dispose();
   return true;
 }
 
@@ -87,7 +92,20 @@ async function startOnLentClient(start, args, adapter) {
   // The handler runs in the same context, and its own transactions must take other connections.
   request.client = undefined;
   const take = async () => client;
-  return atCheckout(adapter.underlyingDriver(), 'connect', take, () => start(...args));
+  /** @type {Promise<any> | undefined} */
+  let started;
+  try {
+    return atCheckout(adapter.underlyingDriver(), 'connect', take, () => (started = start(...args)));
+  } catch (error) {
+    // A wrapper has waited before it asked the pool, so this transaction gets a connection that nobody else would release.
+    started?.then(abandon).catch(() => {});
+    throw error;
+  }
+}
+
+/** The `rollback` of the adapter's transaction only releases its connection. @param {any} transaction */
+async function abandon(transaction) {
+  await transaction.executeRaw({ sql: 'ROLLBACK', args: [], argTypes: [] }).finally(() => transaction.rollback());
 }
 
 module.exports = { PrismaPool, hasClientEngine, hasPgAdapter, onClient };

@@ -7,7 +7,7 @@ const { nextTurn } = require('../../ground/deadline');
 const { NotLent } = require('../driver');
 const { levelOf } = require('../isolation');
 const { lendToOrm } = require('../lend');
-const { hasListeners, nodePostgres } = require('../node-postgres');
+const { needsItsConnections, nodePostgres } = require('../node-postgres');
 const { patchPrismaRequests } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded } = require('../run');
@@ -29,7 +29,7 @@ function prisma(db) {
   const pool = new PrismaPool(db);
   const level = levelOf(db._engineConfig.transactionOptions?.isolationLevel);
   const lend = lendToOrm(async (client, work, { timeoutMs }) => {
-    if (hasOwnTransaction(db)) throw new NotLent();
+    if (pool.isReplaced || hasOwnTransaction(db)) throw new NotLent();
     return onClient(client, () => adapter.transaction(work, { timeoutMs }));
   }, level);
   return {
@@ -40,9 +40,9 @@ function prisma(db) {
     watchNested,
     size: pool.size,
     idle: () => pool.current?.idleCount ?? 0,
-    needsItBack: () => !pool.current || hasListeners(pool.current),
+    needsItBack: () => !pool.current || needsItsConnections(pool.current),
     async connect() {
-      const found = (await pool.patchAdapter()) && (await pool.find());
+      const found = !pool.isReplaced && (await pool.patchAdapter()) && (await pool.find());
       if (!found) throw new NotLent();
       return nodePostgres(found, lend).connect();
     },
