@@ -1,6 +1,6 @@
 'use strict';
 
-// Asks now and then whether the deployment is sound. The rules and warnings are in migrations/0021_consumer_checks.sql, for all languages.
+// Asks now and then whether the deployment is sound. The rules and warnings are in the SQL function check_consumer, for all languages.
 
 const { count, writeMetrics } = require('../batch/report');
 const { isDisconnect } = require('../ground/errors');
