@@ -52,7 +52,7 @@ class Lanes:
 
     async def run(self, follows_sets: bool = False, claims_ahead: bool = False) -> None:
         """Runs each message that is open, and finds out which have committed. `follows_sets` if a bulk handler has had part of the time.
-        With `claims_ahead`, each worker claims its first message before that message's turn, so a dead connection costs no turn."""
+        With `claims_ahead`, the only worker claims its first message before that message's turn, so a dead connection costs no turn."""
         self._follows_sets = self._turns.has_any_started = follows_sets
         self._claims_ahead = claims_ahead
         # Each worker has its first lane before any starts, so that those lanes do not count as waiting.
@@ -60,24 +60,22 @@ class Lanes:
         if len(firsts) > 1:
             import asyncio
 
-            workers = (self._work(lane, is_first=lane is firsts[0]) for lane in firsts)
-            for error in await asyncio.gather(*workers, return_exceptions=True):
+            for error in await asyncio.gather(*map(self._work, firsts), return_exceptions=True):
                 if error is not None:
                     raise error
         elif firsts:
-            await self._work(firsts[0], is_first=True)
+            await self._work(firsts[0])
         if not self._settles_each:
             # A handler that was stopped may have committed since we asked.
             last = {id(it) for it in self._unsettled}
             await self._form.settle(self._invocation, [it for it in self._messages if _was_stopped(it) or id(it) in last])
 
-    async def _work(self, lane: deque[Message], is_first: bool) -> None:
+    async def _work(self, lane: deque[Message]) -> None:
         worker = self._form.new_worker(self._invocation)
         try:
             if self._claims_ahead and lane:
                 outage = await cast(HeldWorker, worker).claim_ahead(lane[0], partial(self._turn_of, lane[0]))
-                # Any other worker may only have found the pool busy.
-                if outage and is_first:
+                if outage:
                     lane[0].state.note_attempt(outage)
                     return
             while message := self._peek(lane):

@@ -1,5 +1,4 @@
-"""Asks now and then whether the deployment is sound. The rules and warnings are in migrations/0021_consumer_checks.sql, for all
-languages."""
+"""Asks now and then whether the deployment is sound. The rules and warnings are in the SQL function check_consumer, for all languages."""
 
 from __future__ import annotations
 
