@@ -125,21 +125,28 @@ class PlainDrivers(SideBySide):
         self.assert_booked(function, last)
         self.assertEqual((function.report(held)["outcome"], function.warnings()), ("busy", []))
 
-    @for_each
-    def test_a_database_that_fell_silent_during_a_pause_fails_the_invocation_and_blames_no_message(self, like):
+    def meets_a_silent_database_after_a_pause(self, like, concurrency):
         function = self.start(like, AWS_LAMBDA_FUNCTION_NAME="payments")
         wire = self.wire(function)
-        setup = {"url": wire.url, "options": {"concurrency": 2 if is_async(function) else 1}}
+        setup = {"url": wire.url, "options": {"concurrency": concurrency}}
         self.assert_back(function, [message()], [], **setup)
         function.forget()
         with socket.create_server(("127.0.0.1", 0)) as deaf:
             wire.lead_to(f"postgres://127.0.0.1:{deaf.getsockname()[1]}")
             wire.silence()
-            answer = function.invoke({"Records": [message(), message(), message()]}, seconds=4, **setup)
+            answer = function.invoke({"Records": [message(), message(), message()]}, seconds=4, idle=5.1, **setup)
         self.assertIn("cannot use its database", str(answer), function.logged())
         counts = [sum(line.get(f"lambda_inbox.inbox.{name}", 0) for line in function.lines("_aws")) for name in ("outages", "failed")]
         self.assertEqual(counts, [1, 0], function.logged())
         self.assert_booked(function)
+
+    @for_each
+    def test_a_silent_database_fails_the_invocation_and_blames_no_message(self, like):
+        self.meets_a_silent_database_after_a_pause(like, concurrency=1)
+
+    @for_each(only=is_async)
+    def test_a_silent_database_also_fails_an_invocation_with_several_workers(self, like):
+        self.meets_a_silent_database_after_a_pause(like, concurrency=2)
 
     @for_each(only=is_plain)
     def test_an_outage_between_two_batches_fails_the_invocation(self, function):
