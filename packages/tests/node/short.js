@@ -51,7 +51,7 @@ function writeBound(name, db, tx, id) {
     // This adapter takes no parameters.
     own: () => tx.query(text.replace('$1', `'${id}'`)),
   };
-  return ways[name]?.() ?? tx.query(text, [id]);
+  return ways[name.replace(' with pool', '')]?.() ?? tx.query(text, [id]);
 }
 
 function handlerFor(inbox, name, url, { db, run, nest, commit = (tx) => run(tx, 'COMMIT') }) {
