@@ -82,23 +82,31 @@ test('a proxy that switches to another PrismaClient takes the messages along', a
   assert.deepEqual([await shop.booked(), await other.query('TABLE booking')], [['before'], [{ id: 'after' }]]);
 });
 
-test("a Pool that resets a setting in its own connect does so for each of Prisma's messages", async (t) => {
-  class ResettingPool extends Pool {
-    async connect(callback) {
-      if (callback) return super.connect(callback);
-      const client = await super.connect();
-      await client.query("SET shop.tenant = 'none'");
-      return client;
-    }
+class ResettingPool extends Pool {
+  async connect(callback) {
+    if (callback) return super.connect(callback);
+    const client = await super.connect();
+    await client.query("SET shop.tenant = 'none'");
+    return client;
   }
-  const db = prismaOn(t, new PrismaPg(new ResettingPool(config()), { disposeExternalPool: true }));
-  const handler = inboxOn(db).handler(async (_, tx) => {
-    await runOnPrisma(tx, "INSERT INTO booking VALUES (current_setting('shop.tenant'))");
-    await runOnPrisma(tx, "SET shop.tenant = 'south'");
+}
+
+const RESETTING_POOLS = {
+  'a subclass': () => new ResettingPool(config()),
+  'a patched pool': () => Object.assign(new Pool(config()), { connect: ResettingPool.prototype.connect }),
+};
+
+for (const [kind, createPool] of Object.entries(RESETTING_POOLS)) {
+  test(`${kind} that resets a setting in connect does so for each of Prisma's messages`, async (t) => {
+    const db = prismaOn(t, new PrismaPg(createPool(), { disposeExternalPool: true }));
+    const handler = inboxOn(db).handler(async (_, tx) => {
+      await runOnPrisma(tx, "INSERT INTO booking VALUES (current_setting('shop.tenant'))");
+      await runOnPrisma(tx, "SET shop.tenant = 'south'");
+    });
+    await deliver(handler, orders('a', 'b'));
+    assert.deepEqual(await shop.booked(), ['none', 'none']);
   });
-  await deliver(handler, orders('a', 'b'));
-  assert.deepEqual(await shop.booked(), ['none', 'none']);
-});
+}
 
 test("a query that waits for Prisma's only connection gets it between two messages", async (t) => {
   const pool = new Pool(config());

@@ -98,7 +98,6 @@ function handlerFor(inbox, name, url, { db, run, nest, commit = (tx) => run(tx, 
         for (const text of ['first', 'second']) await inbox.publish(tx, message.body.to, text, { causedBy: message });
       },
       'is named': () => Promise.reject(new BulkError([[message, new Permanent('there is no such item')]])),
-      'runs or is named': () => acts.runs().catch((error) => Promise.reject(new BulkError([[message, error]]))),
       'names nobody': () => Promise.reject(new BulkError([])),
       'publishes and fails': () => acts.publishes().then(fail),
       meets: () => sql('SELECT meet()'),

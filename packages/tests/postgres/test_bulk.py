@@ -143,20 +143,6 @@ class Rules(Bulk):
         self.assertIn("no such item", function.report(bad[1])["reason"])
 
     @for_each
-    def test_a_message_that_is_named_for_a_deadlock_fails_only_if_the_retries_meet_it_too(self, function):
-        def deadlocks(times, n):
-            function.sql(f"CREATE SEQUENCE tries_{times}")
-            sql = f"DO $$ BEGIN IF nextval('tries_{times}') <= {times} THEN RAISE deadlock_detected; END IF; END $$"
-            return message("runs or is named", n=n, sql=[sql])
-
-        self.check(function, [message(n=0), deadlocks(1, n=1)])
-        self.assertEqual(calls(function), [[0, 1], [0, 1]])
-        always = deadlocks(99, n=1)
-        self.check(function, [message(n=0), always], [always])
-        self.assertEqual(calls(function)[2:], [[0, 1]] * 4 + [[0]])
-        self.assertIn("deadlock", function.report(always)["reason"])
-
-    @for_each
     def test_only_a_key_that_another_delivery_holds_is_busy(self, function):
         records = sorted(numbered(8), key=lambda it: it["messageId"])
         with psycopg.connect(function.database.url) as other:

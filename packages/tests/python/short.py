@@ -257,12 +257,6 @@ class Handler:
     async def is_named(self):
         raise BulkError([(self.message, Permanent("there is no such item"))])
 
-    async def runs_or_is_named(self):
-        try:
-            await self.runs()
-        except Exception as error:
-            raise BulkError([(self.message, error)]) from None
-
     async def names_nobody(self):
         raise BulkError([])
 

@@ -1,8 +1,6 @@
 """The package costs the user's process nothing: no memory, no timer, no broken import, and no patch that the manual does not list."""
 
 import asyncio
-import copy
-import dataclasses
 import json
 import os
 import shutil
@@ -11,7 +9,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import uuid
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -46,24 +43,6 @@ class Process(Existing):
                 self.assertEqual([name for name in seen["patches"] if f"`{name}`" not in LISTED and f".{name}`" not in LISTED], [])
                 self.assertEqual(seen["imported"], [])
         self.take_rows()
-
-    def test_the_idempotency_key_is_computed_at_its_first_use_and_is_still_a_field(self):
-        def handler(message, tx):
-            messages.append(message)
-            run(tx, put("a"))
-
-        messages = []
-        self.assert_stored(self.handle(self.connecting(), handler), "a")
-        (message,) = messages
-        self.assertNotIn("idempotency_key", vars(message))
-        copied = copy.copy(message)
-        fields = {field.name: getattr(message, field.name) for field in dataclasses.fields(message)}
-        self.assertEqual(uuid.UUID(fields["idempotency_key"]).version, 5)
-        self.assertEqual(copied, type(message)(**fields))
-        self.assertEqual(dataclasses.replace(message, idempotency_key="mine").idempotency_key, "mine")
-        self.assertRaises(dataclasses.FrozenInstanceError, setattr, message, "idempotency_key", "mine")
-        del fields["idempotency_key"]
-        self.assertRaisesRegex(TypeError, "idempotency_key", type(message), **fields)
 
     def test_a_finished_job_or_thread_is_forgotten_while_the_handler_runs(self):
         def handler(message, tx):

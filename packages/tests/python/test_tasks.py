@@ -1,6 +1,7 @@
 """In Python's short form, work that a handler leaves behind is never lost, and work that hangs is stopped."""
 
 import asyncio
+import contextvars
 import gc
 import logging
 import os
@@ -9,6 +10,7 @@ import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing, suppress
 
+import asyncpg
 import psycopg
 import sqlalchemy
 from python import still_clock
@@ -193,3 +195,17 @@ class Stops(Case):
                     await adapter.query("SELECT pg_sleep(60)", tx)
 
         self.assertEqual(self.deliver(function, "hangs", "")[1], BOOKED)
+
+    def test_the_setup_of_a_pool_runs_in_the_context_of_each_handler(self):
+        current, seen = contextvars.ContextVar("current", default=None), []
+
+        async def setup(_connection):
+            current.set("set up")
+
+        @create_inbox("payments", lambda: asyncpg.create_pool(self.database.url, min_size=1, max_size=1, setup=setup)).handler
+        async def function(message, tx):
+            seen.append(current.get())
+            await tx.execute("INSERT INTO effect VALUES ($1)", message.id)
+
+        self.assertEqual(self.deliver(function, "", "") + self.deliver(function, ""), [BOOKED] * 3)
+        self.assertEqual(seen, ["set up"] * 3)

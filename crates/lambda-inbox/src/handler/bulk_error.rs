@@ -12,8 +12,8 @@ pub enum BulkError {
     /// that every message that can succeed does.
     Whole(HandlerError),
     /// The messages with these SQS MessageIds failed. They are reported as failures, and the other
-    /// messages are retried without them. After a transient error, such as a deadlock, all messages
-    /// are retried first.
+    /// messages are retried without them. If an error may come from the state of the database
+    /// session, all messages are first retried on a new connection.
     Messages(Vec<(String, HandlerError)>),
 }
 

@@ -141,8 +141,9 @@ fn classify_handler_error(
 
 /// Classifies the errors of the messages that a bulk handler listed as failed.
 ///
-/// If one error calls for a retry, the whole set is retried, because the other errors may only be
-/// its consequences. For example, every statement after a deadlock fails too.
+/// If the session caused one of the errors, the whole set is retried, because the other errors may
+/// only be its consequences. A conflict is not retried: it may last, and the retries would use up
+/// the time of the other messages.
 fn classify_listed_errors(
     batch: &Batch,
     failed: Vec<(String, HandlerError)>,
@@ -151,7 +152,7 @@ fn classify_listed_errors(
     let cause = failed
         .iter()
         .map(|(_, error)| classify_handler_error(batch, error, is_reused_session))
-        .find(|error| !matches!(error, AttemptError::Failed(_)))
+        .find(|error| !matches!(error, AttemptError::Failed(_) | AttemptError::Conflict(_)))
         .unwrap_or_else(|| {
             let reason = "the handler named no message of the batch as failed";
             AttemptError::Failed(Verdict::failed(reason))

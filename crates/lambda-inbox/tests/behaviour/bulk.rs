@@ -6,7 +6,7 @@ use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::{BulkError, BulkHandler, HandlerError, Message, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::Value;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -389,16 +389,11 @@ async fn a_named_message_that_failed_because_of_its_session_gets_a_new_one() {
 }
 
 #[tokio::test]
-async fn a_named_message_is_not_failed_by_an_earlier_deallocate_or_by_a_deadlock() {
-    static HAS_DEADLOCKED: AtomicBool = AtomicBool::new(false);
-
+async fn a_named_message_is_not_failed_by_an_earlier_deallocate() {
     async fn process(message: &Message<i64>, tx: &mut PgConnection) -> Result<(), HandlerError> {
         store_id(message, tx).await?;
         let sql = match message.message_id() {
             "deallocates" => "DEALLOCATE ALL",
-            "deadlocks once" if !HAS_DEADLOCKED.swap(true, Relaxed) => {
-                "DO $$ BEGIN RAISE deadlock_detected; END $$"
-            }
             "fails" => "SELECT 1 / 0",
             _ => return Ok(()),
         };
@@ -423,7 +418,7 @@ async fn a_named_message_is_not_failed_by_an_earlier_deallocate_or_by_a_deadlock
         // The session prepares the claim of a set only now, so the handler is the first to miss a
         // prepared statement.
         (&["m-1", "m-2"], None),
-        (&["deadlocks once", "fails", "m-3"], Some("fails")),
+        (&["m-3", "fails", "m-4"], Some("fails")),
     ] {
         let event = batch(ids.iter().map(|id| (*id, "1")));
         let answer = world.deliver(&service, MINUTE, event).await;
@@ -433,7 +428,7 @@ async fn a_named_message_is_not_failed_by_an_earlier_deallocate_or_by_a_deadlock
 }
 
 #[tokio::test]
-async fn a_named_message_that_always_deadlocks_fails_without_halving_its_set() {
+async fn a_named_message_that_deadlocks_fails_without_using_up_the_time_of_its_set() {
     static CALLS: AtomicU32 = AtomicU32::new(0);
 
     async fn name_the_deadlock(
@@ -455,8 +450,8 @@ async fn a_named_message_that_always_deadlocks_fails_without_halving_its_set() {
     let answer = world.deliver(&service, MINUTE, event).await;
     assert_eq!(answer, Ok(vec![ids[7].clone()]));
     assert_eq!((world.keys().await, world.effects().await), (9, 9));
-    // The first attempt, three retries, and one attempt without the named message.
-    assert_eq!(CALLS.load(Relaxed), 5);
+    // The first attempt, and one without the named message.
+    assert_eq!(CALLS.load(Relaxed), 2);
 }
 
 #[tokio::test]

@@ -83,16 +83,16 @@ function prepare(pool) {
 const hasListeners = (pool) =>
   [...pool.listeners('acquire'), ...pool.listeners('release')].some((listener) => listener !== ignoreErrors && listener !== forgetHolder);
 
-/** Whether a subclass of Pool has its own `connect`, which may set a connection up at each checkout. @param {object} pool */
+/** Whether the pool or its subclass has replaced `connect`, which may set a connection up at each checkout. @param {object} pool */
 function overridesConnect(pool) {
   let definitions = 0;
-  for (let owner = Object.getPrototypeOf(pool); owner; owner = Object.getPrototypeOf(owner)) {
+  for (let owner = pool; owner; owner = Object.getPrototypeOf(owner)) {
     if (Object.hasOwn(owner, 'connect')) definitions += 1;
   }
   return definitions > 1;
 }
 
 /** Whether a connection must go back to an ORM's pool after each message. @type {(pool: any) => boolean} */
-const needsItsConnections = (pool) => pool.waitingCount > 0 || hasListeners(pool) || overridesConnect(pool);
+const mustReleaseAfterEachMessage = (pool) => pool.waitingCount > 0 || hasListeners(pool) || overridesConnect(pool);
 
-module.exports = { hasListeners, hold, needsItsConnections, nodePostgres };
+module.exports = { hasListeners, hold, mustReleaseAfterEachMessage, nodePostgres };

@@ -54,7 +54,7 @@ class Engine {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;
     const { prepare, streak, send } = this.extras;
-    // Several workers could not tell an outage from a busy pool, so they rely on the look-up.
+    // With several workers, a timeout may only mean that the pool is busy, so they rely on the look-up.
     const canClaimAhead = Boolean(this.extras.canClaimAhead) && Math.min(messages.length, settings.concurrency) === 1;
 
     await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));

@@ -5,7 +5,7 @@
 const { clock } = require('../../ground/clock');
 const { NotLent, hasEnded } = require('../driver');
 const { atCheckout, lendToOrm } = require('../lend');
-const { hold, needsItsConnections, nodePostgres } = require('../node-postgres');
+const { hold, mustReleaseAfterEachMessage, nodePostgres } = require('../node-postgres');
 const { ANSWER_MAX_MS } = require('../own');
 const { patchKyselyExecutors } = require('../patches');
 const { Queries } = require('../queries');
@@ -36,7 +36,7 @@ function kysely(db, pool) {
     query: adapter.query,
     watch: adapter.watch,
     // The queries of onReserveConnection must precede each transaction.
-    needsItBack: () => hasSetupQueries || needsItsConnections(pool),
+    needsItBack: () => hasSetupQueries || mustReleaseAfterEachMessage(pool),
     async connect() {
       // Only an initialized driver asks the pool at once, as `atCheckout` requires.
       isInitialized ||= await db.connection().execute(async () => true);
@@ -61,7 +61,7 @@ function reserve(db, pool) {
   const take = async () => {
     client = await pool.connect();
     // If the connection is silent, a hook's query never ends, and our caller has no connection to discard.
-    cancelTimer = clock.setTimer(ANSWER_MAX_MS, () => client.connection.stream.destroy());
+    cancelTimer = clock.setTimer(ANSWER_MAX_MS, () => client.connection?.stream?.destroy?.());
     const send = client.query.bind(client);
     restore = redirectQueries(client, (/** @type {unknown[]} */ ...args) => {
       hasSentQueries = true;

@@ -97,7 +97,7 @@ async function startOnLentClient(start, args, adapter) {
   try {
     return atCheckout(adapter.underlyingDriver(), 'connect', take, () => (started = start(...args)));
   } catch (error) {
-    // A wrapper has waited before it asked the pool, so this transaction gets a connection that nobody else would release.
+    // A wrapper has awaited something before `pool.connect()`, so this transaction gets a connection that nobody else would release.
     started?.then(abandon).catch(() => {});
     throw error;
   }

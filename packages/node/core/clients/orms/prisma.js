@@ -7,7 +7,7 @@ const { nextTurn } = require('../../ground/deadline');
 const { NotLent } = require('../driver');
 const { levelOf } = require('../isolation');
 const { lendToOrm } = require('../lend');
-const { needsItsConnections, nodePostgres } = require('../node-postgres');
+const { mustReleaseAfterEachMessage, nodePostgres } = require('../node-postgres');
 const { patchPrismaRequests } = require('../patches');
 const { Queries } = require('../queries');
 const { guarded } = require('../run');
@@ -40,7 +40,7 @@ function prisma(db) {
     watchNested,
     size: pool.size,
     idle: () => pool.current?.idleCount ?? 0,
-    needsItBack: () => !pool.current || needsItsConnections(pool.current),
+    needsItBack: () => !pool.current || mustReleaseAfterEachMessage(pool.current),
     async connect() {
       const found = !pool.isReplaced && (await pool.patchAdapter()) && (await pool.find());
       if (!found) throw new NotLent();

@@ -3,7 +3,6 @@
 // What a bulk handler gets, and how it names a message: as one that has failed, or as the cause of a publication.
 
 const { decode } = require('../../source/body');
-const { actionOf } = require('../../outcome/actions');
 const { messageOf, origins } = require('../../record/inbox-message');
 const { BulkError } = require('./error');
 const { setValues } = require('./sql');
@@ -16,9 +15,7 @@ const { setValues } = require('./sql');
 class SomeFailed extends Error {
   /** @param {[Message, unknown][]} failed */
   constructor(failed) {
-    // With a conflict as the cause, the whole set is retried first, because a deadlock is not the named message's fault.
-    const cause = failed.map(([, error]) => error).find((error) => actionOf('handler', error) === 'again');
-    super('other messages of its set have failed', cause ? { cause } : undefined);
+    super('other messages of its set have failed');
     this.failed = failed;
     // An ORM may log the error with its fields.
     Object.defineProperty(this, 'failed', { enumerable: false });

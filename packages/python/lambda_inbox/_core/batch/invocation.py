@@ -39,8 +39,8 @@ class Worker(Protocol):
     async def close(self) -> None: ...
 
 
-class HeldWorker(Worker, Protocol):
-    """The worker of a form that holds its connections."""
+class EarlyClaimWorker(Worker, Protocol):
+    """A worker with direct access to the driver's connection."""
 
     async def claim_ahead(self, message: Message, turn: Callable[[], float | None]) -> Attempt | None:
         """Claims the first message before its turn, and replaces dead connections. Returns an attempt only in an outage."""
@@ -57,8 +57,8 @@ class Form(ABC):
     has_old_tables = False
 
     @property
-    def holds_connections(self) -> bool:
-        """Whether its workers are HeldWorkers, on connections that we can replace. This is known only after `prepare`."""
+    def supports_early_claim(self) -> bool:
+        """Whether its workers are EarlyClaimWorkers, on connections that we can replace. This is known only after `prepare`."""
         return False
 
     @abstractmethod

@@ -9,7 +9,7 @@ from typing import Protocol, cast
 from ..ground import clock
 from ..record.messages import Message
 from ..record.state import Attempt
-from .invocation import HeldWorker, Invocation, Worker
+from .invocation import EarlyClaimWorker, Invocation, Worker
 from .turns import Turns, Waiting, at_once, in_order, is_patient, lanes_of
 
 # We ask the table after this many messages, so that the last question fits into the reserve.
@@ -52,7 +52,7 @@ class Lanes:
 
     async def run(self, follows_sets: bool = False, claims_ahead: bool = False) -> None:
         """Runs each message that is open, and finds out which have committed. `follows_sets` if a bulk handler has had part of the time.
-        With `claims_ahead`, the only worker claims its first message before that message's turn, so a dead connection costs no turn."""
+        With `claims_ahead`, the only worker claims its first message before that message's turn, so reconnecting does not use it up."""
         self._follows_sets = self._turns.has_any_started = follows_sets
         self._claims_ahead = claims_ahead
         # Each worker has its first lane before any starts, so that those lanes do not count as waiting.
@@ -74,7 +74,7 @@ class Lanes:
         worker = self._form.new_worker(self._invocation)
         try:
             if self._claims_ahead and lane:
-                outage = await cast(HeldWorker, worker).claim_ahead(lane[0], partial(self._turn_of, lane[0]))
+                outage = await cast(EarlyClaimWorker, worker).claim_ahead(lane[0], partial(self._turn_of, lane[0]))
                 if outage:
                     lane[0].state.note_attempt(outage)
                     return

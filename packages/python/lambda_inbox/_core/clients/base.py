@@ -187,8 +187,8 @@ class Client:
     tries = 2
     # Whether we can make it give up a connection.
     can_replace = True
-    # Whether its links are PlainLinks. For some clients, only the first connection shows that.
-    has_plain_links = False
+    # Whether its links are PlainLinks without listeners of the user's. For some clients, only the first connection shows that.
+    supports_early_claim = False
     # Whether `strict` sees what a handler does through it outside of `tx`.
     can_be_watched = True
     # Where the user's other code gets its connections: a pool, a synchronous engine, or an alias of Django.

@@ -252,8 +252,8 @@ class _InboxCommits(Form):
         self._handling, self._can_replace, self._trigger = handling, can_replace, Trigger()
 
     @property
-    def holds_connections(self) -> bool:
-        return self._handling.client.has_plain_links
+    def supports_early_claim(self) -> bool:
+        return self._handling.client.supports_early_claim
 
     async def prepare(self, invocation: Invocation) -> None:
         await self._trigger.check(invocation, with_privileges=True)

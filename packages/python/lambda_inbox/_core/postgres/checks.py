@@ -57,7 +57,7 @@ async def _ask(invocation: Invocation, reader: str) -> str | None:
         try:
             tables = await _first(await _execute(invocation.query, privileges_sql()))
         except TimeoutError:
-            # Without a look-up, this is the first query after a pause. It has just replaced a silent connection.
+            # Without a look-up, this is the first query after a pause. The timeout has discarded the dead connection, so try again.
             tables = await _first(await _execute(invocation.query, privileges_sql()))
     if not tables:
         return None

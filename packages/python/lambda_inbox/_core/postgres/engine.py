@@ -46,9 +46,9 @@ class Engine:
         if question_of(event) == "look-up":
             await find_duplicates(invocation, messages, False)
             return answer_verify(invocation, messages)
-        # Several workers could not tell an outage from a busy pool, so they rely on the look-up.
+        # With several workers, a timeout may only mean that the pool is busy, so they rely on the look-up.
         has_one_worker = min(len(messages), invocation.settings.concurrency) == 1
-        can_claim_ahead = has_one_worker and invocation.form.holds_connections and not self._is_bulk
+        can_claim_ahead = has_one_worker and invocation.form.supports_early_claim and not self._is_bulk
         are_probably_new = streak is not None and streak.begin_batch(messages, can_claim_ahead)
         # Only SQS takes single messages back.
         if is_whole:

@@ -41,7 +41,8 @@ class Lease:
             try:
                 self.link = await self._client.open()
                 self._driver = self.link.driver()
-                self._client.has_plain_links = isinstance(self.link, PlainLink)
+                # A listener or `setup` of the user's must run in the handler's task, and within its time limit.
+                self._client.supports_early_claim = isinstance(self.link, PlainLink) and self.link.reset_sql is not None
                 return await step(self.link)
             except Exception as error:
                 if isinstance(error, Unusable) or action_of("claim", error) != "reconnect":

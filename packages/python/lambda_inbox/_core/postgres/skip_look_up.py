@@ -7,7 +7,7 @@ from ..ground import clock
 from ..record.messages import Message
 from .look_up import insist
 
-# After a longer pause, a connection may be dead. Unless we claim ahead, only the look-up finds that outside of a turn. In seconds.
+# After a longer pause, in seconds, a connection may be dead. The look-up or the early claim must detect that before a turn begins.
 PAUSE_MAX = 5.0
 
 
@@ -19,7 +19,7 @@ class Streak:
     _last_ended = float("-inf")
 
     def begin_batch(self, messages: list[Message], can_claim_ahead: bool) -> bool:
-        """Returns whether it is probably as new as the last. The streak is broken until `end_batch`."""
+        """Returns whether the batch can skip the look-up. The streak is broken until `end_batch`."""
         continues = not self._is_broken and (can_claim_ahead or clock.wall_time() - self._last_ended < PAUSE_MAX)
         self._is_broken = True
         # In a group, a claim that gets no answer would hold up all messages behind it.

@@ -83,7 +83,7 @@ class Transaction:
         self.action: Action | None = None
 
     async def claim_ahead(self, limit: float) -> bool:
-        """Sends the claim before `run`, and returns whether it succeeded. It barely waits for a lock, so only silence times it out."""
+        """Sends the claim before `run`, and returns whether it succeeded. Its lock wait is short, so a timeout means no answer."""
         claim = self._claim_sql(self.message, limit, NEXT_WAIT_MS)
         try:
             self._id = await self.lease.start_within(answer_time(self._invocation), lambda link: self._begin(link, claim))

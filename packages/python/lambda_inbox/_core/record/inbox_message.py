@@ -45,19 +45,6 @@ class InboxMessage(Generic[Body_co]):
         return None if key is None else _decode(key)
 
 
-class _LazyIdempotencyKey:
-    """Computes the field at its first use, because few handlers read it. A value that was passed to the constructor hides this."""
-
-    def __get__(self, message: Any, _: type) -> Any:
-        if message is None:
-            return self
-        return vars(message).setdefault("idempotency_key", idempotency_key(message._consumer, message.key))
-
-
-# Within the class, `dataclass` would take it for the field's default.
-InboxMessage.idempotency_key = _LazyIdempotencyKey()  # type: ignore[assignment, misc]
-
-
 class _BinaryMessage(InboxMessage[Any]):
     """Its body is no text, so the handler must read record["bytes"]. The record raises an error that says so."""
 
@@ -75,12 +62,11 @@ def message_for(message: Message, body: Any, invocation: _Invocation) -> InboxMe
     assert key, "no handler runs for a message without a key"
     receives, sent = system_attribute(record, "ApproximateReceiveCount"), system_attribute(record, "SentTimestamp")
     text = text_of(record)
-    given = object.__new__(_BinaryMessage if text is None else InboxMessage)
-    vars(given).update(
+    return (_BinaryMessage if text is None else InboxMessage)(
         body=body,
         id=record["messageId"],
         key=key,
-        _consumer=invocation.consumer,
+        idempotency_key=idempotency_key(invocation.consumer, key),
         attributes=attributes_of(record),
         group=system_attribute(record, "MessageGroupId") or None,
         receive_count=int(receives) if receives.isdecimal() else 1,
@@ -91,7 +77,6 @@ def message_for(message: Message, body: Any, invocation: _Invocation) -> InboxMe
         context=invocation.context,
         text=text or "",
     )
-    return given
 
 
 class Cause(Protocol):
@@ -108,7 +93,7 @@ class _LazyMessage(InboxMessage[Any]):
     """Most bulk handlers read only the body. The other fields would take a sixth of our time, so we make them at their first use."""
 
     def __getattr__(self, name: str) -> Any:
-        if name not in self.__dataclass_fields__ and name != "_consumer":
+        if name not in self.__dataclass_fields__:
             raise AttributeError(f"'InboxMessage' object has no attribute {name!r}")
         vars(self).update(vars(message_for(self._origin.message, self.body, self._origin)))
         return vars(self)[name]

@@ -10,7 +10,6 @@ from typing import Any
 from ...batch.invocation import Invocation
 from ...ground.errors import real_error
 from ...key.key import system_attribute
-from ...outcome.actions import action_of
 from ...record.inbox_message import InboxMessage, _LazyMessage, message_for, origin_of
 from ...record.messages import Message
 from .sql import set_values
@@ -33,8 +32,6 @@ class SomeFailed(Exception):
     def __init__(self, failed: list[tuple[Message, Exception]]):
         super().__init__("other messages of its set have failed")
         self.failed = failed
-        # With a conflict as the cause, the whole set is retried first, because a deadlock is not the named message's fault.
-        self.__cause__ = next((error for _, error in failed if action_of("handler", error) == "again"), None)
 
 
 class Origin:
