@@ -177,7 +177,7 @@ class Stops(Case):
         for driver in "psycopg", "psycopg2":
             engine = sqlalchemy.create_engine(wire.url.replace("postgresql:", f"postgresql+{driver}:"), poolclass=sqlalchemy.NullPool)
             function = create_inbox("payments", engine).handler(lambda message, tx: tx.add(Effect(id=message.id)))
-            wire.ignores = b"claim_message"
+            wire.ignores = b"look_up"
             with ThreadPoolExecutor() as threads:
                 threads.submit(wait_out_the_silence)
                 self.assertEqual(self.deliver(function, ""), [BOOKED], driver)
@@ -202,7 +202,7 @@ class Stops(Case):
         async def setup(_connection):
             current.set("set up")
 
-        @create_inbox("payments", lambda: asyncpg.create_pool(self.database.url, min_size=1, max_size=1, setup=setup)).handler
+        @create_inbox("payments", lambda: asyncpg.create_pool(self.database.url, min_size=0, max_size=1, setup=setup)).handler
         async def function(message, tx):
             seen.append(current.get())
             await tx.execute("INSERT INTO effect VALUES ($1)", message.id)
