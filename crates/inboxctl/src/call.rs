@@ -1,14 +1,18 @@
 //! Where a command runs: in this process, or inside the database's network, in the function that is there for it.
 
 use crate::print::make_harmless;
+use aws_config::SdkConfig;
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::types::LogType;
+use aws_sdk_sqs::error::SdkError;
+use aws_sdk_sqs::operation::get_queue_url::GetQueueUrlError;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
+use lambda_inbox::sqs::{self, Queue};
 use lambda_inbox_connect::aws;
 use lambda_inbox_connect::table;
 use lambda_inbox_functions::{self as functions, examine, inspect, overview, parked};
@@ -27,14 +31,20 @@ pub(crate) const TIME_MAX: Duration = Duration::from_secs(900);
 /// A command could not do its work. 1 means that `doctor` has found something.
 pub(crate) const FAILED: u8 = 3;
 
-/// Options of all commands.
+/// Options that all commands accept. The help shows them only where they have an effect.
 #[derive(Args, Debug)]
 pub(crate) struct Common {
     /// Ask this function, which can reach the database, instead of DATABASE_URL
-    #[arg(long, global = true, value_name = "NAME", display_order = 100)]
+    #[arg(
+        long,
+        global = true,
+        hide = true,
+        value_name = "NAME",
+        display_order = 100
+    )]
     pub(crate) function: Option<String>,
     /// Print JSON
-    #[arg(long, global = true, display_order = 101)]
+    #[arg(long, global = true, hide = true, display_order = 101)]
     pub(crate) json: bool,
 }
 
@@ -152,15 +162,53 @@ async fn here(duty: Duty, input: Value) -> Result<Value, Error> {
     Ok(answer?)
 }
 
+/// How often a throttled request is sent, and the first delay, which then doubles. All tools in an account share Lambda's
+/// limit of 15 control plane requests per second.
+const ATTEMPTS_MAX: u32 = 7;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+
+/// The configuration of the command line's AWS clients. It retries for longer than a function, which has a deadline.
+pub(crate) fn aws_config(region: String, service: &str) -> SdkConfig {
+    let retries = RetryConfig::standard()
+        .with_max_attempts(ATTEMPTS_MAX)
+        .with_initial_backoff(INITIAL_BACKOFF);
+    let timeouts = TimeoutConfig::builder()
+        .connect_timeout(Duration::from_secs(3))
+        .operation_attempt_timeout(Duration::from_secs(10))
+        .operation_timeout(Duration::from_secs(30))
+        .build();
+    let config = aws::config(region, service).into_builder();
+    config
+        .retry_config(retries)
+        .timeout_config(timeouts)
+        .build()
+}
+
+/// Finds a queue by name, URL or ARN. Its requests use [`aws_config`].
+pub(crate) async fn find_queue(
+    queue: &str,
+    region: &str,
+) -> Result<Queue, SdkError<GetQueueUrlError>> {
+    let config = aws_config(region.to_owned(), sqs::SERVICE);
+    Queue::find_with(aws_sdk_sqs::Client::new(&config), queue).await
+}
+
 /// A function in a private network is inactive after 14 idle days. The next invocation fails and wakes it. With these codes
 /// the function has not run, so any command can be sent again.
 ///
-/// Source: AWS Lambda Developer Guide, "Lambda function states"; for the last code, <https://github.com/boto/boto3/issues/3788>.
-const NOT_READY: [&str; 3] = [
+/// Source: AWS Lambda Developer Guide, "Lambda function states", and the errors of `Invoke` whose description says to wait.
+const NOT_READY: [&str; 7] = [
     "ResourceNotReadyException",
     "ResourceConflictException",
     "CodeArtifactUserPendingException",
+    "CodeArtifactUserDeletedException",
+    "ENINotReadyException",
+    "SnapStartNotReadyException",
+    "SnapStartRegenerationFailureException",
 ];
+
+/// With these codes the function has not run either.
+const THROTTLED: [&str; 2] = ["TooManyRequestsException", "EC2ThrottledException"];
 
 /// How long we wait for such a function, and by how much each pause grows.
 const WAKE_MAX: Duration = Duration::from_secs(600);
@@ -188,7 +236,7 @@ pub(crate) async fn invoke(
         .operation_attempt_timeout(answered)
         .operation_timeout(answered)
         .build();
-    let config = aws_sdk_lambda::config::Builder::from(&aws::config(region, "LAMBDA"))
+    let config = aws_sdk_lambda::config::Builder::from(&aws_config(region, "LAMBDA"))
         .timeout_config(timeouts)
         // A command that changes something must not run twice because an answer was late.
         .retry_config(RetryConfig::disabled())
@@ -198,6 +246,7 @@ pub(crate) async fn invoke(
         .payload(Blob::new(input.to_string()))
         .set_log_type(log);
     let (begun, mut pause) = (Instant::now(), Duration::ZERO);
+    let mut backoff = (0..ATTEMPTS_MAX - 1).map(|retry| INITIAL_BACKOFF * 2_u32.pow(retry));
     let answer = loop {
         let error = match request.clone().send().await {
             Ok(answer) => break answer,
@@ -210,7 +259,11 @@ pub(crate) async fn invoke(
             .to_string();
         match error.code().unwrap_or_default() {
             "ResourceNotFoundException" => return Err(missing.into()),
-            "TooManyRequestsException" => {
+            code if THROTTLED.contains(&code) => {
+                if let Some(delay) = backoff.next() {
+                    tokio::time::sleep(delay).await;
+                    continue;
+                }
                 let fix = "try again, or raise its reserved concurrency";
                 return Err(
                     format!("Lambda has no capacity for the function {name}: {fix}").into(),

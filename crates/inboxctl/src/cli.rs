@@ -11,7 +11,7 @@ use crate::doctor::Doctor;
 use crate::ui::Ui;
 use crate::verify::Verify;
 use crate::{dynamodb, redis};
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use lambda_inbox_functions::inspect::{AskFailures, Explain, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
@@ -39,6 +39,38 @@ pub(crate) struct Cli {
     pub(crate) common: Common,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Cli {
+    /// Exits the process if the arguments are wrong, or ask for help.
+    pub(crate) fn from_arguments() -> Self {
+        let matches = Self::with_help().get_matches();
+        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    }
+
+    /// `--function` and `--json` are accepted everywhere, but hidden. Each command that uses one gets a visible copy.
+    fn with_help() -> clap::Command {
+        let root = Self::command();
+        let common: Vec<_> = root
+            .get_arguments()
+            .filter(|it| it.is_global_set())
+            .cloned()
+            .collect();
+        root.mut_subcommands(|command| {
+            let name = command.get_name().to_owned();
+            let used = common.iter().filter_map(|option| {
+                let visible = option.clone().hide(false);
+                match (name.as_str(), option.get_id().as_str()) {
+                    ("completions", _) | ("key" | "init" | "sandbox", "function") => None,
+                    ("verify", "function") => Some(visible.help(
+                        "The function operate, not the consumer. With it, the doctor also examines the database",
+                    )),
+                    _ => Some(visible),
+                }
+            });
+            command.args(used)
+        })
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -198,7 +230,7 @@ impl Command {
             Self::Init(command) => command.run(common),
             Self::Sandbox(command) => command.run(common),
             Self::Completions { shell } => {
-                clap_complete::generate(shell, &mut Cli::command(), "inboxctl", &mut stdout());
+                clap_complete::generate(shell, &mut Cli::with_help(), "inboxctl", &mut stdout());
                 Ok(ExitCode::SUCCESS)
             }
         }

@@ -1,12 +1,12 @@
 //! Reads and deletes the keys of an inbox on DynamoDB. No deployed function does that for us: the table is in no private network.
 
-use crate::call::{Common, Error, has_database, region};
+use crate::call::{Common, Error, aws_config, has_database, region};
 use crate::print::harmless;
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
 use lambda_inbox::dynamodb::aws_sdk_dynamodb::types::AttributeValue::S;
 use lambda_inbox::dynamodb::{Client, item};
 use lambda_inbox_connect::table::DYNAMODB_TABLE;
-use lambda_inbox_connect::{aws, chain, check_environment};
+use lambda_inbox_connect::{chain, check_environment};
 use lambda_inbox_functions::inspect::{BookedKey, Explanation, Forget, Forgotten};
 use lambda_inbox_store::{Consumer, Key, stored_id};
 use std::time::SystemTime;
@@ -190,7 +190,7 @@ pub(crate) fn table(common: &Common) -> Option<String> {
 }
 
 pub(crate) fn client(region: String) -> Client {
-    Client::new(&aws::config(region, "DYNAMODB"))
+    Client::new(&aws_config(region, "DYNAMODB"))
 }
 
 /// For a command that needs Postgres. Otherwise "not found" would seem to be about DynamoDB too.

@@ -12,13 +12,12 @@ mod redis;
 mod ui;
 mod verify;
 
-use clap::Parser;
 use std::io::{IsTerminal, stderr};
 use std::process::ExitCode;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let cli = cli::Cli::parse();
+    let cli = cli::Cli::from_arguments();
     log();
     match cli.command.run(&cli.common).await {
         Ok(code) => code,

@@ -68,6 +68,18 @@ pub fn long_poll(wait: Duration) -> TimeoutConfig {
         .build()
 }
 
+/// The domain of the endpoints in a region.
+///
+/// Source: `dnsSuffix` in the AWS SDKs' `partitions.json`.
+#[doc(hidden)]
+pub fn domain(region: &str) -> &'static str {
+    match region.split('-').next() {
+        Some("cn") => "amazonaws.com.cn",
+        Some("eusc") => "amazonaws.eu",
+        _ => "amazonaws.com",
+    }
+}
+
 /// The endpoint from the variables that every AWS SDK reads.
 #[cfg(feature = "aws-sdk")]
 pub fn endpoint_from_env(service: &str) -> Option<String> {

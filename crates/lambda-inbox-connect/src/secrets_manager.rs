@@ -218,8 +218,9 @@ impl SecretLogin {
     }
 
     fn endpoint(&self) -> String {
+        let domain = aws::domain(&self.region);
         aws::endpoint_from_env(SERVICE)
-            .unwrap_or_else(|| format!("https://secretsmanager.{}.amazonaws.com", self.region))
+            .unwrap_or_else(|| format!("https://secretsmanager.{}.{domain}", self.region))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

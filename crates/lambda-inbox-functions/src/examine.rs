@@ -99,10 +99,10 @@ async fn connect(until: Instant) -> Result<(PgConnection, Way), NoConnection> {
 
 /// In a private network without an endpoint for SQS, nothing refuses a connection, and nothing answers.
 async fn reaches_sqs() -> bool {
-    use lambda_inbox_connect::aws::endpoint_from_env;
+    use lambda_inbox_connect::aws::{domain, endpoint_from_env};
     let region = std::env::var(table::AWS_REGION.name).unwrap_or_default();
     let endpoint = endpoint_from_env(lambda_inbox::sqs::SERVICE);
-    let endpoint = endpoint.unwrap_or_else(|| format!("https://sqs.{region}.amazonaws.com"));
+    let endpoint = endpoint.unwrap_or_else(|| format!("https://sqs.{region}.{}", domain(&region)));
     let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", &endpoint));
     let host = rest.split('/').next().unwrap_or_default();
     let port = if scheme == "http" { 80 } else { 443 };

@@ -8,7 +8,7 @@ use aws_sdk_sqs::error::SdkError;
 use aws_sdk_sqs::operation::get_queue_url::GetQueueUrlError;
 use lambda_inbox::address::{host_and_path, name_of, region_of};
 use lambda_inbox::sqs::{Attributes, Queue, SERVICE};
-use lambda_inbox_connect::aws::endpoint_from_env;
+use lambda_inbox_connect::aws::{domain, endpoint_from_env};
 use lambda_inbox_connect::table;
 use std::env::var;
 use std::error::Error;
@@ -130,7 +130,7 @@ fn endpoint(address: &Address) -> String {
     }
     match address {
         Address::Url(url) => host_and_path(url).unwrap_or_default().0.to_owned(),
-        Address::Arn(arn) => format!("sqs.{}.amazonaws.com", arn.region),
+        Address::Arn(arn) => format!("sqs.{}.{}", arn.region, domain(&arn.region)),
     }
 }
 

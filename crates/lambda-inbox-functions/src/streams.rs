@@ -153,14 +153,9 @@ mod kinesis {
         let Stream {
             account, region, ..
         } = stream;
-        let country = if stream.partition == "aws-cn" {
-            ".cn"
-        } else {
-            ""
-        };
-        aws::endpoint_from_env(SERVICE).unwrap_or_else(|| {
-            format!("https://{account}.control-kinesis.{region}.amazonaws.com{country}/")
-        })
+        let domain = aws::domain(region);
+        aws::endpoint_from_env(SERVICE)
+            .unwrap_or_else(|| format!("https://{account}.control-kinesis.{region}.{domain}/"))
     }
 
     async fn ask(stream: &Stream, url: &str) -> Result<Duration, BoxError> {

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 pub(crate) const HELP: &str = "Only if the work must be done again: undo its effect, forget the key, and then redrive the dead letter or have the producer send the message again. If a message was processed twice, undo one effect and keep the key: it keeps further copies away.
 
-What the message publishes keeps its ids only if it runs under the same key. With lasting ids, which Node and Python always make, it must also have the same body. Under the default key, the MessageId, a producer's resend is a new message: what it publishes has new ids, and the next consumer processes that again. So first note its MessageId and `sent_at` from `inboxctl explain --json`, and resend it with the String attribute inbox-redrive = v1;<MessageId>;<sent_at in milliseconds since 1970>. The next consumer then skips what it publishes, or reports a mismatch, unless you forget its key there too. A FIFO queue drops an unchanged message for five minutes after its first send.
+If the handler publishes messages, first read \"Forget\" in docs/guide/inboxctl.md, or the next consumer may process them twice.
 
 For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. Give --source if the key is not the MessageId.
 

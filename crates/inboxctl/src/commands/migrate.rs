@@ -17,12 +17,7 @@ On Citus, also run the script of --print-citus. This command warns if that is du
 
 It fails and changes nothing if it gets no lock within seconds, or takes over 30 seconds. Then switch the mapping off and try again, or run the missing files of crates/lambda-inbox-store/migrations with `psql -1 -f`.
 
-What each version holds up:
-  3  claims. If the prune owns inbox_by_time, first give that table to a role that it shares with the other tables' owner
-  6  claims, if version 2 made the tables; it needs the same owner as version 3
-  7  writers of the outbox and the failure log. With millions of rows, first run its CREATE INDEX statements with CONCURRENTLY
-  9  writers of the outbox
-  A table that gets another owner holds up its users too, once
+For what each migration locks, see \"Migrate\" in docs/guide/inboxctl.md.
 
 Examples:
   DATABASE_URL=postgres://owner:password@localhost/shop inboxctl migrate

@@ -8,8 +8,11 @@ use crate::call::has_retention;
 use lambda_inbox_functions::examine::{
     DatabaseFacts, Facts, KeyAge, Lacking, OpenTransaction, TableFacts, Way,
 };
+use lambda_inbox_store::LATEST_VERSION;
 use std::time::Duration;
 
+/// The oldest version of the tables on which this release runs, according to the changelog.
+const SUPPORTED_VERSION_MIN: i64 = 18;
 /// The prune runs every day. A key may be as old as its retention and this.
 const PRUNE_LATE: f64 = 2.0 * 86_400.0;
 /// Partitions are made for a week ahead, by the prune.
@@ -30,10 +33,7 @@ const DEAD_ROWS_MAX: i64 = 100_000;
 pub(super) fn check(facts: &Facts, is_here: bool) -> Report {
     let Facts { way, database } = facts;
     let mut report = Report::default();
-    if database.schema_version.is_none() && !database.tables.is_empty() {
-        let line = format!("migrations: {} may not read their table", database.role);
-        report.not_checked.push(line);
-    }
+    report.not_checked.extend(unknown_shape(database, is_here));
     report.findings.extend(tls(way, database));
     report.findings.extend(pooler(way, database));
     report.findings.extend(migrations(database));
@@ -66,6 +66,26 @@ pub(super) fn check(facts: &Facts, is_here: bool) -> Report {
         report.findings.extend(found);
     }
     report
+}
+
+/// The tables are compared with the migrations only if both have the same version.
+fn unknown_shape(database: &DatabaseFacts, is_here: bool) -> Option<String> {
+    let what = "the tables' columns and indexes";
+    match database.schema_version {
+        _ if database.tables.is_empty() => None,
+        None => Some(format!(
+            "migrations: {0} may not read their table, so {what} are not checked either; \
+             GRANT SELECT ON \"{1}\".migration TO \"{0}\"",
+            database.role, database.schema
+        )),
+        Some(_) if !database.missing_migrations.is_empty() => {
+            Some(format!("{what}: migrate first"))
+        }
+        Some(version) if is_here && version > LATEST_VERSION => Some(format!(
+            "{what}: they have version {version}; upgrade inboxctl"
+        )),
+        Some(_) => None,
+    }
 }
 
 /// How many connections clients can have at once.
@@ -103,11 +123,18 @@ fn pooler(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
 
 fn migrations(database: &DatabaseFacts) -> Option<Finding> {
     let missing = database.missing_migrations.join(", ");
+    let is_supported =
+        !database.tables.is_empty() && database.schema_version >= Some(SUPPORTED_VERSION_MIN);
     let (code, seen, why) = match database.tables.is_empty() {
         true => (
             "tables-missing",
             "There are no tables of the inbox.".to_owned(),
             "Consumers cannot book anything. Their messages come back, and become dead letters.",
+        ),
+        false if is_supported => (
+            "migrations-missing",
+            format!("Migrations are missing: {missing}."),
+            "This release also runs on these tables, but without the fixes and improvements of those migrations.",
         ),
         false => (
             "migrations-missing",
@@ -116,7 +143,11 @@ fn migrations(database: &DatabaseFacts) -> Option<Finding> {
         ),
     };
     (!missing.is_empty()).then(|| Finding {
-        severity: Severity::Error,
+        severity: if is_supported {
+            Severity::Warning
+        } else {
+            Severity::Error
+        },
         code,
         subject: place(database),
         spot: Spot::default(),

@@ -31,6 +31,10 @@ pub(crate) struct Deployment {
     pub(crate) assumed: Vec<String>,
     /// What could not be found out, and how to let the doctor see it. One short line each.
     pub(crate) not_checked: Vec<String>,
+    /// See the report's field of this name.
+    pub(crate) missing_dead_letter_queues: Vec<String>,
+    /// See the report's field of this name.
+    pub(crate) failed_requests: Vec<String>,
 }
 
 impl Deployment {

@@ -35,6 +35,10 @@ const LOCKS: [&str; 2] = [
 pub(super) fn check(database: &DatabaseFacts) -> Report {
     let mut report = Report::default();
     let Some(load) = database.load else {
+        if database.tables.iter().any(|it| it.table == "inbox") {
+            let line = "the server's load, Citus and foreign tables: upgrade lambda-inbox-operate";
+            report.not_checked.push(line.to_owned());
+        }
         return report;
     };
     if load.hidden >= 1.0 {

@@ -94,7 +94,7 @@ Examples:
   DATABASE_URL=postgres://localhost/shop inboxctl doctor
   inboxctl doctor --template template.yaml --parameter SourceQueue=fifo
 
-Exit codes: 0 all is well, 1 warnings or errors, 2 a malformed option, 3 the doctor could not run (also: nothing to check, or a parameter that no template takes)";
+Exit codes: 0 all is well, 1 warnings or errors, 2 a malformed option, 3 the doctor could not run or a request failed (also: nothing to check, or a parameter that no template takes)";
 
 fn parameter(text: &str) -> Result<(String, String), String> {
     let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
@@ -139,6 +139,9 @@ impl Doctor {
             Some(Format::Github) => pull_request::print_commands(&report),
             Some(Format::Text) | None => print::report(&report, &checked),
         }
+        if let Some(error) = report.failed_requests.first() {
+            return Err(error.as_str().into());
+        }
         Ok(match report.is_bad() {
             true => FOUND.into(),
             false => ExitCode::SUCCESS,
@@ -154,37 +157,44 @@ impl Doctor {
         let (written, deployed) = (mappings(&deployments), mappings(&live));
         deployments.extend(live);
         let mut report = rules::check(&deployments);
-        let facts = self.facts(common).await?;
+        let (facts, database_error) = match self.facts(common).await {
+            Ok(facts) => (facts, None),
+            Err(error) if deployments.is_empty() => return Err(error),
+            Err(error) => (None, Some(lambda_inbox_connect::chain(&*error))),
+        };
         let redis_url = REDIS_URL.in_env().filter(|_| !self.ignores_variables);
         if let Some(url) = &redis_url {
             lambda_inbox_connect::check_environment()?;
-            report.findings.extend(redis::check(url).await);
+            report.add(redis::check(url).await);
         }
         let table = DYNAMODB_TABLE.in_env().filter(|_| self.reads_variables());
         if let Some(name) = &table {
-            let (table, not_checked) = aws::key_table(name).await?;
+            let (table, gaps) = aws::key_table(name).await?;
             report.findings.extend(rules::dynamodb::table(&table));
-            report.not_checked.extend(not_checked);
+            report.add_gaps(&gaps);
         }
         for deployment in &deployments {
             let findings = rules::redis::caches(deployment, redis_url.is_some());
             report.findings.extend(findings);
             let max = facts.as_ref().and_then(database::connections_max);
             report.add(rules::connections(deployment, max));
-            let reaches_sqs = facts.as_ref().and_then(|facts| facts.way.reaches_sqs);
-            let reaches_sqs = reaches_sqs.filter(|_| common.function.is_some());
-            let findings = rules::to_sqs(deployment, reaches_sqs);
-            report.findings.extend(findings);
+            if let Some(facts) = &facts {
+                let reaches_sqs = facts.way.reaches_sqs.filter(|_| common.function.is_some());
+                report.add(rules::to_sqs(deployment, reaches_sqs));
+            }
         }
         let mut functions = deployments.iter().flat_map(|it| &it.functions);
         if let Some(facts) = &facts {
             report.add(database::check(facts, common.function.is_none()));
             report.add(parked::check(common).await);
+        } else if let Some(error) = database_error {
+            report.not_checked.push(format!("the database: {error}"));
+            report.failed_requests.push(error);
         } else if !self.ignores_variables && functions.any(parts::Function::is_on_postgres) {
             let line = "the database: name the function lambda-inbox-operate in --function, or set DATABASE_URL and give no file";
             report.not_checked.push(line.to_owned());
         }
-        if written + deployed == 0 {
+        if written + deployed == 0 && report.failed_requests.is_empty() {
             let line = match deployments.is_empty() {
                 true => "queues: name the functions that read them, or a template with --template",
                 false => "queues: no function here reads one",

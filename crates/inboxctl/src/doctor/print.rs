@@ -64,12 +64,16 @@ fn summary(report: &Report, checked: &[String]) -> String {
         (count > 0).then(|| counted(count, word))
     });
     let shown = shown.collect::<Vec<_>>().join(", ");
+    let gaps = match report.not_checked.len() as u64 {
+        0 => String::new(),
+        count => format!("{} could not be checked. ", counted(count, "item")),
+    };
     match shown.is_empty() {
         false => format!("{shown}."),
         true if checked.is_empty() => "No queue was checked.".to_owned(),
         true if !report.accepted.is_empty() => "All findings are accepted.".to_owned(),
         true => format!(
-            "Nothing is wrong in what could be checked: {}.",
+            "{gaps}Nothing is wrong in what could be checked: {}.",
             checked.join(", ")
         ),
     }

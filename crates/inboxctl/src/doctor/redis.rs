@@ -2,6 +2,7 @@
 
 use super::cache::{KEEPS_KEYS, POLICY};
 use super::finding::{Finding, Severity, Spot};
+use super::report::Report;
 use super::rules::redis::{EVICTS, POLICY_UNKNOWN, WHY_EVICTS, WHY_UNKNOWN, serverless};
 use crate::print::counted;
 use lambda_inbox_connect::table::REDIS_URL;
@@ -9,15 +10,17 @@ use lambda_inbox_connect::table::REDIS_URL;
 /// From here on, a burst of messages can fill the server.
 const FULL_PERCENT: u64 = 90;
 
-pub(super) async fn check(url: &str) -> Vec<Finding> {
+pub(super) async fn check(url: &str) -> Report {
+    let mut report = Report::default();
     match lambda_inbox::redis::inspect(url).await {
         Ok(nodes) => {
-            let found = nodes
-                .iter()
-                .flat_map(|(address, info)| [policy, evicted, full].map(|rule| rule(address, info)));
-            found.flatten().collect()
+            for (address, info) in &nodes {
+                let rules = [policy, evicted, full];
+                report.findings.extend(rules.iter().filter_map(|rule| rule(address, info)));
+                report.not_checked.extend(missing_fields(address, info));
+            }
         }
-        Err(reason) => vec![Finding {
+        Err(reason) => report.findings.push(Finding {
             severity: Severity::Warning,
             code: "redis-not-asked",
             subject: REDIS_URL.name.to_owned(),
@@ -30,8 +33,19 @@ pub(super) async fn check(url: &str) -> Vec<Finding> {
                  For ElastiCache that is its VPC. A public endpoint of Serverless takes only IAM tokens, which the inbox does not support.\n\
                  To check the rest without it, unset {REDIS_URL}."
             ),
-        }],
+        }),
     }
+    report
+}
+
+/// Hosted servers leave out parts of INFO.
+fn missing_fields(address: &str, info: &str) -> Option<String> {
+    let mut names = vec!["evicted_keys", "used_memory", "maxmemory"];
+    names.retain(|name| field(info, name).is_none());
+    (!names.is_empty()).then(|| {
+        let names = names.join(", ");
+        format!("whether Redis at {address} is full or has evicted keys: INFO lacks {names}; look at the provider's metrics")
+    })
 }
 
 fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
@@ -41,7 +55,7 @@ fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
 
 fn policy(address: &str, info: &str) -> Option<Finding> {
     let subject = format!("Redis at {address}");
-    if address.contains(".serverless.") && address.contains(".cache.amazonaws.com") {
+    if address.contains(".serverless.") && address.contains(".cache.amazonaws.") {
         return Some(serverless(&subject, Spot::default(), false));
     }
     let (severity, code, seen, why) = match field(info, "maxmemory_policy") {
@@ -132,6 +146,15 @@ mod tests {
             );
             assert_eq!(full("cache:6379", &info).is_some(), is_full, "{info}");
         }
+    }
+
+    #[test]
+    fn figures_that_the_server_leaves_out_are_not_checked() {
+        let memory = "used_memory:5\r\nmaxmemory:0\r\n";
+        let line = missing_fields("cache:6379", memory).unwrap();
+        assert!(line.contains("INFO lacks evicted_keys;"), "{line}");
+        let complete = format!("{memory}evicted_keys:0\r\n");
+        assert_eq!(missing_fields("cache:6379", &complete), None);
     }
 
     #[test]

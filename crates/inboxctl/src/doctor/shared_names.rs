@@ -4,12 +4,11 @@ use super::finding::{Finding, Severity, Spot};
 use super::report::Report;
 use lambda_inbox_functions::examine::DatabaseFacts;
 
-const NOT_CHECKED: &str =
-    "whether functions share a consumer name: migrate, and upgrade lambda-inbox-operate";
+const NOT_CHECKED: &str = "whether functions share a consumer name: migrate and upgrade lambda-inbox-operate, or grant EXECUTE on the function shared_names";
 
 pub(super) fn check(database: &DatabaseFacts) -> Report {
     let mut report = Report::default();
-    if database.shared_names.is_none() && database.missing_migrations.is_empty() {
+    if database.shared_names.is_none() && !database.tables.is_empty() {
         report.not_checked.push(NOT_CHECKED.to_owned());
     }
     for (consumer, readers) in database.shared_names.iter().flatten() {

@@ -1,7 +1,7 @@
 //! An SNS topic that alarms notify.
 
 use super::file::Written;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Topic {
@@ -9,7 +9,7 @@ pub(crate) struct Topic {
     pub(crate) name: String,
     /// The id, alias or ARN of the key that encrypts it.
     pub(crate) key: Option<String>,
-    /// Null unless that key is in a template.
+    /// Null unless that key is in a template or a plan.
     pub(crate) key_policy: Value,
     /// Each is JSON, or a string of JSON. A topic has one policy, but if a file sets several, any of them may win.
     pub(crate) policies: Vec<Value>,
@@ -19,4 +19,11 @@ impl Topic {
     pub(crate) fn has_key_of_aws(&self) -> bool {
         self.key.iter().any(|it| it.ends_with("alias/aws/sns"))
     }
+}
+
+/// Stands for the policy of a key that sets none. The default policy names only the account, and no service.
+///
+/// Source: AWS KMS Developer Guide, "Default key policy".
+pub(crate) fn default_key_policy() -> Value {
+    json!({ "Statement": [] })
 }

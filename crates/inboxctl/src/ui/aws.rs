@@ -1,14 +1,13 @@
 //! What only SQS and CloudWatch know. This process asks them, with its user's rights.
 
 use super::{Page, of};
-use crate::call::{Error, region};
+use crate::call::{Error, aws_config, find_queue, region};
 use crate::doctor::parts::function_name;
 use aws_sdk_cloudwatch::primitives::DateTime;
 use aws_sdk_cloudwatch::types::{Dimension, Metric, MetricDataQuery, MetricStat};
 use lambda_inbox::address::name_of;
 use lambda_inbox::metrics;
 use lambda_inbox::sqs::{Attributes, Queue, text};
-use lambda_inbox_connect::aws;
 use lambda_inbox_store::inspect::Bars;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -25,7 +24,7 @@ pub(super) async fn queue(page: &Page, consumer: &str) -> Result<Queue, Error> {
 }
 
 async fn find(name: &str) -> Result<Queue, Error> {
-    let queue = Queue::find(name, &region(name).await?).await;
+    let queue = find_queue(name, &region(name).await?).await;
     Ok(queue.map_err(|it| format!("the queue {name}: {}", text(&it)))?)
 }
 
@@ -119,7 +118,7 @@ async fn read(
     bars: Bars,
     series: &mut Series,
 ) -> Result<(), Error> {
-    let client = aws_sdk_cloudwatch::Client::new(&aws::config(region, "CLOUDWATCH"));
+    let client = aws_sdk_cloudwatch::Client::new(&aws_config(region, "CLOUDWATCH"));
     let mut request = client
         .get_metric_data()
         .start_time(DateTime::from_secs(bars.start(0)))

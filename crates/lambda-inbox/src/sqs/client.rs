@@ -27,16 +27,13 @@ pub(super) fn client(region: &str) -> Client {
 /// A queue's URL. SQS reads the account and the name from it; the request goes to the client's own endpoint.
 pub(super) fn url(queue: &Address) -> String {
     let Address {
-        partition,
         region,
         account,
         name,
         ..
     } = queue;
-    let endpoint = aws::endpoint_from_env(SERVICE).unwrap_or_else(|| {
-        let country = if partition == "aws-cn" { ".cn" } else { "" };
-        format!("https://sqs.{region}.amazonaws.com{country}")
-    });
+    let endpoint = aws::endpoint_from_env(SERVICE)
+        .unwrap_or_else(|| format!("https://sqs.{region}.{}", aws::domain(region)));
     format!("{}/{account}/{name}", endpoint.trim_end_matches('/'))
 }
 
@@ -56,5 +53,21 @@ where
         }
         (_, Some(code), Some(message)) => format!("{code}: {message}"),
         _ => whole,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queues_url_has_the_domain_of_its_partition() {
+        for expected in [
+            "https://sqs.us-gov-east-1.amazonaws.com/111122223333/orders",
+            "https://sqs.cn-northwest-1.amazonaws.com.cn/111122223333/orders",
+            "https://sqs.eusc-de-east-1.amazonaws.eu/111122223333/orders",
+        ] {
+            assert_eq!(url(&Address::parse(expected).unwrap()), expected);
+        }
     }
 }

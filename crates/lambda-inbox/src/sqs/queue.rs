@@ -68,7 +68,15 @@ impl Queue {
 
     /// Takes a URL as it is. For a name or an ARN, it asks SQS.
     pub async fn find(queue: &str, region: &str) -> Result<Self, SdkError<GetQueueUrlError>> {
-        let (client, rules) = (client(region), None.into());
+        Self::find_with(client(region), queue).await
+    }
+
+    /// Like [`Self::find`], with the caller's own client.
+    pub async fn find_with(
+        client: Client,
+        queue: &str,
+    ) -> Result<Self, SdkError<GetQueueUrlError>> {
+        let rules = None.into();
         let mut url = queue.to_owned();
         if host_and_path(queue).is_none() {
             let owner = queue.rsplit(':').nth(1).map(str::to_owned);

@@ -2,12 +2,12 @@
 
 mod story;
 
-use crate::call::{Common, Error, region};
+use crate::call::{Common, Error, find_queue, region};
 use crate::commands::parked::{self, WithParked};
 use crate::dynamodb::Keys;
 use crate::print;
 use crate::progress::Progress;
-use lambda_inbox::sqs::{self, Queue};
+use lambda_inbox::sqs;
 use lambda_inbox_functions::explain::story;
 use lambda_inbox_functions::inspect::Explain;
 use lambda_inbox_functions::parked::ParkedRecord;
@@ -34,7 +34,7 @@ pub(crate) async fn run(
     }
     let mut found = None;
     if let Some(name) = &queue {
-        let queue = Queue::find(name, &region(name).await?).await;
+        let queue = find_queue(name, &region(name).await?).await;
         found = Some(queue.map_err(|it| format!("the queue {name}: {}", sqs::text(&it)))?);
     }
     let progress = Progress::new("looking");

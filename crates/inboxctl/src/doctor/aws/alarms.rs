@@ -1,10 +1,12 @@
 //! Alarms on these queues, and on the inbox's metrics.
 
-use super::{Account, is_missing};
+use super::{Account, is_denied, is_missing};
 use crate::call::Error;
 use crate::doctor::parts::{Alarm, Function};
 use crate::doctor::place::Place;
+use crate::doctor::rules::watched_function;
 use aws_sdk_cloudwatch::types::{AlarmType, MetricAlarm};
+use std::collections::BTreeSet;
 
 impl Account {
     pub(super) async fn alarms(&mut self) -> Result<(), Error> {
@@ -22,7 +24,6 @@ impl Account {
             for alarm in page.metric_alarms.unwrap_or_default() {
                 let alarm = self.alarm(alarm);
                 if ["AWS/SQS", "lambda-inbox"].contains(&alarm.namespace.as_str()) {
-                    self.find_function(&alarm).await?;
                     self.found.alarms.push(alarm);
                 }
             }
@@ -33,27 +34,44 @@ impl Account {
         }
     }
 
-    /// The alarm may watch a function that was not named. Then we ask whether there is one.
-    async fn find_function(&mut self, alarm: &Alarm) -> Result<(), Error> {
-        let is_new = |name: &&String| self.found.functions.iter().all(|it| it.name != **name);
-        let Some(name) = alarm.dimensions.get("function_name").filter(is_new) else {
-            return Ok(());
-        };
-        let answer = self
-            .lambda
-            .get_function_configuration()
-            .function_name(name)
-            .send()
-            .await;
-        if !answer.as_ref().is_err_and(is_missing) {
-            self.allowed(answer, "lambda:GetFunctionConfiguration", name)?;
-            let name = name.clone();
+    /// Alarms may watch functions that were not named, so this asks once for each whether it exists. Those functions often
+    /// belong to other teams. After the first failed request, the rest are assumed to exist and are listed as not checked.
+    pub(super) async fn watched_functions(&mut self) {
+        let watched = self.found.alarms.iter().filter_map(watched_function);
+        let is_new = |name: &&str| self.found.functions.iter().all(|it| it.name != **name);
+        let names: BTreeSet<String> = watched.filter(is_new).map(str::to_owned).collect();
+        let mut unknown = Vec::new();
+        let mut has_failed = false;
+        for name in names {
+            if has_failed {
+                unknown.push(name.clone());
+            } else {
+                let request = self.lambda.get_function_configuration();
+                match request.function_name(&name).send().await {
+                    Ok(_) => {}
+                    Err(error) if is_missing(&error) => continue,
+                    Err(error) => {
+                        has_failed = !is_denied(&error);
+                        unknown.push(name.clone());
+                    }
+                }
+            }
             self.found.functions.push(Function {
                 name,
                 ..Function::default()
             });
         }
-        Ok(())
+        if !unknown.is_empty() {
+            let hint = if has_failed {
+                "try again"
+            } else {
+                "allow lambda:GetFunctionConfiguration"
+            };
+            let names = unknown.join(", ");
+            let line =
+                format!("whether these functions, which alarms watch, exist: {names}; {hint}");
+            self.found.not_checked.push(line);
+        }
     }
 
     fn alarm(&self, found: MetricAlarm) -> Alarm {

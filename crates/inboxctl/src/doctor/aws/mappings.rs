@@ -24,6 +24,14 @@ impl Account {
         for found in self.list(request, name).await? {
             let source = found.event_source_arn().unwrap_or_default();
             let mut mapping = self.mapping(&found, function.clone());
+            if let Some(state @ ("Creating" | "Enabling" | "Updating" | "Deleting")) = found.state()
+            {
+                let line = format!(
+                    "whether {name} reads {}: its mapping is {state}; try again later",
+                    mapping.queue.name
+                );
+                self.found.not_checked.push(line);
+            }
             if source.contains(":sqs:") {
                 // The metrics of such a queue are in its own account.
                 let is_foreign = are_apart(Some(source), found.function_arn());
@@ -42,23 +50,22 @@ impl Account {
                 .iter()
                 .any(|it| source.contains(it))
             {
-                self.rivals(source).await;
+                self.rivals(source).await?;
             }
         }
         Ok(mappings)
     }
 
-    async fn rivals(&mut self, source: &str) {
+    async fn rivals(&mut self, source: &str) -> Result<(), Error> {
         let request = self
             .lambda
             .list_event_source_mappings()
             .event_source_arn(source);
-        let all = self.list(request, source).await.unwrap_or_else(|error| {
-            self.found
-                .not_checked
-                .push(format!("other readers: {error}"));
-            Vec::new()
-        });
+        let what = format!("the other readers of {source}");
+        let failures = self.found.failed_requests.len();
+        let all = self.list(request, &what).await?;
+        // The list is optional, so a failure here does not change the exit code.
+        self.found.failed_requests.truncate(failures);
         for found in all {
             let function = Function {
                 name: function_name(found.function_arn().unwrap_or_default()).to_owned(),
@@ -67,6 +74,7 @@ impl Account {
             let rival = self.mapping(&found, function);
             self.found.rivals.push(rival);
         }
+        Ok(())
     }
 
     async fn list(

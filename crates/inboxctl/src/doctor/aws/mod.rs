@@ -11,11 +11,11 @@ use super::deployment::Deployment;
 use super::key_table::KeyTable;
 use super::parts::{Environment, Function, Mapping};
 use super::setting::Setting;
-use crate::call::{Error, region};
+use crate::call::{Error, aws_config, region};
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::operation::get_function_configuration::GetFunctionConfigurationOutput;
+use lambda_inbox_connect::chain;
 use lambda_inbox_connect::table::DYNAMODB_TABLE;
-use lambda_inbox_connect::{aws, chain};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -39,10 +39,10 @@ pub(crate) async fn read(functions: &[String]) -> Result<Vec<Deployment>, Error>
 }
 
 /// A table of keys by itself, and what could not be found out about it.
-pub(super) async fn key_table(name: &str) -> Result<(KeyTable, Vec<String>), Error> {
+pub(super) async fn key_table(name: &str) -> Result<(KeyTable, Deployment), Error> {
     let mut account = Account::new(region(name).await?);
     let table = Box::pin(account.key_table(name)).await?;
-    Ok((table, account.found.not_checked))
+    Ok((table, account.found))
 }
 
 struct Account {
@@ -50,15 +50,18 @@ struct Account {
     lambda: aws_sdk_lambda::Client,
     cloudwatch: aws_sdk_cloudwatch::Client,
     found: Deployment,
+    /// Whether AWS has answered any request, even with an error.
+    has_answered: bool,
 }
 
 impl Account {
     fn new(region: String) -> Self {
-        let config = |service| aws::config(region.clone(), service);
+        let config = |service| aws_config(region.clone(), service);
         Self {
             lambda: aws_sdk_lambda::Client::new(&config("LAMBDA")),
             cloudwatch: aws_sdk_cloudwatch::Client::new(&config("CLOUDWATCH")),
             found: Deployment::default(),
+            has_answered: false,
             region,
         }
     }
@@ -78,9 +81,11 @@ impl Account {
             if let Setting::Is(table) = function.environment.get(DYNAMODB_TABLE.name) {
                 function.key_table = Some(self.key_table(table).await?);
             }
-            let streams = self.found.streams.len();
+            let others = |found: &Deployment| (found.streams.len(), found.not_checked.len());
+            let before = others(&self.found);
             let mappings = self.mappings(name, &function).await?;
-            if mappings.is_empty() && self.found.streams.len() == streams && !function.is_prune() {
+            let has_no_source = mappings.is_empty() && others(&self.found) == before;
+            if has_no_source && !function.is_prune() {
                 let line = format!(
                     "{name}: no queue calls it. If one calls an alias of it, name {name}:ALIAS"
                 );
@@ -90,6 +95,7 @@ impl Account {
             self.found.functions.push(function);
         }
         self.alarms().await?;
+        self.watched_functions().await;
         self.alarm_topics().await;
         Ok(())
     }
@@ -129,12 +135,28 @@ impl Account {
                 .and_then(|it| it.try_into().ok())
                 .map(Duration::from_secs),
             concurrency_reserved: reserved.unwrap_or_default(),
-            environment: environment(answer),
+            environment: self.environment(name, answer),
             ..Function::default()
         })
     }
 
-    /// `None` if the user may not ask this. Then the report says which right is missing.
+    /// Lambda replaces the variables with an error if it cannot decrypt them for the caller.
+    fn environment(&mut self, name: &str, answer: GetFunctionConfigurationOutput) -> Environment {
+        if let Some(error) = answer.environment().and_then(|it| it.error()) {
+            self.found.not_checked.push(format!(
+                "the variables of {name}, and so its retention, table and connections: Lambda hides them ({}); \
+                 allow kms:Decrypt on the function's KMS key",
+                error.error_code().unwrap_or("no error code")
+            ));
+            return Environment::default();
+        }
+        let variables = answer.environment.and_then(|it| it.variables);
+        let variables = variables.into_iter().flatten();
+        Environment::new(variables.map(|(name, value)| (name, Some(value))))
+    }
+
+    /// `None` if the request was denied or has failed. The report then lists that part as not checked.
+    /// Fails only if AWS cannot be reached at all, for example without credentials.
     fn allowed<T, E>(
         &mut self,
         answer: Result<T, SdkError<E>>,
@@ -144,18 +166,34 @@ impl Account {
     where
         E: ProvideErrorMetadata + std::error::Error + Send + Sync + 'static,
     {
+        self.has_answered |= answer
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.raw_response().is_some());
         let error = match answer {
             Ok(answer) => return Ok(Some(answer)),
             Err(error) => error,
         };
-        let code = error.code().unwrap_or_default();
-        if code.contains("AccessDenied") || code.contains("Unauthorized") {
+        if is_denied(&error) {
             let line = format!("settings of {what}: you may not read them; allow {action}");
             self.found.not_checked.push(line);
             return Ok(None);
         }
-        Err(format!("{action} for {what} in {}: {}", self.region, chain(&error)).into())
+        let failure = format!("{action} for {what} in {}: {}", self.region, chain(&error));
+        if !self.has_answered {
+            return Err(failure.into());
+        }
+        let reason = error.code().unwrap_or("no usable answer");
+        let line = format!("settings of {what}: {action} failed ({reason}); try again");
+        self.found.not_checked.push(line);
+        self.found.failed_requests.push(failure);
+        Ok(None)
     }
+}
+
+fn is_denied<E: ProvideErrorMetadata>(error: &SdkError<E>) -> bool {
+    let code = error.code().unwrap_or_default();
+    code.contains("AccessDenied") || code.contains("Unauthorized")
 }
 
 fn is_missing<E: ProvideErrorMetadata>(error: &SdkError<E>) -> bool {
@@ -165,16 +203,4 @@ fn is_missing<E: ProvideErrorMetadata>(error: &SdkError<E>) -> bool {
 fn number(value: Option<i32>) -> Setting<u64> {
     let value = value.and_then(|value| value.try_into().ok());
     value.map_or(Setting::Unset, Setting::Is)
-}
-
-fn environment(answer: GetFunctionConfigurationOutput) -> Environment {
-    let variables = answer
-        .environment
-        .and_then(|it| it.variables)
-        .unwrap_or_default();
-    Environment::new(
-        variables
-            .into_iter()
-            .map(|(name, value)| (name, Some(value))),
-    )
 }

@@ -1,26 +1,27 @@
 //! Queues as SQS describes them.
 
 use super::Account;
-use crate::call::Error;
+use crate::call::{Error, find_queue};
 use crate::doctor::parts::{Queue, Redrive};
 use crate::doctor::place::Place;
 use crate::doctor::setting::Setting;
 use aws_sdk_cloudwatch::primitives::DateTime;
 use aws_sdk_cloudwatch::types::{Dimension, Statistic};
+use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use lambda_inbox::address::name_of;
-use lambda_inbox::sqs::{self, Attributes};
+use lambda_inbox::sqs::Attributes;
 use std::time::{Duration, SystemTime};
 
 impl Account {
     /// A queue with its dead-letter queue. `is_stopped` if nobody reads it; then we also ask how old its messages are.
     pub(super) async fn queue(&mut self, arn: &str, is_stopped: bool) -> Result<Queue, Error> {
-        let (mut queue, attributes) = self.one(arn).await?;
+        let (mut queue, attributes) = self.one(arn, false).await?;
         let Some(attributes) = attributes else {
             return Ok(queue);
         };
         queue.redrive = Setting::Unset;
         if let Some(dead) = attributes.dead_letter_queue {
-            let (dead, _) = self.one(&dead.arn()).await?;
+            let (dead, _) = self.one(&dead.arn(), true).await?;
             queue.redrive = Setting::Is(Redrive {
                 receives_max: attributes.receives_max.map(u64::from),
                 queue: Box::new(dead),
@@ -32,7 +33,11 @@ impl Account {
         Ok(queue)
     }
 
-    async fn one(&mut self, arn: &str) -> Result<(Queue, Option<Attributes>), Error> {
+    async fn one(
+        &mut self,
+        arn: &str,
+        is_dead_letter_queue: bool,
+    ) -> Result<(Queue, Option<Attributes>), Error> {
         let name = name_of(arn).to_owned();
         let mut queue = Queue {
             is_fifo: Some(name.ends_with(".fifo")),
@@ -40,7 +45,11 @@ impl Account {
             name,
             ..Queue::default()
         };
-        let found = sqs::Queue::find(arn, &self.region).await;
+        let found = find_queue(arn, &self.region).await;
+        if found.as_ref().is_err_and(is_missing_queue) {
+            self.not_found(&queue.name, is_dead_letter_queue);
+            return Ok((queue, None));
+        }
         let Some(found) = self.allowed(found, "sqs:GetQueueUrl", &queue.name)? else {
             return Ok((queue, None));
         };
@@ -57,6 +66,25 @@ impl Account {
         queue.messages = Some(attributes.visible);
         queue.has_content_ids = Some(attributes.has_content_ids);
         Ok((queue, Some(attributes)))
+    }
+
+    /// SQS gives the same answer for a deleted queue and for one that the caller may not see.
+    fn not_found(&mut self, name: &str, is_dead_letter_queue: bool) {
+        let kind = if is_dead_letter_queue {
+            "dead-letter queue"
+        } else {
+            "queue"
+        };
+        let line = format!(
+            "the {kind} {name}: SQS cannot find it, so it was deleted or you may not see it; \
+             create it again, or allow sqs:GetQueueUrl"
+        );
+        self.has_answered = true;
+        self.found.not_checked.push(line.clone());
+        self.found.failed_requests.push(line);
+        if is_dead_letter_queue {
+            self.found.missing_dead_letter_queues.push(name.to_owned());
+        }
     }
 
     async fn oldest_message(&mut self, queue: &str) -> Result<Option<Duration>, Error> {
@@ -84,4 +112,9 @@ impl Account {
             .filter(|age| age.is_finite() && *age >= 0.0);
         Ok(oldest.map(Duration::from_secs_f64))
     }
+}
+
+fn is_missing_queue<E: ProvideErrorMetadata>(error: &SdkError<E>) -> bool {
+    let code = error.code().unwrap_or_default();
+    code == "QueueDoesNotExist" || code.ends_with("NonExistentQueue")
 }

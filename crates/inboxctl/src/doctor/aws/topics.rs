@@ -1,14 +1,14 @@
 //! The topics that the alarms of these functions and their queues notify.
 
 use super::Account;
+use crate::call::aws_config;
 use crate::doctor::topic::Topic;
 use aws_sdk_sns::error::ProvideErrorMetadata;
-use lambda_inbox_connect::aws;
 use std::collections::BTreeSet;
 
 impl Account {
     pub(super) async fn alarm_topics(&mut self) {
-        let sns = aws_sdk_sns::Client::new(&aws::config(self.region.clone(), "SNS"));
+        let sns = aws_sdk_sns::Client::new(&aws_config(self.region.clone(), "SNS"));
         for arn in self.notified() {
             let name = arn.rsplit(':').next().unwrap_or_default().to_owned();
             let mut attributes = match sns.get_topic_attributes().topic_arn(arn).send().await {
@@ -27,9 +27,6 @@ impl Account {
                 name: name.clone(),
                 ..Topic::default()
             };
-            if topic.key.is_some() && !topic.has_key_of_aws() {
-                self.found.not_checked.push(format!("the key of the alarms' topic {name}: not read; its policy must let CloudWatch use it"));
-            }
             self.found.alarm_topics.push(topic);
         }
     }

@@ -74,12 +74,12 @@ fn deployment(quiet: Template<'_>) -> Deployment {
         ..quiet
     };
     note_what_is_not_read(template);
+    template.note_other_topics();
     let twice = quiet.stack().file.marked().key_twice;
     Deployment {
         key_twice: twice.map(|line| (quiet.properties("").written, line)),
         mappings: template.mappings(),
         streams: template.stream_mappings(),
-        rivals: Vec::new(),
         unknown_events: quiet.unknown_events(),
         alarms: template.alarms(),
         // What is not known of the other resources does not matter.
@@ -89,6 +89,7 @@ fn deployment(quiet: Template<'_>) -> Deployment {
         databases: quiet.databases(),
         not_checked: notes.not_checked.take(),
         assumed: notes.assumed.take(),
+        ..Deployment::default()
     }
 }
 

@@ -11,6 +11,16 @@ use std::collections::BTreeSet;
 const OURS: &str = "lambda-inbox";
 const FUNCTION: &str = "function_name";
 
+/// The function whose metric of the inbox an alarm watches.
+pub(crate) fn watched_function(alarm: &Alarm) -> Option<&str> {
+    let name = alarm.dimensions.get(FUNCTION)?;
+    (is_ours(alarm) && alarm.dimensions.len() == 1).then_some(name.as_str())
+}
+
+fn is_ours(alarm: &Alarm) -> bool {
+    alarm.namespace == OURS && alarm.metric.starts_with("lambda_inbox.")
+}
+
 pub(super) fn silent(deployment: &Deployment, dead: &[&Queue]) -> Vec<Finding> {
     let sources = || deployment.mappings.iter().map(|it| &it.queue);
     let functions = BTreeSet::from_iter(deployment.functions.iter().map(|it| &*it.name));
@@ -29,12 +39,10 @@ pub(super) fn silent(deployment: &Deployment, dead: &[&Queue]) -> Vec<Finding> {
             ));
         }
         // A stack that only watches others has no functions. Metrics of the user's own may have more dimensions.
-        let is_ours = alarm.namespace == OURS && alarm.metric.starts_with("lambda_inbox.");
-        if !is_ours || functions.is_empty() {
+        if !is_ours(alarm) || functions.is_empty() {
             return None;
         }
-        let name = alarm.dimensions.get(FUNCTION).map_or("", String::as_str);
-        let is_right = alarm.dimensions.len() == 1 && functions.contains(name);
+        let is_right = watched_function(alarm).is_some_and(|name| functions.contains(name));
         (!is_right).then(|| nobody(alarm, &functions))
     });
     found.collect()

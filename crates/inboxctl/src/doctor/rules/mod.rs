@@ -15,6 +15,7 @@ mod streams;
 mod topics;
 mod way;
 
+pub(crate) use alarms::watched_function;
 pub(crate) use connections::connections;
 pub(crate) use way::{UNDECLARED_POOLER, support_ends, to_sqs};
 
@@ -26,7 +27,9 @@ use super::fix::{ENABLE, READ_FAILURES};
 use super::parts::{Mapping, UnknownEvent};
 use super::place::Place;
 use super::report::Report;
+use super::setting::Setting;
 use super::stream::StreamMapping;
+use lambda_inbox_connect::table::RETENTION;
 
 /// Everything that is wrong with the deployments, and what could not be checked.
 pub(crate) fn check(all: &[Deployment]) -> Report {
@@ -65,19 +68,40 @@ pub(crate) fn check(all: &[Deployment]) -> Report {
     findings.extend(readers::check(all, &mut report.assumed));
     findings.extend(streams::check(all, &mut report.not_checked));
     for deployment in all {
-        report.not_checked.extend(deployment.not_checked.clone());
+        report.add_gaps(deployment);
         report.assumed.extend(deployment.assumed.clone());
         findings.extend(batches::reserved(deployment, all));
         findings.extend(key_twice(deployment));
         findings.extend(deployment.unknown_events.iter().map(unknown_event));
         findings.extend(alarms::silent(deployment, &dead));
         findings.extend(deployment.alarm_topics.iter().flat_map(topics::closed));
+        report
+            .not_checked
+            .extend(deployment.alarm_topics.iter().flat_map(topics::unknown));
+        report
+            .not_checked
+            .extend(deployment.mappings.iter().flat_map(unknown_variables));
         findings.extend(way::versions(deployment));
         dynamodb::tables(deployment, &mut report);
         keys::kept(deployment, all, &mut report);
     }
     report.findings.splice(..0, findings);
     report
+}
+
+/// The variables whose rules were skipped. If all variables are hidden, the reader has already said so.
+fn unknown_variables(mapping: &Mapping) -> Vec<String> {
+    let function = &mapping.function;
+    let mut names = Vec::new();
+    if function.is_on_postgres() {
+        let is_unknown = |name: &&str| function.environment.get(name) == Setting::Unknown;
+        names.extend([way::TLS, way::POOLED].into_iter().filter(is_unknown));
+    } else if function.is_on_another_engine() && function.key_retention().is_none() {
+        names.push(RETENTION.name);
+    }
+    let hint = "its value is unknown or invalid; give --parameter, or check the deployed function";
+    let line = |name| format!("{name} of {}: {hint}", function.name);
+    names.into_iter().map(line).collect()
 }
 
 fn key_twice(deployment: &Deployment) -> Option<Finding> {

@@ -7,6 +7,8 @@ use crate::doctor::topic::Topic;
 use serde_json::Value;
 
 const CLOUDWATCH: &str = "cloudwatch.amazonaws.com";
+const KEY_ACTIONS: [&str; 2] = ["kms:Decrypt", "kms:GenerateDataKey"];
+const PUBLISH: &str = "sns:Publish";
 
 pub(super) fn closed(topic: &Topic) -> Vec<Finding> {
     let finding = |seen: &str, fix: String| Finding {
@@ -26,17 +28,13 @@ pub(super) fn closed(topic: &Topic) -> Vec<Finding> {
             format!("Encrypt it with a key of your own, whose policy allows {key_rights}."),
         ));
     }
-    let key_actions = ["kms:Decrypt", "kms:GenerateDataKey"];
-    if !key_actions
-        .iter()
-        .all(|it| may_allow(&topic.key_policy, it))
-    {
+    if key_access(topic) == Access::Denied {
         found.push(finding(
             "The policy of the topic's key does not let CloudWatch use it.",
             format!("In the key's policy, allow {key_rights}."),
         ));
     }
-    if !topic.policies.is_empty() && !topic.policies.iter().any(|it| may_allow(it, "sns:Publish")) {
+    if topic_access(topic) == Access::Denied {
         found.push(finding(
             "The topic's policy does not let CloudWatch publish. Any policy replaces the default one, even if it only enforces TLS.",
             format!("In the topic's policy, allow the service {CLOUDWATCH} sns:Publish, with the alarms' account as aws:SourceAccount."),
@@ -45,33 +43,86 @@ pub(super) fn closed(topic: &Topic) -> Vec<Finding> {
     found
 }
 
-/// False only if no statement can allow CloudWatch this action. We do not evaluate conditions or denials.
-fn may_allow(policy: &Value, action: &str) -> bool {
+/// The policies that the doctor could not read, or only in part.
+pub(super) fn unknown(topic: &Topic) -> Vec<String> {
+    let name = &topic.name;
+    let mut lines = Vec::new();
+    if key_access(topic) == Access::Unknown && !topic.has_key_of_aws() {
+        lines.push(format!(
+            "the key of the alarms' topic {name}: not read; its policy must let CloudWatch use it"
+        ));
+    }
+    if topic_access(topic) == Access::Unknown {
+        lines.push(format!(
+            "the policy of the alarms' topic {name}: not known; it must let CloudWatch publish"
+        ));
+    }
+    lines
+}
+
+/// In this order, the minimum means "and", and the maximum means "or".
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Access {
+    Denied,
+    Unknown,
+    Allowed,
+}
+
+fn key_access(topic: &Topic) -> Access {
+    let needed = KEY_ACTIONS.iter().filter(|_| topic.key.is_some());
+    let each = needed.map(|action| access(&topic.key_policy, action));
+    each.min().unwrap_or(Access::Allowed)
+}
+
+/// The default policy of a topic lets CloudWatch publish.
+fn topic_access(topic: &Topic) -> Access {
+    let each = topic.policies.iter().map(|policy| access(policy, PUBLISH));
+    each.max().unwrap_or(Access::Allowed)
+}
+
+/// Whether a statement allows CloudWatch this action. We do not evaluate conditions or denials.
+fn access(policy: &Value, action: &str) -> Access {
     let parsed = policy
         .as_str()
         .and_then(|it| serde_json::from_str::<Value>(it).ok());
-    let statements = &parsed.as_ref().unwrap_or(policy)["Statement"];
-    listed(statements).iter().any(|it| {
-        let principal = &it["Principal"];
-        let is_meant = !principal.is_object()
-            || principal
-                .get("Service")
-                .is_some_and(|it| may_name(it, CLOUDWATCH))
-            || principal.get("AWS").is_some_and(|it| may_name(it, "*"));
-        it["Effect"] != "Deny" && is_meant && may_name(&it["Action"], action)
-    })
+    let statements = listed(&parsed.as_ref().unwrap_or(policy)["Statement"]);
+    let allowing = statements.iter().filter(|it| it["Effect"] != "Deny");
+    let each = allowing.map(|it| principal(&it["Principal"]).min(names(&it["Action"], action)));
+    each.max().unwrap_or(Access::Denied)
+}
+
+fn principal(principal: &Value) -> Access {
+    let by = |kind, wanted| {
+        principal
+            .get(kind)
+            .map_or(Access::Denied, |it| names(it, wanted))
+    };
+    if principal.is_object() {
+        by("Service", CLOUDWATCH).max(by("AWS", "*"))
+    } else if principal == "*" {
+        Access::Allowed
+    } else {
+        Access::Unknown
+    }
 }
 
 /// A name is compared up to its first wildcard or unknown part.
-fn may_name(names: &Value, wanted: &str) -> bool {
+fn names(list: &Value, wanted: &str) -> Access {
     let wanted = wanted.to_lowercase();
-    listed(names).iter().any(|it| {
-        let name = it.as_str().unwrap_or("*").to_lowercase();
+    let each = listed(list).iter().map(|it| {
+        let Some(name) = it.as_str().map(str::to_lowercase) else {
+            return Access::Unknown;
+        };
         match name.split_once(|char: char| "*?{".contains(char) || !char.is_ascii()) {
-            Some((start, _)) => wanted.starts_with(start),
-            None => name == wanted,
+            None if name == wanted => Access::Allowed,
+            Some((start, "")) if wanted.starts_with(start) && name.ends_with('*') => {
+                Access::Allowed
+            }
+            Some((start, _)) if wanted.starts_with(start) => Access::Unknown,
+            Some(_) | None => Access::Denied,
         }
-    })
+    });
+    each.max().unwrap_or(Access::Denied)
 }
 
 /// IAM takes one value in place of a list.

@@ -4,13 +4,14 @@ use super::{Finding, Mapping, Severity};
 use crate::doctor::deployment::Deployment;
 use crate::doctor::finding::Spot;
 use crate::doctor::parts::Function;
+use crate::doctor::report::Report;
 use crate::doctor::setting::Setting;
 use lambda_inbox_connect::facts::POSTGRES_14_SUPPORT_END;
 
-const POOLED: &str = "LAMBDA_INBOX_DB_POOLED";
+pub(super) const POOLED: &str = "LAMBDA_INBOX_DB_POOLED";
 const PAUSE_MAX: &str = "LAMBDA_INBOX_RETRY_PAUSE_MAX_S";
 const SEND: &str = "LAMBDA_INBOX_SEND_OUTBOX";
-const TLS: &str = "LAMBDA_INBOX_DB_TLS";
+pub(super) const TLS: &str = "LAMBDA_INBOX_DB_TLS";
 
 /// Why a pooler should be declared.
 pub(crate) const UNDECLARED_POOLER: &str = "Each process of a Rust consumer must then find the pooler first, which costs a \
@@ -25,7 +26,7 @@ pub(super) fn pooler(mapping: &Mapping) -> Option<Finding> {
         Setting::Unset => false,
         Setting::Unknown => return None,
     };
-    let is_proxy = host.contains(".proxy-") && host.contains(".rds.amazonaws.com");
+    let is_proxy = host.contains(".proxy-") && host.contains(".rds.amazonaws.");
     (is_proxy && !is_declared).then(|| Finding {
         severity: Severity::Warning,
         code: "pooler-not-declared",
@@ -38,17 +39,26 @@ pub(super) fn pooler(mapping: &Mapping) -> Option<Finding> {
 }
 
 /// Whether the function that has looked can reach SQS. It is in the consumers' network.
-pub(crate) fn to_sqs(deployment: &Deployment, reaches_sqs: Option<bool>) -> Vec<Finding> {
-    if reaches_sqs != Some(false) {
-        return Vec::new();
-    }
+pub(crate) fn to_sqs(deployment: &Deployment, reaches_sqs: Option<bool>) -> Report {
+    let mut report = Report::default();
     let calls = |function: &Function| {
         let environment = &function.environment;
         environment.get(PAUSE_MAX).value().is_some() || environment.get(SEND) == Setting::Is("on")
     };
     let functions = deployment.mappings.iter().map(|mapping| &mapping.function);
     let calling = functions.filter(|function| calls(function));
-    calling.map(|function| Finding {
+    let Some(reaches_sqs) = reaches_sqs else {
+        let hint = "name the function lambda-inbox-operate in --function";
+        let line = |function: &Function| {
+            format!(
+                "whether {} reaches SQS from its network: {hint}",
+                function.name
+            )
+        };
+        report.not_checked.extend(calling.map(line));
+        return report;
+    };
+    report.findings.extend(calling.filter(|_| !reaches_sqs).map(|function| Finding {
         severity: Severity::Warning,
         code: "no-way-to-sqs",
         subject: function.name.clone(),
@@ -60,8 +70,8 @@ pub(crate) fn to_sqs(deployment: &Deployment, reaches_sqs: Option<bool>) -> Vec<
               --service-name com.amazonaws.REGION.sqs --vpc-id VPC --subnet-ids SUBNETS --security-group-ids GROUP\n\
               # If the network is that of database.yaml, deploy it with SqsEndpoint=true instead."
             .to_owned(),
-    })
-    .collect()
+    }));
+    report
 }
 
 pub(super) fn tls(mapping: &Mapping) -> Option<Finding> {

@@ -26,11 +26,9 @@ const HOSTS: [&str; 5] = [
 /// If one value is known only after `apply`, a plan hides all of a function's variables, and their names too. If the function
 /// was on Redis or DynamoDB before, we take it to keep the names that it had. Of a new function we cannot tell.
 pub(super) fn pending_variables(function: Resource<'_>) -> Vec<String> {
-    let mut changes = items(&function.plan.file.root["resource_changes"]);
-    let change = changes.find(|it| it["address"] == function.address);
-    let variables = |when| change?.pointer(&format!("/change/{when}/{VARIABLES}"));
-    let are_hidden = variables("after_unknown").is_some_and(|it| *it == true);
-    let before = variables("before").filter(|it| {
+    let are_hidden = function.is_known_after_apply(VARIABLES);
+    let before = function.change().pointer(&format!("/before/{VARIABLES}"));
+    let before = before.filter(|it| {
         are_hidden
             && it
                 .get(REDIS_URL.name)

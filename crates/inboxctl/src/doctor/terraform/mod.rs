@@ -43,6 +43,7 @@ pub(super) fn deployment(file: &Arc<File>) -> Deployment {
     let alarms = all("aws_cloudwatch_metric_alarm")
         .filter_map(alarm)
         .collect();
+    topics::note_others(&plan);
     // What is not known of the other resources does not matter.
     let mut not_checked = plan.not_checked.take();
     for it in all("aws_pipes_pipe").chain(all("awscc_lambda_event_source_mapping")) {
@@ -105,6 +106,10 @@ fn mapping(it: Resource<'_>) -> Mapping {
 fn common(it: Resource<'_>, queue: Queue) -> Mapping {
     let filters = items(&it.values["filter_criteria"][0]["filter"]);
     let pattern = |it: &Value| text(&it["pattern"]).unwrap_or("(known after apply)".to_owned());
+    let are_hidden = it.is_known_after_apply("filter_criteria/0/filter");
+    if are_hidden {
+        it.unknown("filter_criteria");
+    }
     let pollers = |name| it.number_in("provisioned_poller_config", name);
     Mapping {
         place: it.place(),
@@ -112,7 +117,7 @@ fn common(it: Resource<'_>, queue: Queue) -> Mapping {
         function: function_of(it),
         queue,
         pollers_max: pollers_max(pollers("minimum_pollers"), pollers("maximum_pollers")),
-        filters: Some(filters.map(pattern).collect()),
+        filters: (!are_hidden).then(|| filters.map(pattern).collect()),
         ..Mapping::default()
     }
 }
@@ -177,16 +182,27 @@ fn named(by: Resource<'_>) -> Vec<Option<Resource<'_>>> {
 fn function(it: Resource<'_>) -> Function {
     let variables = entries(&it.values["environment"][0]["variables"]);
     let variables = variables.map(|(name, value)| (name.clone(), text(value)));
-    let pending = caches::pending_variables(it).into_iter();
-    let environment = Environment::new(variables.chain(pending.map(|name| (name, None))));
-    // -1 stands for none.
-    let reserved = number(&it.values["reserved_concurrent_executions"]);
+    let pending = caches::pending_variables(it);
+    let are_hidden = it.is_known_after_apply("environment/0/variables");
+    if are_hidden {
+        it.unknown("the variables");
+    }
+    let environment = match are_hidden && pending.is_empty() {
+        true => Environment::default(),
+        false => Environment::new(variables.chain(pending.into_iter().map(|name| (name, None)))),
+    };
+    let reserved = "reserved_concurrent_executions";
+    let concurrency_reserved = match it.is_pending(reserved) {
+        true => it.read(reserved, number),
+        // -1 stands for none.
+        false => number(&it.values[reserved]).map_or(Setting::Unset, Setting::Is),
+    };
     Function {
         place: it.place(),
         written: it.written(),
         name: it.label(),
         timeout: it.seconds("timeout", TIMEOUT_DEFAULT),
-        concurrency_reserved: reserved.map_or(Setting::Unset, Setting::Is),
+        concurrency_reserved,
         cache: environment.names_redis().then(|| caches::of(it)).flatten(),
         key_table: environment
             .names_dynamodb()

@@ -117,6 +117,24 @@ impl<'a> Resource<'a> {
             && block.is_some_and(|it| it["expressions"].get(argument).is_some())
     }
 
+    /// What the plan changes in this resource. Null in a state.
+    pub(super) fn change(self) -> &'a Value {
+        let mut changes = items(&self.plan.file.root["resource_changes"]);
+        let own = changes.find(|it| it["address"] == self.address);
+        own.map_or(&Value::Null, |it| &it["change"])
+    }
+
+    /// Whether the plan marks the value at this path, or a block around it, as unknown.
+    pub(super) fn is_known_after_apply(self, path: &str) -> bool {
+        let mut mark = &self.change()["after_unknown"];
+        for key in path.split('/') {
+            if *mark != true {
+                mark = mark.pointer(&format!("/{key}")).unwrap_or(&Value::Null);
+            }
+        }
+        *mark == true
+    }
+
     pub(super) fn text(self, name: &str) -> Option<&'a str> {
         self.values[name].as_str()
     }
@@ -130,6 +148,7 @@ impl<'a> Resource<'a> {
     pub(super) fn number_in(self, block: &str, name: &str) -> Setting<u64> {
         match self.values[block].get(0) {
             Some(_) => self.read(&format!("{block}/0/{name}"), number),
+            None if self.is_known_after_apply(block) => self.read(block, number),
             None => Setting::Unset,
         }
     }
