@@ -40,6 +40,28 @@ async fn it_waits_for_an_inactive_function_and_says_so_once() {
 }
 
 #[tokio::test]
+async fn it_retries_after_each_answer_that_says_the_function_has_not_run() {
+    let answers = vec![
+        refusal(429, "TooManyRequestsException"),
+        refusal(502, "EC2ThrottledException"),
+        refusal(502, "ENINotReadyException"),
+        refusal(409, "SnapStartNotReadyException"),
+        refusal(409, "SnapStartRegenerationFailureException"),
+        refusal(409, "CodeArtifactUserDeletedException"),
+    ];
+    let (ended, calls) = reopen(answers).await;
+    assert_eq!((ended.json(), calls), (json!({ "created": true }), 7));
+}
+
+#[tokio::test]
+async fn it_gives_up_on_a_function_that_stays_throttled() {
+    let (ended, calls) = reopen(vec![refusal(429, "TooManyRequestsException"); 7]).await;
+    let said = ended.failed(3);
+    assert!(said.contains("concurrency"), "{said}");
+    assert_eq!(calls, 7);
+}
+
+#[tokio::test]
 async fn a_command_that_may_have_run_is_not_sent_again() {
     let (ended, calls) = reopen(vec![refusal(500, "ServiceException")]).await;
     ended.failed(3);
@@ -55,7 +77,6 @@ async fn what_lambda_answers_instead_of_the_function_is_told() {
     for (answer, expected) in [
         (ended("Sandbox.Timedout", "timed out"), "shop: timed out"),
         (ended("Runtime.ExitError", "exited"), "shop: exited"),
-        (refusal(429, "TooManyRequestsException"), "concurrency"),
         (refusal(404, "ResourceNotFoundException"), "no function"),
     ] {
         let said = reopen(vec![answer]).await.0.failed(3);

@@ -6,6 +6,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod account;
 mod doctor;
 mod dynamodb;
 mod function;
@@ -43,6 +44,56 @@ fn each_command_has_an_example_in_its_help() {
         let help = inboxctl(&[name, "--help"], None).good();
         let (_, example) = help.split_once("Example").expect(name);
         assert!(example.contains(&format!("inboxctl {name}")), "{help}");
+    }
+}
+
+#[test]
+fn the_help_shows_only_the_common_options_that_a_command_uses() {
+    for (command, has_function, has_json) in [
+        ("status", true, true),
+        ("parked list", true, true),
+        ("key", false, true),
+        ("init", false, true),
+        ("sandbox", false, true),
+        ("completions", false, false),
+    ] {
+        let arguments: Vec<_> = command.split(' ').chain(["--help"]).collect();
+        let help = inboxctl(&arguments, None).good();
+        let shown = (help.contains("--function <"), help.contains("--json"));
+        assert_eq!(shown, (has_function, has_json), "{help}");
+    }
+    let help = inboxctl(&["verify", "--help"], None).good();
+    assert!(
+        help.contains("The function operate, not the consumer"),
+        "{help}"
+    );
+}
+
+#[test]
+fn the_common_options_are_accepted_before_and_after_any_command() {
+    for line in [
+        "--json --function shop key --by json:/id",
+        "key --by json:/id --function shop --json",
+    ] {
+        let arguments: Vec<_> = line.split(' ').collect();
+        assert!(
+            inboxctl(&arguments, Some(r#"{"id": "a-1"}"#))
+                .json()
+                .is_object()
+        );
+    }
+    inboxctl(
+        &["completions", "bash", "--json", "--function", "shop"],
+        None,
+    )
+    .good();
+    for line in [
+        "--function shop migrate --print",
+        "migrate --print --function shop",
+    ] {
+        let arguments: Vec<_> = line.split(' ').collect();
+        let said = inboxctl(&arguments, None).failed(3);
+        assert!(said.contains("--function"), "{said}");
     }
 }
 

@@ -20,6 +20,7 @@ mod streams;
 mod terraform;
 mod together;
 mod topics;
+mod unknown;
 
 use folder::{Folder, Said, assert_has, check};
 use serde_json::Value;

@@ -10,6 +10,7 @@ use aws_sdk_lambda::operation::list_event_source_mappings::builders::ListEventSo
 use aws_sdk_lambda::types::{
     EventSourceMappingConfiguration, FunctionResponseType, SourceAccessType,
 };
+use lambda_inbox::address::name_of;
 use std::time::Duration;
 
 impl Account {
@@ -28,7 +29,7 @@ impl Account {
             {
                 let line = format!(
                     "whether {name} reads {}: its mapping is {state}; try again later",
-                    mapping.queue.name
+                    name_of(source)
                 );
                 self.found.not_checked.push(line);
             }

@@ -1,0 +1,256 @@
+//! The doctor in an account that throttles, denies or hides what it asks for. No emulator gives these answers.
+
+use crate::support::with_aws;
+use serde_json::{Value, json};
+use wiremock::matchers::{body_string_contains, path_regex};
+use wiremock::{Match, Mock, MockServer, ResponseTemplate};
+
+const QUEUE: &str = "arn:aws:sqs:eu-west-1:111122223333:parcels";
+const DOCTOR: &str = "doctor ship --json";
+
+fn good(body: &Value) -> ResponseTemplate {
+    ResponseTemplate::new(200).set_body_json(body)
+}
+
+fn error(status: u16, code: &str) -> ResponseTemplate {
+    ResponseTemplate::new(status).set_body_json(json!({ "__type": code, "message": "no" }))
+}
+
+/// Encodes strings, arrays and objects of fewer than 256 items.
+fn cbor(value: &Value) -> Vec<u8> {
+    let head = |kind: u8, length: usize| vec![(kind << 5) | 0x18, length.try_into().unwrap()];
+    if let Some(items) = value.as_array() {
+        return [head(4, items.len()), items.iter().flat_map(cbor).collect()].concat();
+    }
+    if let Some(entries) = value.as_object() {
+        let pairs = entries
+            .iter()
+            .flat_map(|(key, value)| [cbor(&json!(key)), cbor(value)].concat());
+        return [head(5, entries.len()), pairs.collect()].concat();
+    }
+    let text = value.as_str().unwrap();
+    [head(3, text.len()), text.into()].concat()
+}
+
+/// A healthy function `ship` that reads `parcels`, and one alarm for each name in `watched`.
+async fn account(watched: &[&str]) -> MockServer {
+    let aws = MockServer::start().await;
+    let alarms = watched.iter().map(|name| {
+        json!({"AlarmName": name, "Namespace": "lambda-inbox", "MetricName": "lambda_inbox.inbox.outages",
+               "Dimensions": [{"Name": "function_name", "Value": name}]})
+    });
+    let alarms = ResponseTemplate::new(200)
+        .insert_header("smithy-protocol", "rpc-v2-cbor")
+        .set_body_bytes(cbor(&json!({ "MetricAlarms": Vec::from_iter(alarms) })));
+    let mapping = json!({"UUID": "1", "State": "Enabled", "EventSourceArn": QUEUE, "BatchSize": 10,
+        "FunctionArn": "arn:aws:lambda:eu-west-1:111122223333:function:ship", "FunctionResponseTypes": ["ReportBatchItemFailures"]});
+    let redrive = json!({"deadLetterTargetArn": format!("{QUEUE}-dead"), "maxReceiveCount": 50});
+    let queue = json!({"QueueUrl": format!("{}/111122223333/parcels", aws.uri()), "Attributes":
+        {"VisibilityTimeout": "600", "MessageRetentionPeriod": "1209600", "RedrivePolicy": redrive.to_string()}});
+    for (path, answer) in [
+        ("DescribeAlarms", alarms),
+        (
+            "event-source-mappings",
+            good(&json!({ "EventSourceMappings": [mapping] })),
+        ),
+        (
+            "/functions/",
+            good(&json!({ "FunctionName": "ship", "Timeout": 10 })),
+        ),
+        ("^/$", good(&queue)),
+    ] {
+        Mock::given(path_regex(path))
+            .respond_with(answer)
+            .mount(&aws)
+            .await;
+    }
+    aws
+}
+
+/// Replaces the first answers to the matching requests.
+async fn answer(
+    aws: &MockServer,
+    request: impl Match + 'static,
+    times: u64,
+    answer: ResponseTemplate,
+) {
+    let mock = Mock::given(request).respond_with(answer).with_priority(1);
+    mock.up_to_n_times(times).mount(aws).await;
+}
+
+async fn requests(aws: &MockServer, path: &str) -> usize {
+    let all = aws.received_requests().await.unwrap();
+    all.iter().filter(|it| it.url.path().contains(path)).count()
+}
+
+#[track_caller]
+fn assert_not_checked(report: &Value, parts: &[&str]) {
+    let mut lines = report["not_checked"].as_array().unwrap().iter();
+    let has_all = |line: &Value| {
+        parts
+            .iter()
+            .all(|part| line.as_str().unwrap().contains(part))
+    };
+    assert!(lines.any(has_all), "{report}");
+}
+
+#[tokio::test]
+async fn hidden_variables_are_not_checked() {
+    let aws = account(&[]).await;
+    let hidden = json!({"FunctionName": "ship", "Timeout": 10, "Environment": {"Error": {"ErrorCode": "KMSAccessDeniedException"}}});
+    answer(&aws, path_regex("configuration$"), 2, good(&hidden)).await;
+    assert_not_checked(
+        &with_aws(&aws, None, DOCTOR).json(),
+        &["variables of ship", "kms:Decrypt"],
+    );
+    let text = with_aws(&aws, None, "doctor ship").good();
+    assert!(text.contains("1 item could not be checked."), "{text}");
+}
+
+#[tokio::test]
+async fn throttled_requests_are_retried() {
+    let aws = account(&[]).await;
+    answer(
+        &aws,
+        path_regex("configuration$"),
+        3,
+        error(429, "TooManyRequestsException"),
+    )
+    .await;
+    answer(&aws, path_regex("^/$"), 3, error(400, "RequestThrottled")).await;
+    let report = with_aws(&aws, None, DOCTOR).json();
+    assert_eq!(report["not_checked"], json!([]), "{report}");
+}
+
+#[tokio::test]
+async fn the_report_is_printed_even_if_a_request_fails() {
+    for (path, line, expected) in [
+        (
+            "concurrency$",
+            DOCTOR,
+            "lambda:GetFunctionConcurrency failed",
+        ),
+        (
+            "invocations$",
+            "doctor ship --json --function operate",
+            "the database: ",
+        ),
+    ] {
+        let aws = account(&["gone"]).await;
+        answer(
+            &aws,
+            path_regex("/gone/"),
+            1,
+            error(404, "ResourceNotFoundException"),
+        )
+        .await;
+        answer(
+            &aws,
+            path_regex(path),
+            1,
+            error(400, "InvalidParameterValueException"),
+        )
+        .await;
+        let report: Value =
+            serde_json::from_str(&with_aws(&aws, None, line).failed_text(3)).unwrap();
+        assert_not_checked(&report, &[expected]);
+        assert!(
+            report["findings"].to_string().contains("alarm-never-rings"),
+            "{report}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_dead_letter_queue_that_is_not_found_may_be_deleted_or_forbidden() {
+    for code in [
+        "com.amazonaws.sqs#QueueDoesNotExist",
+        "AWS.SimpleQueueService.NonExistentQueue",
+    ] {
+        let aws = account(&[]).await;
+        answer(
+            &aws,
+            body_string_contains("parcels-dead"),
+            1,
+            error(400, code),
+        )
+        .await;
+        let report: Value =
+            serde_json::from_str(&with_aws(&aws, None, DOCTOR).failed_text(3)).unwrap();
+        assert_not_checked(
+            &report,
+            &[
+                "dead-letter queue parcels-dead",
+                "deleted",
+                "sqs:GetQueueUrl",
+            ],
+        );
+    }
+}
+
+#[tokio::test]
+async fn watched_functions_are_requested_once_and_only_until_a_request_fails() {
+    let aws = account(&["ship", "gone", "gone", "team-a", "team-b"]).await;
+    answer(
+        &aws,
+        path_regex("/gone/"),
+        2,
+        error(404, "ResourceNotFoundException"),
+    )
+    .await;
+    answer(
+        &aws,
+        path_regex("/team-a/"),
+        1,
+        error(400, "InvalidParameterValueException"),
+    )
+    .await;
+    let report: Value = serde_json::from_str(&with_aws(&aws, None, DOCTOR).failed_text(1)).unwrap();
+    assert_not_checked(&report, &["team-a, team-b"]);
+    assert!(
+        !report["findings"]
+            .to_string()
+            .contains("function_name=team"),
+        "{report}"
+    );
+    assert_eq!(
+        (
+            requests(&aws, "/gone/").await,
+            requests(&aws, "/team-b/").await
+        ),
+        (1, 0)
+    );
+}
+
+#[tokio::test]
+async fn a_denied_list_of_mappings_is_not_taken_for_an_empty_one() {
+    let aws = account(&[]).await;
+    answer(
+        &aws,
+        path_regex("event-source-mappings"),
+        1,
+        error(403, "AccessDeniedException"),
+    )
+    .await;
+    let report = with_aws(&aws, None, DOCTOR).json();
+    assert_not_checked(&report, &["allow lambda:ListEventSourceMappings"]);
+    assert!(
+        !report.to_string().contains("no queue calls it"),
+        "{report}"
+    );
+}
+
+#[tokio::test]
+async fn a_mapping_that_is_being_deleted_is_not_taken_for_an_enabled_one() {
+    let aws = account(&[]).await;
+    let mapping = json!({"State": "Deleting", "EventSourceArn": QUEUE});
+    answer(
+        &aws,
+        path_regex("event-source-mappings"),
+        1,
+        good(&json!({ "EventSourceMappings": [mapping] })),
+    )
+    .await;
+    let report = with_aws(&aws, None, DOCTOR).json_whatever_the_code();
+    assert_not_checked(&report, &["whether ship reads parcels", "Deleting"]);
+}
