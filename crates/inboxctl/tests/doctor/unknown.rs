@@ -121,6 +121,7 @@ fn a_topic_outside_the_files_is_not_checked() {
     for (action, expected) in [
         ("arn:aws:sns:eu-west-1:111122223333:on-call", "not checked"),
         ("arn:aws:ssm:eu-west-1:111122223333:opsitem:2", "open"),
+        ("", "open"),
     ] {
         let alarm = json!({"Type": "AWS::CloudWatch::Alarm", "Properties": {"Namespace": "AWS/SQS", "AlarmActions": [action]}});
         assert_eq!(verdict(&json!({"Resources": {"Backlog": alarm}})), expected);

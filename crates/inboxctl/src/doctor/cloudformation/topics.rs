@@ -62,7 +62,7 @@ impl<'a> Template<'a> {
             }
             let actions = alarm.quietly(&["AlarmActions"]);
             for action in items(&actions).chain([&actions]) {
-                let Some(name) = action.as_str() else {
+                let Some(name) = action.as_str().filter(|it| !it.is_empty()) else {
                     continue;
                 };
                 let mut topics = self.quiet().in_all_stacks(&["AWS::SNS::Topic"]);
