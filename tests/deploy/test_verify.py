@@ -7,6 +7,7 @@ import os
 import pathlib
 import secrets
 import subprocess
+import tarfile
 import unittest
 import zipfile
 
@@ -18,6 +19,15 @@ MODULES = TARGET / "packages/node/node_modules"
 PROBED = ROOT / "tests/deploy/probed"
 PROBE_CHECKS = ["commit", "response", "queue", "duplicate"]
 RUNTIMES = {"node": "nodejs22.x", "python": "python3.11", "rust": "provided.al2023"}
+OLD_PYTHON = "python 0.1.4"
+
+
+@functools.cache
+def old_python_package() -> pathlib.Path:
+    archive = subprocess.run(["git", "archive", "e2c38433:packages/python"], cwd=ROOT, capture_output=True, check=True).stdout
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        files.extractall(scratch() / "old-python", filter="data")
+    return scratch() / "old-python"
 
 
 @functools.cache
@@ -31,8 +41,9 @@ def zip_of(language: str, handler: str) -> bytes:
             subprocess.run([ROOT / "scripts/dev/test-packages", "--install"], check=True)
         name = "index.js"
         text = f"process.env.NODE_PATH = '{packages}:{MODULES}'; require('module')._initPaths(); module.exports = require('{PROBED}/node')"
-    elif language == "python":
-        paths = [str(it) for it in (PROBED, ROOT / "packages/python", pathlib.Path(psycopg.__file__).parents[1])]
+    elif language.startswith("python"):
+        package = old_python_package() if language == OLD_PYTHON else ROOT / "packages/python"
+        paths = [str(it) for it in (PROBED, package, pathlib.Path(psycopg.__file__).parents[1])]
         name, text = "index.py", f"import sys\nsys.dont_write_bytecode = True\nsys.path[:0] = {paths}\nfrom python import *"
     else:
         name, text = "bootstrap", f"#!/bin/sh\nexec '{TARGET}/debug/{'lambda-inbox-prune' if handler == 'prune' else 'payments'}'"
@@ -71,7 +82,7 @@ class Verify(unittest.TestCase):
     def function(self, name, handler, variables):
         self.functions.create_function(
             FunctionName=name,
-            Runtime=RUNTIMES[self.language],
+            Runtime=RUNTIMES[self.language.split()[0]],
             Handler=f"index.{handler}",
             Role=f"arn:aws:iam::{self.account}:role/any",
             Timeout=30,
@@ -82,9 +93,9 @@ class Verify(unittest.TestCase):
         self.functions.get_waiter("function_active").wait(FunctionName=name, WaiterConfig={"Delay": 0.1, "MaxAttempts": 600})
         return name
 
-    def prune_of(self, consumer):
+    def prune_of(self, consumer, handler="prune"):
         variables = {"PRUNE_CONSUMERS": consumer, "RETENTION": "28d", "SOURCE_RETENTION": "18d"}
-        return self.function(f"{self.name}-{consumer}", "prune", {f"LAMBDA_INBOX_{name}": it for name, it in variables.items()})
+        return self.function(f"{self.name}-{consumer}", handler, {f"LAMBDA_INBOX_{name}": it for name, it in variables.items()})
 
     def map(self, function):
         settings = {"FunctionResponseTypes": ["ReportBatchItemFailures"], "ScalingConfig": {"MaximumConcurrency": 10}}
@@ -126,7 +137,7 @@ class Verify(unittest.TestCase):
             with self.subTest(language):
                 self.deploy(language, suffix=".fifo")
                 self.verify(0, "--prune", self.prune_of("payments"))
-                self.assert_is("passed", "mapping", "function", *PROBE_CHECKS, "prune")
+                self.assert_is("passed", "mapping", "function", *PROBE_CHECKS, "prune", "name", "batch", "retention")
                 self.assert_is("not_checked", "metrics", "alarm")
                 self.assert_keys(2)
 
@@ -171,10 +182,11 @@ class Verify(unittest.TestCase):
         self.assert_the_queue_is_empty()
 
     def test_a_function_without_an_inbox_gets_no_record(self):
-        for declared, seen in ("", []), (" On ", ["0 records"]):
+        # With the variable, it cannot be told from a correct function that returns early.
+        for declared, seen, code, status in ("", [], 1, "failed"), (" On ", ["0 records"], 3, "not_checked"):
             self.deploy(handler="no_inbox", LAMBDA_INBOX_PROBES=declared)
-            self.verify(1, seen=seen)
-            self.assert_is("failed", "function", saying="no inbox")
+            self.verify(code, seen=seen)
+            self.assert_is(status, "function", saying="no inbox")
             self.assert_is("not_checked", *PROBE_CHECKS)
             self.assert_the_queue_is_empty()
 
@@ -185,6 +197,76 @@ class Verify(unittest.TestCase):
             self.assert_is("failed", check, saying=cause)
             self.assert_is("not_checked", "queue")
             self.assert_the_queue_is_empty()
+
+    def test_a_wrapper_must_pass_on_and_report_the_whole_batch_unless_its_size_is_one(self):
+        for language, handler, cause in [
+            ("python", "passes_on_one_record", "received only 1 of 10"),
+            ("node", "passes_on_one_record", "received only 1 of 10"),
+            ("node", "returns_one_failure", "names only 1 of 10"),
+        ]:
+            with self.subTest(language=language, handler=handler):
+                self.deploy(language, handler)
+                self.verify(1)
+                self.assert_is("failed", "batch", saying=cause)
+                self.assert_the_queue_is_empty()
+        self.functions.update_event_source_mapping(UUID=self.mapping, BatchSize=1)
+        self.verify(0)
+        self.assert_is("passed", "batch")
+
+    def test_a_wrapper_that_reports_committed_messages_fails(self):
+        self.deploy("node", "fails_all")
+        self.verify(1)
+        self.assert_is("failed", "commit", saying="names a message that has committed")
+
+    def test_a_correct_function_that_expects_a_record_gets_none_and_does_not_fail(self):
+        for language, handler, cause in [
+            ("node", "returns_early", "returns early"),
+            ("node", "reads_the_first_record", r"Records\[0\]"),
+            ("python", "reads_the_first_record", r"Records\[0\]"),
+        ]:
+            with self.subTest(language=language, handler=handler):
+                self.deploy(language, handler)
+                self.verify(3)
+                self.assert_is("not_checked", "function", saying=cause)
+                self.assert_keys(0)
+
+    def test_a_shared_consumer_name_fails_until_it_is_accepted(self):
+        for language in RUNTIMES:
+            with self.subTest(language):
+                self.deploy(language)
+                # The probes stay out of the queue, which saves time. The first run starts the function's ten minutes between checks.
+                self.functions.update_event_source_mapping(UUID=self.mapping, Enabled=False)
+                self.verify(1)
+                self.assert_is("passed", "name")
+                self.database.query("SELECT lambda_inbox.note_reader('payments', 'refunds', 'another-queue')")
+                self.verify(1)
+                self.assert_is("failed", "name", saying="refunds reads another-queue")
+        self.verify(1, "--accept", "consumer-name-shared=the same work")
+        self.assert_is("not_checked", "name", saying="Accepted: the same work")
+        self.assertNotIn("no finding has this code", self.said)
+        self.database.query("UPDATE lambda_inbox.inbox_reader SET is_accepted = true")
+        self.verify(1)
+        self.assert_is("passed", "name")
+
+    def test_a_retention_in_the_code_overrides_a_sound_variable(self):
+        for language in "node", "python":
+            with self.subTest(language):
+                self.deploy(language)
+                self.verify(1, "--prune", self.prune_of("payments", "short_prune"))
+                self.assert_is("failed", "retention", saying="keeps keys for 1d 12h.*at least 4d")
+                self.assertEqual([it["check"] for it in self.checks if it["status"] == "failed"], ["retention"])
+
+    def test_a_function_of_the_last_release_passes_without_the_checks_that_it_cannot_answer(self):
+        self.deploy(OLD_PYTHON)
+        self.verify(0, "--prune", self.prune_of("payments"))
+        self.assert_is("not_checked", "name", "batch", "retention", saying="0.1.5")
+
+    def test_a_missing_dead_letter_queue_is_not_verified(self):
+        self.deploy()
+        self.sqs.delete_queue(QueueUrl=self.sqs.get_queue_url(QueueName=f"dead-{self.name}")["QueueUrl"])
+        self.verify(3)
+        self.assert_is("passed", *PROBE_CHECKS)
+        self.assertRegex(self.said, r"(?s)deleted.*sqs:GetQueueUrl.*Not verified: \d+ passed, 0 failed, \d+ not checked.\n$")
 
     def test_nothing_is_invoked_without_consent(self):
         self.deploy(handler="no_inbox")
@@ -245,7 +327,8 @@ class Verify(unittest.TestCase):
         # The probe stays out of the queue, so that nothing depends on the short wait.
         self.functions.update_event_source_mapping(UUID=self.mapping, Enabled=False)
         self.verify(1, "--alarm", "--wait", "0s")
-        self.assert_is("failed", "metrics", "alarm")
+        self.assert_is("not_checked", "metrics", saying="--wait 10m")
+        self.assert_is("failed", "alarm")
 
         function = [{"Name": "function_name", "Value": self.name}]
         metric = {"MetricName": "lambda_inbox.inbox.ignored", "Dimensions": function, "Value": 1}

@@ -27,6 +27,8 @@ export interface PruneAnswer {
   finished: boolean;
   stopped: 'deadline' | 'another_runner' | 'locked' | null;
   dry_run: boolean;
+  /** Only in a dry run: the retention in effect, from the option or the variable. */
+  retention_seconds?: number;
   /** The age of these consumers' oldest key. */
   oldest_seconds: number | null;
   /** Those of its consumers that have keys. */

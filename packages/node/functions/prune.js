@@ -34,6 +34,7 @@ async function prune(run, settings, isDryRun, until) {
     finished: !stopped && timeOrdered === null,
     stopped,
     dry_run: isDryRun,
+    ...(isDryRun && { retention_seconds: settings.retention }),
     oldest_seconds: ages.length ? Math.max(...ages) : null,
     consumers_with_keys: settings.consumers.filter((name) => presentIn(figures).includes(name)),
     warnings: warningsOf(settings, figures, wrongName?.warning),

@@ -343,6 +343,7 @@ class Functions:
         for event in {"dry_run": True}, OF_INBOXCTL | {"dry_run": True}, {"dry_run": True, "relay": {}}:
             answer = self.prune(event)
             self.assertEqual((answer["rows"], answer["dry_run"], len(self.keys()), self.metrics()), (3, True, 3, {}))
+            self.assertEqual(answer["retention_seconds"], 28 * 86_400)
 
     def test_an_event_that_asks_for_something_else_deletes_nothing(self):
         self.add_keys("payments", "90 days")

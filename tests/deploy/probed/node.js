@@ -24,6 +24,27 @@ exports.drops_the_response = async (event, context) => {
   await exports.consumer(event, context);
 };
 
+exports.short_prune = pruneHandler({ retention: '1d', sourceRetention: '1d' });
+
+exports.passes_on_one_record = (event, context) => exports.consumer({ ...event, Records: event.Records.slice(0, 1) }, context);
+
+exports.returns_one_failure = async (event, context) => {
+  const response = await exports.consumer(event, context);
+  return { batchItemFailures: response.batchItemFailures.slice(0, 1) };
+};
+
+exports.fails_all = async (event, context) => {
+  const response = await exports.consumer(event, context);
+  return { ...response, batchItemFailures: event.Records.map(({ messageId }) => ({ itemIdentifier: messageId })) };
+};
+
+exports.returns_early = async (event, context) => (event.Records.length ? exports.consumer(event, context) : undefined);
+
+exports.reads_the_first_record = async (event, context) => {
+  console.log(event.Records[0].awsRegion);
+  return exports.consumer(event, context);
+};
+
 exports.parses_first = async (event, context) => {
   for (const record of event.Records) JSON.parse(record.body);
   return exports.consumer(event, context);

@@ -17,6 +17,16 @@ inbox = create_inbox("payments", connect, json=False)
 consumer = inbox.handler(lambda message, tx: note("a message"))
 bulk = inbox.bulk_handler(lambda messages, tx: note("messages"))
 prune = prune_handler()
+short_prune = prune_handler(retention="1d", source_retention="1d")
+
+
+def passes_on_one_record(event, context):
+    return consumer(event | {"Records": event["Records"][:1]}, context)
+
+
+def reads_the_first_record(event, context):
+    print(event["Records"][0]["awsRegion"])
+    return consumer(event, context)
 
 
 def no_inbox(event, context):

@@ -4,10 +4,18 @@ use super::report::Problem;
 use super::target::Target;
 use crate::call::invoke;
 use aws_sdk_lambda::types::LogType;
+use regex_lite::Regex;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
-const UPGRADE: &str = "Let the function give its whole event to an inbox of lambda-inbox 0.1.4 or later, and return the inbox's response.";
+const NOT_CONFIRMED: &str = "No inbox has answered an event without records, so no probe is sent. Either your code returns early \
+    for such an event or splits it, or the function has no inbox of lambda-inbox 0.1.4 or later. Pass each whole event to the inbox.";
+
+/// Matches the errors of code that expects at least one record, in JavaScript, Python and Rust, and
+/// those of the usual schema libraries. Python's `StopIteration` has no message.
+const LACKS_A_RECORD: &str = r"(?i)^$|index|undefined|not iterable|unpack|\bNone\b|record|empty|too.small|too.short|at least";
+
 pub(super) const SEE_THE_LOG: &str =
     "If this does not name the fix, read the function's log, and \"Connecting\" in the guide.";
 
@@ -16,22 +24,50 @@ pub(super) struct Consumer {
     /// The name that its handler gives to the inbox.
     pub(super) name: String,
     engine: String,
+    /// Whether its answers say how many records the inbox has received, as they do from 0.1.5 on.
+    pub(super) counts_records: bool,
     arn: String,
     /// Set if a wrapper replaces the response, so that the answer is only in the log.
     log: Option<LogType>,
 }
 
+/// The result of the SQL function `check_consumer`: a warning for each kind of fault that it found.
+pub(super) type Warnings = BTreeMap<String, Option<String>>;
+
 #[derive(Deserialize)]
 pub(super) struct Answer {
     consumer: String,
     engine: String,
+    /// How many records the inbox has received.
+    records: Option<usize>,
     /// A question without a probe needs none.
     #[serde(default)]
     pub(super) outcome: String,
     pub(super) reason: Option<String>,
+    /// Missing if the function could not ask its database, or if its release is before 0.1.5.
+    pub(super) warnings: Option<Warnings>,
+}
+
+/// What the function has returned for a direct invocation.
+pub(super) struct Response {
+    /// `None` if the function has succeeded, but no inbox has answered.
+    answer: Option<Answer>,
     /// The ids that Lambda would leave in the queue.
-    #[serde(skip)]
     pub(super) failures: Vec<String>,
+}
+
+impl Response {
+    /// Returns how many records the inbox has received, if it has said so.
+    pub(super) fn records_received(&self) -> Option<usize> {
+        self.answer.as_ref()?.records
+    }
+
+    pub(super) fn into_answer(self) -> Result<Answer, Problem> {
+        self.answer.ok_or_else(|| {
+            let seen = "The inbox has not answered for the probe. Code around it has caught its error, or has kept the probe from it.";
+            Problem::failed(seen, "Read the function's log. If that code hides an error from Lambda, messages are lost.")
+        })
+    }
 }
 
 impl Consumer {
@@ -43,7 +79,7 @@ impl Consumer {
         if target.is_on_redis {
             return Err(Problem::not_checked(ON_REDIS));
         }
-        if !target.declares_probes {
+        if !target.probes_variable.clone()? {
             return Err(Problem::failed(
                 "It lacks the variable LAMBDA_INBOX_PROBES=on, so it may have no inbox, or an older release. It was not invoked.",
                 "If it gives each whole event to one inbox of lambda-inbox 0.1.4 or later, deploy it with that variable.",
@@ -57,21 +93,20 @@ impl Consumer {
             if let Some(Answer {
                 consumer: name,
                 engine,
+                records,
                 ..
-            }) = ask(&arn, event.clone(), log.clone()).await?
+            }) = ask(&arn, event.clone(), log.clone()).await?.answer
             {
                 return Ok(Self {
                     name,
                     engine,
+                    counts_records: records.is_some(),
                     arn,
                     log,
                 });
             }
         }
-        Err(Problem::failed(
-            "It does not confirm that it knows probes: it has no inbox or an older release, or your code splits the event.",
-            UPGRADE,
-        ))
+        Err(Problem::not_checked(NOT_CONFIRMED))
     }
 
     pub(super) fn describe(&self) -> String {
@@ -93,39 +128,21 @@ impl Consumer {
     }
 
     /// `question` is `look-up` or `probe`.
-    pub(super) async fn ask(&self, question: &str, record: Value) -> Result<Answer, Problem> {
-        let event = json!({ "lambdaInbox": question, "Records": [record] });
-        let answer = ask(&self.arn, event, self.log.clone()).await?;
-        answer.ok_or_else(|| {
-            let seen = "The inbox has not answered for the probe. Code around it has caught its error, or has kept the probe from it.";
-            Problem::failed(seen, "Read the function's log. If that code hides an error from Lambda, messages are lost.")
-        })
+    pub(super) async fn ask(&self, question: &str, records: &[Value]) -> Result<Response, Problem> {
+        let event = json!({ "lambdaInbox": question, "Records": records });
+        ask(&self.arn, event, self.log.clone()).await
     }
 }
 
 const ON_REDIS: &str = "Only an inbox on Postgres or DynamoDB takes probes.";
 
-/// `None` if the function has succeeded, but no inbox has answered.
-async fn ask(
-    function: &str,
-    event: Value,
-    log: Option<LogType>,
-) -> Result<Option<Answer>, Problem> {
-    let (what, fix) = match event["Records"][0].is_null() {
-        true => (
-            "an event without records",
-            format!("The function must start, and give such an event to an inbox.\n{SEE_THE_LOG}"),
-        ),
-        false => (
-            "the probe",
-            format!(
-                "{SEE_THE_LOG}\nIf your code reads bodies before the inbox, it must accept one that is no JSON."
-            ),
-        ),
-    };
+async fn ask(function: &str, event: Value, log: Option<LogType>) -> Result<Response, Problem> {
+    let has_records = !event["Records"][0].is_null();
     let invoked = invoke(function, event, log).await?;
-    let failed = |text| Problem::failed(format!("The function has failed on {what}: {text}"), fix);
-    let response = invoked.answer.map_err(failed)?;
+    let response = invoked.answer.map_err(|error| match has_records {
+        true => failed_on_probe(&error),
+        false => failed_without_records(&error),
+    })?;
     let items = response["batchItemFailures"]
         .as_array()
         .into_iter()
@@ -135,11 +152,76 @@ async fn ask(
     let listed =
         answer_in(&response.to_string()).or_else(|| failures.iter().find_map(|it| answer_in(it)));
     let answer = listed.or_else(|| invoked.log.lines().rev().find_map(answer_in));
-    Ok(answer.map(|answer| Answer { failures, ..answer }))
+    Ok(Response { answer, failures })
+}
+
+fn failed_on_probe(error: &str) -> Problem {
+    Problem::failed(
+        format!("The function has failed on the probe: {error}"),
+        format!(
+            "{SEE_THE_LOG}\nIf your code reads bodies before the inbox, it must accept one that is no JSON."
+        ),
+    )
+}
+
+/// SQS never sends an event without records, so a correct function may fail on one.
+fn failed_without_records(error: &str) -> Problem {
+    let seen = format!("The function has failed on an event without records: {error}");
+    if Regex::new(LACKS_A_RECORD).is_ok_and(|pattern| pattern.is_match(error))
+        && !has_not_started(error)
+    {
+        return Problem::NotChecked(format!(
+            "{seen}. It probably reads Records[0], which is safe with SQS. To get probes, it must pass such an event to the inbox."
+        ));
+    }
+    let fix =
+        format!("The function must start, and pass such an event to an inbox.\n{SEE_THE_LOG}");
+    Problem::failed(seen, fix)
+}
+
+/// Recognizes the errors of Lambda's runtimes for a handler that cannot be loaded. They often name
+/// the module `index`.
+fn has_not_started(error: &str) -> bool {
+    let signs = ["module", "not exported", "Runtime exited"];
+    signs.iter().any(|sign| error.contains(sign))
 }
 
 /// A runtime may put a time in front of a line.
 fn answer_in(text: &str) -> Option<Answer> {
     let json: Value = serde_json::from_str(text.get(text.find('{')?..)?).ok()?;
     Answer::deserialize(&json["lambdaInbox"]).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_about_the_missing_record_is_no_failure() {
+        for (error, is_failure) in [
+            ("list index out of range", false),
+            ("not enough values to unpack (expected 1, got 0)", false),
+            (
+                "Cannot read properties of undefined (reading 'body')",
+                false,
+            ),
+            ("called `Option::unwrap()` on a `None` value", false),
+            ("Array must contain at least 1 element(s)", false),
+            ("", false),
+            (
+                "Unable to import module 'index': No module named 'psycopg'",
+                true,
+            ),
+            ("Error: Cannot find module 'index'", true),
+            ("index.handler is undefined or not exported", true),
+            ("connect ECONNREFUSED 10.0.0.7:5432", true),
+        ] {
+            let problem = failed_without_records(error);
+            assert_eq!(
+                matches!(problem, Problem::Failed { .. }),
+                is_failure,
+                "{error}"
+            );
+        }
+    }
 }

@@ -15,6 +15,10 @@ const METRIC: &str = "lambda_inbox.inbox.ignored";
 /// This machine's clock may differ from Lambda's.
 const SKEW_MAX: Duration = Duration::from_secs(60);
 
+/// Metrics are made from log lines, which "may take 5 to 10 minutes" to reach CloudWatch. Source:
+/// AWS Lambda Developer Guide, "Sending Lambda function logs to CloudWatch Logs".
+const DELAY_MAX: Duration = Duration::from_secs(600);
+
 pub(super) fn dimension(target: &Target) -> Dimension {
     Dimension::builder()
         .name("function_name")
@@ -58,13 +62,34 @@ pub(super) async fn check(target: &Target, probed_at: SystemTime, wait: Duration
         None if target.is_emulated() => Err(Problem::not_checked(
             "An emulator makes no metrics from a log.",
         )),
-        None => Err(Problem::failed(
-            format!(
-                "{METRIC} has not arrived within {}. Without metrics, the inbox's alarms never fire.",
-                format_duration(wait)
-            ),
-            "Metrics are lines of the log. Let the function write to a log group of the class Standard, with the level INFO.\n\
-             Rust needs the feature `emf`. If all that is so, try a longer --wait.",
-        )),
+        None => Err(missing_after(probed_at.elapsed().unwrap_or_default())),
+    }
+}
+
+fn missing_after(elapsed: Duration) -> Problem {
+    let limit = format_duration(DELAY_MAX);
+    if elapsed < DELAY_MAX {
+        return Problem::NotChecked(format!(
+            "{METRIC} has not arrived yet, and AWS may take {limit}. To wait for it, add --wait {limit}."
+        ));
+    }
+    Problem::failed(
+        format!(
+            "{METRIC} has not arrived within {limit}. Without metrics, the inbox's alarms never fire."
+        ),
+        "Metrics are lines of the log. Let the function write to a log group of the class Standard, with the level INFO.\n\
+         Rust needs the feature `emf`.",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_metric_fails_only_after_ten_minutes() {
+        let after = |seconds| missing_after(Duration::from_secs(seconds));
+        assert!(matches!(after(599), Problem::NotChecked(why) if why.ends_with("--wait 10m.")));
+        assert!(matches!(after(600), Problem::Failed { .. }));
     }
 }

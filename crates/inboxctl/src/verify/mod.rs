@@ -3,16 +3,18 @@
 mod alarm;
 mod consumer;
 mod metrics;
+mod name;
 mod probe;
 mod prune;
 mod report;
+mod retention;
 mod settings;
 mod target;
 mod wait;
 
 use self::consumer::Consumer;
 use self::probe::Probe;
-use self::report::{Problem, Report};
+use self::report::{Checked, Problem, Report};
 use self::target::Target;
 use crate::call::{Common, Error};
 use crate::doctor::{self, Doctor};
@@ -24,19 +26,19 @@ use std::time::{Duration, SystemTime};
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
 pub(crate) struct Verify {
-    /// The function that reads the queue. If its mapping invokes an alias, write NAME:ALIAS
-    #[arg(value_name = "FUNCTION")]
+    /// Your Lambda function that reads the queue. If its mapping invokes an alias, write NAME:ALIAS
+    #[arg(value_name = "CONSUMER_FUNCTION")]
     consumer: String,
-    /// The function that prunes its keys. It gets a dry run
-    #[arg(long, value_name = "NAME")]
+    /// The Lambda function that prunes the consumer's keys. It is invoked for a dry run
+    #[arg(long, value_name = "PRUNE_FUNCTION")]
     prune: Option<String>,
-    /// The queue, if the function reads several
+    /// The queue, if the consumer reads several
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
     /// Also fire one alarm. This notifies whoever is on call
     #[arg(long)]
     alarm: bool,
-    /// Accept the doctor's findings with this code
+    /// Accept the findings with this code
     #[arg(long, value_name = "CODE=REASON", value_parser = doctor::accept)]
     accept: Vec<(String, String)>,
     /// The longest wait for the probe, and again for the metric and the alarm
@@ -47,15 +49,20 @@ pub(crate) struct Verify {
     yes: bool,
 }
 
-const HELP: &str = "A probe is a test message that commits only its key. The inbox never gives it to your handler. The function needs the variable LAMBDA_INBOX_PROBES=on, and must confirm that it knows probes.
+const HELP: &str = "A probe is a test message that commits only its key. The inbox never gives it to your handler. The consumer needs the variable LAMBDA_INBOX_PROBES=on, and must confirm that it knows probes.
 
-If --function names the function operate, the doctor also examines the database. --json leaves out account ids.
+Up to three Lambda functions take part:
+  CONSUMER_FUNCTION  your function with the inbox, which receives the probes
+  --prune            the function that deletes old keys
+  --function         the function operate, through which the doctor examines the database
+
+--json leaves out account ids.
 
 Examples:
   inboxctl verify payments-function --prune payments-prune
   inboxctl verify payments-function:live --alarm --yes --json >report.json
 
-Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe could not be checked";
+Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe or the dead-letter queue could not be checked";
 
 impl Verify {
     pub(crate) async fn run(&self, common: &Common) -> Result<ExitCode, Error> {
@@ -79,21 +86,17 @@ impl Verify {
             Some(consumer) => self.probe(&mut report, &target, consumer).await,
             None => None,
         };
-        report.skip_the_rest_of(&["commit", "response", "queue", "duplicate"]);
+        report.skip_the_rest_of(&["commit", "name", "response", "batch", "queue", "duplicate"]);
 
         if !consumer
             .as_ref()
             .map_or(target.is_on_dynamodb, Consumer::is_on_dynamodb)
         {
             let name = consumer.as_ref().map(|it| it.name.as_str());
-            let pruned = match (&self.prune, consent) {
-                (None, _) => Err(Problem::not_checked("Name its function with --prune.")),
-                (_, Err(refused)) => Err(refused),
-                (Some(prune), Ok(())) => {
-                    prune::check(prune, &target, name, committed_at.is_some()).await
-                }
-            };
-            report.add("prune", pruned);
+            let has_a_key = committed_at.is_some();
+            self.check_prune(&mut report, &target, name, has_a_key, consent)
+                .await;
+            report.skip_the_rest_of(&["retention"]);
         }
         if let Some(time) = committed_at {
             report.add("metrics", metrics::check(&target, time, self.wait).await);
@@ -121,24 +124,85 @@ impl Verify {
         }
         let direct = Probe::new(target, consumer);
         // Without a working database there is no response to check.
-        if !report.add("commit", direct.commits().await) {
-            return None;
+        let warnings = match direct.commit().await {
+            Ok(warnings) => warnings,
+            Err(problem) => {
+                report.add("commit", Err(problem));
+                return None;
+            }
+        };
+        let seen = "A probe that went straight to the function has committed.";
+        report.add("commit", Ok(seen.to_owned()));
+        let has_own_name = name::check(consumer, warnings.as_ref());
+        report.add("name", self.unless_accepted(name::CODE, has_own_name));
+        for problem in warnings.iter().flat_map(name::other_problems) {
+            report.add("database", Err(problem));
         }
         let queued = Probe::new(target, consumer);
-        let has_arrived = report.add("response", queued.is_reported().await)
-            && report.add("queue", queued.commits_through_the_queue(self.wait).await);
+        let mut is_safe = report.add("response", queued.is_reported().await);
+        if is_safe {
+            let batch = probe::batch_is_reported(target, consumer).await;
+            is_safe = !matches!(batch, Err(Problem::Failed { .. }));
+            report.add("batch", batch);
+        }
+        let has_arrived =
+            is_safe && report.add("queue", queued.commits_through_the_queue(self.wait).await);
         let original = if has_arrived { &queued } else { &direct };
         report.add("duplicate", original.copy_is_a_duplicate().await);
         Some(direct.made_at)
     }
 
+    /// Adds the check `prune`, and `retention` if the prune has found keys of `consumer`.
+    async fn check_prune(
+        &self,
+        report: &mut Report,
+        target: &Target,
+        consumer: Option<&str>,
+        has_a_key: bool,
+        consent: Result<(), Problem>,
+    ) {
+        let Some(function) = &self.prune else {
+            let why = "Name its function with --prune.";
+            report.add("prune", Err(Problem::not_checked(why)));
+            return;
+        };
+        let answer = match consent {
+            Ok(()) => prune::dry_run(function).await,
+            Err(refused) => Err(refused),
+        };
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(problem) => {
+                report.add("prune", Err(problem));
+                return;
+            }
+        };
+        let pruned = prune::check(function, target, consumer, has_a_key, &answer).await;
+        report.add("prune", pruned);
+        if let Some(consumer) = consumer.filter(|name| prune::has_found(&answer, name)) {
+            let kept = retention::check(function, target, consumer, &answer).await;
+            report.add("retention", self.unless_accepted(retention::CODE, kept));
+        }
+    }
+
+    /// A failure that the user has accepted does not count, but it has not passed either.
+    fn unless_accepted(&self, code: &str, checked: Checked) -> Checked {
+        let accepted = self.accept.iter().find(|(accepted, _)| accepted == code);
+        match (checked, accepted) {
+            (Err(Problem::Failed { seen, .. }), Some((_, reason))) => {
+                Err(Problem::NotChecked(format!("Accepted: {reason}. {seen}")))
+            }
+            (checked, _) => checked,
+        }
+    }
+
     /// Neither the consumer nor the prune is invoked before this.
     fn ask(&self, target: &Target) -> Result<(), Problem> {
         let (function, queue) = (&target.name, target.queue_name());
-        let probes = target.declares_probes.then(|| {
+        let probes = target.declares_probes().then(|| {
             format!(
-                "{function} gets an event without records. If its inbox answers, it gets one probe directly,\n\
-                 and one through the queue {queue}. Each leaves only its key. If the database refuses it, the alarm for outages fires.\n\
+                "{function} gets an event without records. If its inbox answers, it gets probes directly,\n\
+                 and one through the queue {queue}. Two of them leave their keys. If the database refuses it, the alarm for outages fires.\n\
                  Your own code can still get a probe: if you roll back at this moment, if another program reads the queue,\n\
                  or if your code looks at the event before the inbox does."
             )

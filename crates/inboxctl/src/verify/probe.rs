@@ -1,10 +1,10 @@
 //! A test message, and the checks that it makes.
 
-use super::consumer::{Consumer, SEE_THE_LOG};
+use super::consumer::{Answer, Consumer, SEE_THE_LOG, Warnings};
 use super::report::{Checked, Problem, of};
 use super::target::Target;
 use super::wait::until_found;
-use crate::call::Error;
+use crate::call::{Error, find_queue};
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
 use humantime::format_duration;
 use lambda_inbox::sqs::Queue;
@@ -13,6 +13,54 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 const ATTRIBUTE: &str = "inbox-probe";
+
+/// The most records in the batch that tests the response. It is above Lambda's default of ten, in
+/// case a wrapper relies on that default.
+const BATCH_MAX: i32 = 20;
+
+const RETURN_THE_RESPONSE: &str =
+    "Pass the whole event to the inbox, and return the inbox's response unchanged.";
+
+/// Sends a batch of probes that the inbox only looks up, so none of them commits. Lambda would
+/// delete each one that the response does not name.
+pub(super) async fn batch_is_reported(target: &Target, consumer: &Consumer) -> Checked {
+    let size = target.mapping.batch_size().unwrap_or(BATCH_MAX);
+    if size <= 1 {
+        return Ok("The batch size is 1, so each event has only one record.".to_owned());
+    }
+    if !consumer.counts_records {
+        return Err(Problem::not_checked(
+            "The function cannot say whether its inbox gets all records of a batch. Upgrade it to lambda-inbox 0.1.5.",
+        ));
+    }
+    let probes: Vec<_> = (0..size.min(BATCH_MAX))
+        .map(|_| Probe::new(target, consumer))
+        .collect();
+    let records: Vec<_> = probes.iter().map(Probe::record).collect();
+    let response = consumer.ask("look-up", &records).await?;
+    let sent = probes.len();
+    let reported = probes
+        .iter()
+        .filter(|probe| probe.is_in(&response.failures));
+    let seen = match (reported.count(), response.records_received()) {
+        (reported, _) if reported == sent => {
+            return Ok(format!(
+                "All {sent} failed messages of a batch are reported."
+            ));
+        }
+        (_, Some(received)) if received < sent => {
+            format!(
+                "The inbox has received only {received} of {sent} records, and Lambda deletes the others unprocessed."
+            )
+        }
+        (reported, _) => {
+            format!(
+                "The response names only {reported} of {sent} failed messages, so Lambda deletes the others."
+            )
+        }
+    };
+    Err(Problem::failed(seen, RETURN_THE_RESPONSE))
+}
 
 pub(super) struct Probe<'a> {
     target: &'a Target,
@@ -39,10 +87,10 @@ impl<'a> Probe<'a> {
         }
     }
 
-    pub(super) async fn commits(&self) -> Checked {
-        self.expect("ignored", "A probe has not committed", SEE_THE_LOG)
-            .await?;
-        Ok("A probe that went straight to the function has committed.".to_owned())
+    /// Sends the probe straight to the function. Returns the warnings of the function's database.
+    pub(super) async fn commit(&self) -> Result<Option<Warnings>, Problem> {
+        let answer = self.expect("ignored", "A probe has not committed", SEE_THE_LOG);
+        Ok(answer.await?.warnings)
     }
 
     /// The copy goes straight to the function, because only a direct invocation tells us its outcome.
@@ -56,14 +104,16 @@ impl<'a> Probe<'a> {
 
     /// For a probe that has not run. A wrapper that drops the inbox's response loses each failed message.
     pub(super) async fn is_reported(&self) -> Checked {
-        let answer = self.consumer.ask("look-up", self.record()).await?;
-        match answer.failures.contains(&self.random.to_string()) {
+        let response = self.consumer.ask("look-up", &[self.record()]).await?;
+        let is_reported = self.is_in(&response.failures);
+        response.into_answer()?;
+        match is_reported {
             true => {
                 Ok("Failed messages are reported to Lambda. An outage was not tried.".to_owned())
             }
             false => Err(Problem::failed(
                 "The response does not name a message that has not committed, so Lambda deletes failed messages.",
-                "Let the function return the inbox's response as it is.",
+                RETURN_THE_RESPONSE,
             )),
         }
     }
@@ -72,7 +122,7 @@ impl<'a> Probe<'a> {
         let target = self.target;
         target.delivers_probes()?;
         target.has_one_reader().await?;
-        let queue = Queue::find(&target.queue_arn, &target.region)
+        let queue = find_queue(&target.queue_arn, &target.region)
             .await
             .map_err(of("sqs:GetQueueUrl"))?;
         let message_id = self.send(&queue).await?;
@@ -82,10 +132,8 @@ impl<'a> Probe<'a> {
             .unwrap_or_default();
         let wait = wait.saturating_add(Duration::from_secs(window.unsigned_abs().into()));
         let look_up = async || {
-            self.consumer
-                .ask("look-up", self.record())
-                .await
-                .map(|it| it.outcome == "duplicate")
+            let response = self.consumer.ask("look-up", &[self.record()]).await?;
+            Ok::<_, Problem>(response.into_answer()?.outcome == "duplicate")
         };
         // One question may fail, or Lambda may be too busy with the queue to take it.
         let find = async || Ok(matches!(look_up().await, Ok(true)).then_some(()));
@@ -108,9 +156,11 @@ impl<'a> Probe<'a> {
                 )));
             }
         };
-        let counts = queue.attributes().await.ok();
-        if counts.is_none_or(|it| it.visible + it.hidden > 1 || (queue.is_fifo() && it.delayed > 0))
-        {
+        let counts = queue.attributes().await.map_err(|error| {
+            let why = of("sqs:GetQueueAttributes")(error);
+            Problem::NotChecked(format!("{seen} The queue may have a backlog, and {why}"))
+        })?;
+        if counts.visible + counts.hidden > 1 || (queue.is_fifo() && counts.delayed > 0) {
             return Err(Problem::NotChecked(format!(
                 "{seen} The queue may have a backlog or a delay: try a longer --wait."
             )));
@@ -119,16 +169,24 @@ impl<'a> Probe<'a> {
         Err(Problem::failed(seen, fix))
     }
 
-    async fn expect(&self, outcome: &str, otherwise: &str, fix: &str) -> Result<(), Problem> {
-        let answer = self.consumer.ask("probe", self.record()).await?;
-        if answer.outcome == outcome {
-            return Ok(());
+    async fn expect(&self, outcome: &str, otherwise: &str, fix: &str) -> Result<Answer, Problem> {
+        let response = self.consumer.ask("probe", &[self.record()]).await?;
+        let is_retried = self.is_in(&response.failures);
+        let answer = response.into_answer()?;
+        if answer.outcome != outcome {
+            let reason = answer.reason.unwrap_or_default();
+            let seen = format!("{otherwise} ({}): {reason}", answer.outcome);
+            return Err(Problem::failed(seen, fix));
         }
-        let reason = answer.reason.unwrap_or_default();
-        Err(Problem::failed(
-            format!("{otherwise} ({}): {reason}", answer.outcome),
-            fix,
-        ))
+        if is_retried {
+            let seen = "The response names a message that has committed, so SQS redelivers it until it reaches the dead-letter queue.";
+            return Err(Problem::failed(seen, RETURN_THE_RESPONSE));
+        }
+        Ok(answer)
+    }
+
+    fn is_in(&self, failures: &[String]) -> bool {
+        failures.contains(&self.random.to_string())
     }
 
     /// Returns the MessageId.
@@ -194,7 +252,7 @@ impl<'a> Probe<'a> {
 
     /// In a group of its own, it holds no other message up.
     fn group(&self) -> Option<String> {
-        let is_fifo = self.target.queue_arn.ends_with(".fifo");
+        let is_fifo = self.target.is_fifo();
         is_fifo.then(|| format!("{ATTRIBUTE}-{}", self.id()))
     }
 }

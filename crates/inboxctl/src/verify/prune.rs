@@ -4,15 +4,10 @@ use super::consumer::SEE_THE_LOG;
 use super::report::{Checked, Problem};
 use super::target::Target;
 use crate::call::invoke;
-use serde_json::json;
+use serde_json::{Value, json};
 
-/// `has_a_key` if a probe has committed. A prune that finds no key then has a wrong name or a wrong database.
-pub(super) async fn check(
-    function: &str,
-    target: &Target,
-    consumer: Option<&str>,
-    has_a_key: bool,
-) -> Checked {
+/// Invokes the prune for a dry run, and returns its answer.
+pub(super) async fn dry_run(function: &str) -> Result<Value, Problem> {
     let answer = invoke(function, json!({ "dry_run": true }), None)
         .await?
         .answer;
@@ -24,6 +19,29 @@ pub(super) async fn check(
             "Name the prune's function with --prune.",
         ));
     }
+    Ok(answer)
+}
+
+/// Returns the consumers whose keys the dry run has found, unless the prune is too old to say.
+fn consumers_in(answer: &Value) -> Option<&Vec<Value>> {
+    let names = answer["consumers_with_keys"].as_array();
+    names.or(answer["consumers"].as_array())
+}
+
+/// The packages list names, and Rust has an object for each consumer.
+pub(super) fn has_found(answer: &Value, consumer: &str) -> bool {
+    let mut found = consumers_in(answer).into_iter().flatten();
+    found.any(|item| item == consumer || item["consumer"] == consumer)
+}
+
+/// `has_a_key` if a probe has committed. A prune that finds no key then has a wrong name or a wrong database.
+pub(super) async fn check(
+    function: &str,
+    target: &Target,
+    consumer: Option<&str>,
+    has_a_key: bool,
+    answer: &Value,
+) -> Checked {
     let open = |why: &str| {
         Err(Problem::not_checked(format!(
             "It reaches its database, but {why}."
@@ -32,18 +50,11 @@ pub(super) async fn check(
     let Some(consumer) = consumer else {
         return open("the consumer's name is not known");
     };
-    // The packages list names, and Rust has an object for each.
-    let Some(found) = answer["consumers_with_keys"]
-        .as_array()
-        .or(answer["consumers"].as_array())
-    else {
+    if consumers_in(answer).is_none() {
         return open("its release is too old to name its consumers");
-    };
+    }
     let mut left_out = answer["other_consumers"].as_array().into_iter().flatten();
-    if found
-        .iter()
-        .any(|it| it == consumer || it["consumer"] == consumer)
-    {
+    if has_found(answer, consumer) {
         // Staging and production have the same consumer name.
         match target.shares_its_database_with(function).await? {
             true => Ok(format!(

@@ -39,7 +39,7 @@ impl From<Error> for Problem {
     }
 }
 
-/// Names the action of a call that has failed, because the user may lack the right to it.
+/// Names the action of a call that has failed, because the user may lack the permission for it.
 pub(super) fn of<E: ProvideErrorMetadata + std::error::Error + 'static>(
     action: &str,
 ) -> impl Fn(E) -> Error {
@@ -80,12 +80,17 @@ struct Line {
 pub(super) struct Report {
     is_json: bool,
     lines: Vec<Line>,
+    /// Whether a check that did not run could hide lost messages, so that the result cannot be "Verified".
+    pub(super) is_inconclusive: bool,
 }
 
 impl Report {
     pub(super) fn new(is_json: bool) -> Self {
-        let lines = Vec::new();
-        Self { is_json, lines }
+        Self {
+            is_json,
+            lines: Vec::new(),
+            is_inconclusive: false,
+        }
     }
 
     /// Returns whether the check has passed.
@@ -132,12 +137,14 @@ impl Report {
             .filter(|it| ["queue", "duplicate"].contains(&it.check));
         let (status, word, code) = if failed > 0 {
             (Status::Failed, "Failed", FOUND)
-        } else if proofs.all(|it| it.status == Status::Passed) {
+        } else if !self.is_inconclusive && proofs.all(|it| it.status == Status::Passed) {
             (Status::Passed, "Verified", 0)
         } else {
             (Status::NotChecked, "Not verified", FAILED)
         };
+        let summary = format!("\n{word}: {passed} passed, {failed} failed, {open} not checked.");
         if self.is_json {
+            eprintln!("{summary}");
             let report = json!({ "inboxctl": env!("CARGO_PKG_VERSION"), "status": status, "checks": self.lines });
             // An account's id can also be part of a name, or of an error's text. A UUID's end may look like one too.
             println!(
@@ -145,7 +152,7 @@ impl Report {
                 Regex::new("[0-9]{12,}")?.replace_all(&format!("{report:#}"), "ACCOUNT")
             );
         } else {
-            println!("\n{word}: {passed} passed, {failed} failed, {open} not checked.");
+            println!("{summary}");
         }
         Ok(code.into())
     }

@@ -2,12 +2,13 @@
 
 use super::report::{Problem, Report};
 use super::target::Target;
+use super::{name, retention};
 use crate::call::Common;
 use crate::doctor::Doctor;
-use crate::doctor::finding::Severity;
+use crate::doctor::finding::{Finding, Severity};
 
 pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target, common: &Common) {
-    // This does not depend on the doctor's rights, and cannot be accepted.
+    // This does not depend on the doctor's permissions, and cannot be accepted.
     report.add("mapping", target.reads_failures());
     let (found, checked) = match doctor.report(common).await {
         Ok(done) => done,
@@ -16,7 +17,14 @@ pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target,
             return;
         }
     };
-    if !found.is_bad() {
+    // If the dead-letter queue is gone, a message that keeps failing expires and is lost.
+    report.is_inconclusive |= !found.missing_dead_letter_queues.is_empty();
+    let (old_tables, faults): (Vec<_>, Vec<_>) = found
+        .findings
+        .into_iter()
+        .filter(|finding| finding.severity > Severity::Note)
+        .partition(is_about_supported_tables);
+    if faults.is_empty() {
         let accepted = match found.accepted.len() {
             0 => String::new(),
             count => format!(" Accepted findings: {count}."),
@@ -29,19 +37,32 @@ pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target,
             )),
         );
     }
-    for it in found
-        .findings
-        .into_iter()
-        .filter(|it| it.severity > Severity::Note)
-    {
-        let seen = format!("{} ({}): {} {}", it.subject, it.code, it.seen, it.why);
-        report.add("doctor", Err(Problem::failed(seen, it.fix)));
+    for finding in faults {
+        let problem = Problem::failed(describe(&finding), finding.fix);
+        report.add("doctor", Err(problem));
     }
-    for line in found.not_checked {
+    for finding in old_tables {
+        report.add("doctor", Err(Problem::NotChecked(describe(&finding))));
+    }
+    // The doctor does not know that `verify` has findings with these codes too.
+    let accepts = [name::CODE, retention::CODE].map(|code| format!("accept {code}:"));
+    let mut not_checked = found.not_checked;
+    not_checked.retain(|line| !accepts.iter().any(|accept| line.starts_with(accept)));
+    for line in not_checked {
         report.add("doctor", Err(Problem::NotChecked(line)));
     }
     if common.function.is_none() && !target.is_on_dynamodb {
         let why = "The database's own settings. To check them, run `inboxctl doctor` with DATABASE_URL, or name the function operate with --function.";
         report.add("doctor", Err(Problem::not_checked(why)));
     }
+}
+
+/// The doctor warns of old tables on which this release runs, and reports an error for older ones.
+fn is_about_supported_tables(finding: &Finding) -> bool {
+    finding.code == "migrations-missing" && finding.severity == Severity::Warning
+}
+
+fn describe(finding: &Finding) -> String {
+    let (subject, code) = (&finding.subject, finding.code);
+    format!("{subject} ({code}): {} {}", finding.seen, finding.why)
 }

@@ -1,17 +1,21 @@
 //! The function and its queue as Lambda describes them, and whether a probe can reach only this code.
 
 use super::report::{Checked, Problem, of};
-use crate::call::{Error, region};
+use crate::call::{Error, aws_config, region};
 use crate::doctor::parts::{Environment, account, are_apart, function_name};
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::operation::list_event_source_mappings::builders::ListEventSourceMappingsFluentBuilder;
 use aws_sdk_lambda::types::{
-    EventSourceMappingConfiguration as Mapping, FunctionResponseType, LastUpdateStatus,
+    EnvironmentResponse, EventSourceMappingConfiguration as Mapping, FunctionResponseType,
+    LastUpdateStatus,
 };
 use lambda_inbox::address::name_of;
 use lambda_inbox_connect::setting::Setting;
-use lambda_inbox_connect::{aws, read_url, table};
+use lambda_inbox_connect::{read_url, table};
 use std::collections::HashMap;
+
+/// A function's environment variables.
+pub(super) type Variables = HashMap<String, String>;
 
 pub(super) struct Target {
     pub(super) region: String,
@@ -21,7 +25,8 @@ pub(super) struct Target {
     pub(super) arn: String,
     pub(super) queue_arn: String,
     pub(super) mapping: Mapping,
-    pub(super) declares_probes: bool,
+    /// Whether the function has `LAMBDA_INBOX_PROBES=on`, or why we cannot know.
+    pub(super) probes_variable: Result<bool, Problem>,
     pub(super) is_on_dynamodb: bool,
     pub(super) is_on_redis: bool,
     database: Option<[String; 4]>,
@@ -34,7 +39,7 @@ pub(super) struct Target {
 impl Target {
     pub(super) async fn find(function: &str, queue: Option<&str>) -> Result<Self, Error> {
         let region = region(function).await?;
-        let lambda = Client::new(&aws::config(region.clone(), "LAMBDA"));
+        let lambda = Client::new(&aws_config(region.clone(), "LAMBDA"));
         let configuration = async |name: &str| {
             let request = lambda.get_function_configuration().function_name(name);
             request
@@ -48,10 +53,10 @@ impl Target {
         let mapping = choose(mappings, function, queue)?;
         let arn = mapping.function_arn().unwrap_or(function).to_owned();
         let found = configuration(&arn).await?;
-        let variables = found
-            .environment
-            .and_then(|it| it.variables)
-            .unwrap_or_default();
+        let (variables, hidden) = match variables_in(function_name(&arn), found.environment) {
+            Ok(variables) => (variables, None),
+            Err(problem) => (Variables::new(), Some(problem)),
+        };
         let database = database_in(&variables);
         let environment = Environment::new(
             variables
@@ -63,12 +68,13 @@ impl Target {
             .value()
             .copied()
             .unwrap_or_default();
+        let is_on = ["on", "true", "yes", "1"]
+            .iter()
+            .any(|word| word.eq_ignore_ascii_case(probes));
         Ok(Self {
             name: function_name(&arn).to_owned(),
             queue_arn: queue_of(&mapping).to_owned(),
-            declares_probes: ["on", "true", "yes", "1"]
-                .iter()
-                .any(|it| it.eq_ignore_ascii_case(probes)),
+            probes_variable: hidden.map_or(Ok(is_on), Err),
             is_on_dynamodb: environment.names_dynamodb(),
             is_on_redis: environment.names_redis(),
             revision: [found.version, found.code_sha256, found.last_modified],
@@ -81,6 +87,14 @@ impl Target {
         })
     }
 
+    pub(super) fn declares_probes(&self) -> bool {
+        matches!(self.probes_variable, Ok(true))
+    }
+
+    pub(super) fn is_fifo(&self) -> bool {
+        self.queue_name().ends_with(".fifo")
+    }
+
     pub(super) fn queue_name(&self) -> &str {
         name_of(&self.queue_arn)
     }
@@ -91,7 +105,7 @@ impl Target {
     }
 
     pub(super) fn cloudwatch(&self) -> aws_sdk_cloudwatch::Client {
-        aws_sdk_cloudwatch::Client::new(&aws::config(self.region.clone(), "CLOUDWATCH"))
+        aws_sdk_cloudwatch::Client::new(&aws_config(self.region.clone(), "CLOUDWATCH"))
     }
 
     pub(super) fn reads_failures(&self) -> Checked {
@@ -153,7 +167,13 @@ impl Target {
     }
 
     /// Whether the variables of another function name the same database and schema.
-    pub(super) async fn shares_its_database_with(&self, function: &str) -> Result<bool, Error> {
+    pub(super) async fn shares_its_database_with(&self, function: &str) -> Result<bool, Problem> {
+        let variables = self.variables_of(function).await?;
+        Ok(self.database.is_some() && self.database == database_in(&variables))
+    }
+
+    /// Returns the variables of another function.
+    pub(super) async fn variables_of(&self, function: &str) -> Result<Variables, Problem> {
         let request = self
             .lambda
             .get_function_configuration()
@@ -162,11 +182,7 @@ impl Target {
             .send()
             .await
             .map_err(of("lambda:GetFunctionConfiguration"))?;
-        let variables = found
-            .environment
-            .and_then(|it| it.variables)
-            .unwrap_or_default();
-        Ok(self.database.is_some() && self.database == database_in(&variables))
+        variables_in(function, found.environment)
     }
 
     /// Whether a probe in the queue would reach the function now.
@@ -232,8 +248,26 @@ fn queue_of(mapping: &Mapping) -> &str {
     mapping.event_source_arn().unwrap_or_default()
 }
 
+/// If the caller may not use the KMS key of a function's variables, Lambda succeeds and returns an
+/// error in their place.
+fn variables_in(
+    function: &str,
+    environment: Option<EnvironmentResponse>,
+) -> Result<Variables, Problem> {
+    let Some(environment) = environment else {
+        return Ok(Variables::new());
+    };
+    match environment.error {
+        Some(error) => Err(Problem::NotChecked(format!(
+            "Lambda does not show the variables of {function} ({}). You need the permission kms:Decrypt on their KMS key.",
+            error.error_code().unwrap_or("no error code")
+        ))),
+        None => Ok(environment.variables.unwrap_or_default()),
+    }
+}
+
 /// Server, port, name and schema. A secret stands for the server that it names.
-fn database_in(variables: &HashMap<String, String>) -> Option<[String; 4]> {
+fn database_in(variables: &Variables) -> Option<[String; 4]> {
     let get = |it: Setting| it.tidy(variables.get(it.name)?);
     let schema = get(table::SCHEMA).unwrap_or("lambda_inbox".to_owned());
     if let Some(url) = get(table::DATABASE_URL) {

@@ -254,3 +254,16 @@ async fn a_mapping_that_is_being_deleted_is_not_taken_for_an_enabled_one() {
     let report = with_aws(&aws, None, DOCTOR).json_whatever_the_code();
     assert_not_checked(&report, &["whether ship reads parcels", "Deleting"]);
 }
+
+#[tokio::test]
+async fn verify_does_not_take_hidden_variables_for_missing_ones() {
+    let aws = account(&[]).await;
+    let hidden = json!({"FunctionName": "ship", "Timeout": 10, "Environment": {"Error": {"ErrorCode": "KMSAccessDeniedException"}}});
+    answer(&aws, path_regex("configuration$"), 9, good(&hidden)).await;
+    let report = with_aws(&aws, None, "verify ship --yes --json").json_whatever_the_code();
+    let mut checks = report["checks"].as_array().unwrap().iter();
+    let function = checks.find(|line| line["check"] == "function").unwrap();
+    assert_eq!(function["status"], "not_checked", "{report}");
+    assert!(function["seen"].as_str().unwrap().contains("kms:Decrypt"));
+    assert_eq!(requests(&aws, "invocations").await, 0);
+}

@@ -52,4 +52,10 @@ pub(crate) trait Engine: Send + Sync {
     ) -> BoxFuture<'a, Result<bool, Outage>> {
         Box::pin(async { Err(Outage("this engine takes no probes".to_owned())) })
     }
+
+    /// Asks the database now for signs of a faulty deployment. Returns the JSON of the SQL function
+    /// `check_consumer`, or `None` if the database cannot say.
+    fn deployment_findings<'a>(&'a self, _batch: &'a Batch) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async { None })
+    }
 }

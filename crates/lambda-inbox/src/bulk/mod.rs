@@ -63,4 +63,8 @@ impl Engine for BulkEngine {
     ) -> BoxFuture<'a, Result<bool, Outage>> {
         self.0.has_key(batch, record)
     }
+
+    fn deployment_findings<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Option<String>> {
+        self.0.deployment_findings(batch)
+    }
 }

@@ -73,4 +73,8 @@ impl Engine for PostgresEngine {
     ) -> BoxFuture<'a, Result<bool, Outage>> {
         Box::pin(duplicates::has_key(&self.database.store, batch, record))
     }
+
+    fn deployment_findings<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Option<String>> {
+        Box::pin(post_commit::findings_now(&self.database, batch))
+    }
 }

@@ -16,7 +16,7 @@ use crate::record::{Record, assign_keys};
 use crate::service::process_records;
 use crate::settings::Settings;
 use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// What a direct invocation asks the function to do with the probe.
@@ -46,7 +46,25 @@ pub(crate) async fn respond(
             batch
         }
     };
-    Ok(response_with_result(&batch, engine.name()))
+    let warnings = match command {
+        Command::Probe => deployment_warnings(engine, &batch).await,
+        Command::LookUp => None,
+    };
+    Ok(response_with_result(
+        &batch,
+        engine.name(),
+        warnings.as_ref(),
+    ))
+}
+
+/// Returns the database's warnings about the deployment, such as a shared consumer name.
+async fn deployment_warnings(engine: &dyn Engine, batch: &Batch) -> Option<Value> {
+    if batch.verdicts().any(Verdict::is_outage) {
+        return None;
+    }
+    let json = engine.deployment_findings(batch).await?;
+    let findings: Value = serde_json::from_str(&json).ok()?;
+    findings.get("warnings").cloned()
 }
 
 /// Marks the probe as a duplicate if its key has committed. The verdict is neither logged nor
@@ -66,14 +84,16 @@ async fn look_up_probe(engine: &dyn Engine, batch: &Batch) -> Result<(), InboxEr
 /// Appends the result to the list of failures, because the response type has no field for it. The
 /// result is also printed, since a wrapper around the service may replace the response.
 #[cold]
-fn response_with_result(batch: &Batch, engine: &str) -> SqsBatchResponse {
+fn response_with_result(batch: &Batch, engine: &str, warnings: Option<&Value>) -> SqsBatchResponse {
     let verdict = batch.records.first().and_then(|probe| probe.verdict.get());
     let outcome = verdict.map_or(Outcome::NotStarted, |verdict| verdict.outcome);
     let result = json!({ "lambdaInbox": {
         "consumer": batch.settings.consumer.as_str(),
         "engine": engine,
+        "records": batch.records.len(),
         "outcome": outcome.as_str(),
         "reason": verdict.and_then(|verdict| verdict.reason.as_deref()),
+        "warnings": warnings,
     }});
     println!("{result}");
     let mut item = BatchItemFailure::default();

@@ -10,11 +10,13 @@ const { responseOf } = require('./response');
  * The answer is also printed, because a wrapper may replace the response.
  * @param {import('./invocation.js').Invocation} invocation
  * @param {import('../record/messages.js').Message[]} messages
+ * @param {object} [warnings] The database's warnings about the deployment, if it was asked.
  */
-function answerVerify({ consumer, form }, messages) {
+function answerVerify({ consumer, form }, messages, warnings) {
   const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
   const verdict = judged[0]?.verdict;
-  const answer = { lambdaInbox: { consumer, engine: form.engine, outcome: verdict?.outcome, reason: verdict && withoutStack(verdict) } };
+  const reason = verdict && withoutStack(verdict);
+  const answer = { lambdaInbox: { consumer, engine: form.engine, records: messages.length, outcome: verdict?.outcome, reason, warnings } };
   process.stdout.write(`${JSON.stringify(answer)}\n`);
   return Object.assign(responseOf(judged), answer);
 }

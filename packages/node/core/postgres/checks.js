@@ -6,6 +6,9 @@ const { count, writeMetrics } = require('../batch/report');
 const { isDisconnect } = require('../ground/errors');
 const { first, literal, schema } = require('../ground/sql');
 
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Message } from '../record/messages.js' */
+
 /** How often a process asks, for each consumer and queue. */
 const EVERY_MS = 600_000;
 
@@ -26,35 +29,19 @@ function accessSql() {
 
 /**
  * Logs and counts the database's warnings, such as that another function uses this consumer's name.
- * @param {import('../batch/invocation.js').PostgresInvocation} invocation
- * @param {import('../record/messages.js').Message[]} messages
+ * @param {PostgresInvocation} invocation
+ * @param {Message[]} messages
  * @param {string} [access] The result of `accessSql`, if an earlier query of this invocation has included it.
  */
-async function checkDeployment({ consumer, form, log }, messages, access) {
-  const name = process.env.AWS_LAMBDA_FUNCTION_NAME;
-  const { record, item } = messages[0] ?? {};
-  // A self-managed Kafka has no ARN.
-  const queue = record?.eventSourceARN || item?.source;
-  if (!name || !queue) return;
+async function checkDeployment(invocation, messages, access) {
+  const { consumer, log } = invocation;
+  const queue = queueOf(messages);
+  if (!process.env.AWS_LAMBDA_FUNCTION_NAME || !queue) return;
   // On a stream, a duplicate may be the work of another function.
-  const hasSkipped = item && messages.some(({ state }) => state.isDone);
+  const hasSkipped = messages[0].item && messages.some(({ state }) => state.isDone);
   if (!isDue(`${consumer} ${queue}`) && !(hasSkipped && isDue(`${consumer} ${queue} skipped`))) return;
-
-  /** @param {string} sql */
-  const ask = async (sql) => String(first(await form.query(sql)) ?? '');
-  // Without a look-up, this may be the first query after a pause, and its connection may have died.
-  const askAccess = () => ask(accessSql()).catch((error) => (isDisconnect(error) ? ask(accessSql()) : Promise.reject(error)));
-  const reader = [consumer, name, queue].map(literal);
   try {
-    // If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
-    const tables = access ?? (await askAccess());
-    if (!tables) return;
-    const [began, areMigrated] = tables.split(' ');
-    const check =
-      areMigrated === 't'
-        ? `${schema()}.check_consumer(${reader}, ARRAY[${[...ownNames].map(literal)}])`
-        : `'{"warnings": {"shared_names": ' || CAST(to_json(${schema()}.note_reader(${reader})) AS text) || '}}'`;
-    const { warnings = {}, prune } = JSON.parse((await ask(`SELECT ${check} WHERE ${NOW} <> ${literal(began)}`)) || '{}');
+    const { warnings = {}, prune } = await queryFindings(invocation, queue, access);
     for (const [metric, warning] of Object.entries(warnings)) {
       log('warn', warning);
       count(consumer, [metric]);
@@ -66,6 +53,41 @@ async function checkDeployment({ consumer, form, log }, messages, access) {
   }
 }
 
+/**
+ * Returns the warnings for `inboxctl verify`, even if the check is not due. Returns undefined if the database cannot say.
+ * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<object | undefined>}
+ */
+async function warningsNow(invocation, messages) {
+  const queue = queueOf(messages);
+  if (!process.env.AWS_LAMBDA_FUNCTION_NAME || !queue || !messages[0].state.isDone) return undefined;
+  const findings = await queryFindings(invocation, queue).catch(() => undefined);
+  return findings?.warnings;
+}
+
+/** A self-managed Kafka has no ARN. @param {Message[]} messages */
+const queueOf = ([message]) => message?.record.eventSourceARN || message?.item?.source;
+
+/**
+ * Returns the result of the SQL function `check_consumer`, or an empty object if we may not call it.
+ * @type {(invocation: PostgresInvocation, queue: string, access?: string) => Promise<any>}
+ */
+async function queryFindings({ consumer, form }, queue, access) {
+  /** @param {string} sql */
+  const ask = async (sql) => String(first(await form.query(sql)) ?? '');
+  // Without a look-up, this may be the first query after a pause, and its connection may have died.
+  const askAccess = () => ask(accessSql()).catch((error) => (isDisconnect(error) ? ask(accessSql()) : Promise.reject(error)));
+  // If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now().
+  const tables = access ?? (await askAccess());
+  if (!tables) return {};
+  const [began, areMigrated] = tables.split(' ');
+  const reader = [consumer, String(process.env.AWS_LAMBDA_FUNCTION_NAME), queue].map(literal);
+  const check =
+    areMigrated === 't'
+      ? `${schema()}.check_consumer(${reader}, ARRAY[${[...ownNames].map(literal)}])`
+      : `'{"warnings": {"shared_names": ' || CAST(to_json(${schema()}.note_reader(${reader})) AS text) || '}}'`;
+  return JSON.parse((await ask(`SELECT ${check} WHERE ${NOW} <> ${literal(began)}`)) || '{}');
+}
+
 /** Whether it is time to ask. If so, the next wait begins. @param {string} occasion */
 function isDue(occasion) {
   if (Date.now() < (due.get(occasion) ?? 0)) return false;
@@ -73,4 +95,4 @@ function isDue(occasion) {
   return true;
 }
 
-module.exports = { accessSql, checkDeployment, ownNames };
+module.exports = { accessSql, checkDeployment, ownNames, warningsNow };

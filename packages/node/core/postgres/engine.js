@@ -10,7 +10,7 @@ const { clock } = require('../ground/clock');
 const { isReadOnly, printable } = require('../ground/errors');
 const { pauseFailed } = require('../pause/retry');
 const { RESERVE_MS, isOpen, mayStillCommit, placeOf, read } = require('../record/messages');
-const { checkDeployment } = require('./checks');
+const { checkDeployment, warningsNow } = require('./checks');
 const { findDuplicates, insist } = require('./look-up');
 
 /** @import { Response } from '../../index.js' */
@@ -71,7 +71,9 @@ class Engine {
     hold(messages, log);
     await this.#runHandlers(messages, { claimsAhead: areProbablyNew && canClaimAhead });
     const judged = await this.#report(messages);
-    if (event.lambdaInbox === 'probe') return require('../batch/verify').answerVerify(invocation, messages);
+    if (event.lambdaInbox === 'probe') {
+      return require('../batch/verify').answerVerify(invocation, messages, await warningsNow(invocation, messages));
+    }
     checkOutage(invocation, messages);
     streak?.endBatch(messages);
     await Promise.all([send?.(), pauseFailed({ sqs: settings.sqs, maxSeconds: settings.retryPauseMaxSeconds, log }, judged, ends)]);

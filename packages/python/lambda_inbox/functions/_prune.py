@@ -38,6 +38,8 @@ def prune(run: Run, settings: PruneSettings, is_dry_run: bool, until: float) -> 
         "consumers_with_keys": [name for name in settings.consumers if any(it["consumer"] == name for it in figures["consumers"])],
         "warnings": _warnings_of(settings.consumers, figures),
     }
+    if is_dry_run:
+        answer["retention_seconds"] = settings.retention
     return answer, figures
 
 

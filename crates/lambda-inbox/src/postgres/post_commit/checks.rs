@@ -7,7 +7,7 @@ use crate::metrics;
 use crate::outcome::{Outcome, Verdict};
 use crate::postgres::database::{Database, consumer_names};
 use lambda_inbox_connect::table::AWS_LAMBDA_FUNCTION_NAME;
-use lambda_inbox_store::Reader;
+use lambda_inbox_store::{Reader, Slot};
 use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,7 +20,7 @@ const CHECK_MAX: Duration = Duration::from_secs(1);
 /// Runs the check if it is due, and reports the findings. Errors are ignored, because tables before
 /// version 8 do not support the check. The doctor reports such tables.
 pub(super) async fn check_deployment(database: &Database, batch: &Batch) {
-    if let Some(json) = query_findings(database, batch).await {
+    if let Some(json) = findings_if_due(database, batch).await {
         report(batch.settings.consumer.as_str(), &Object::read(&json));
     }
 }
@@ -61,9 +61,17 @@ fn write_prune_gauges(prune: &Object<'_>) {
     }
 }
 
-/// Calls the SQL function `check_consumer` and returns its JSON. Returns `None` if the check is not
-/// due or fails, or if there is no time or no free connection for it.
-async fn query_findings(database: &Database, batch: &Batch) -> Option<String> {
+/// Runs the check for an SQS batch even if it is not due, and returns the findings unreported.
+pub(in crate::postgres) async fn findings_now(
+    database: &Database,
+    batch: &Batch,
+) -> Option<String> {
+    query_findings(database.store.try_slot()?, batch, batch.queue_arn()?).await
+}
+
+/// Returns `None` if the check is not due or fails, or if there is no time or no free connection
+/// for it.
+async fn findings_if_due(database: &Database, batch: &Batch) -> Option<String> {
     let stream_source = batch
         .records
         .first()?
@@ -87,6 +95,11 @@ async fn query_findings(database: &Database, batch: &Batch) -> Option<String> {
     if !is_due {
         return None;
     }
+    query_findings(slot, batch, queue).await
+}
+
+/// Calls the SQL function `check_consumer` and returns its JSON.
+async fn query_findings(slot: Slot, batch: &Batch, queue: &str) -> Option<String> {
     let function = AWS_LAMBDA_FUNCTION_NAME.in_env();
     #[cfg(feature = "poll")]
     let function = poller_name(queue).or(function);

@@ -5,6 +5,8 @@ mod checks;
 mod failure_log;
 mod outbox;
 
+pub(super) use self::checks::findings_now;
+
 use super::database::Database;
 use crate::batch::Batch;
 

@@ -16,9 +16,11 @@ def question_of(event: object) -> object:
     return as_sent(event).get("lambdaInbox")
 
 
-def answer_verify(invocation: Invocation, messages: list[Message]) -> dict[str, Any]:
+def answer_verify(invocation: Invocation, messages: list[Message], warnings: object = None) -> dict[str, Any]:
     """The answer is also printed, because a wrapper may replace the response."""
-    fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine}
+    fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine, "records": len(messages)}
+    if warnings is not None:
+        fields["warnings"] = warnings
     if messages:
         verdict = judge(messages[0], invocation.form.judge_attempt)
         fields.update(outcome=verdict.outcome, reason=verdict.reason)

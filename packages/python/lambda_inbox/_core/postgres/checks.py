@@ -26,10 +26,8 @@ _due: dict[str, float] = {}
 
 async def check_deployment(invocation: Invocation, messages: list[Message]) -> None:
     """Logs and counts the database's warnings, such as that another function uses this consumer's name."""
-    consumer, name, item = invocation.consumer, os.environ.get("AWS_LAMBDA_FUNCTION_NAME"), messages[0].item
-    # A self-managed Kafka has no ARN.
-    queue = messages[0].record.get("eventSourceARN") or (item.source if item else "")
-    if not name or not queue:
+    consumer, queue, item = invocation.consumer, _queue_of(messages), messages[0].item
+    if not _function_name() or not queue:
         return
     # On a stream, a duplicate may be the work of another function.
     has_skipped = item and any(it.state.is_done for it in messages)
@@ -37,7 +35,7 @@ async def check_deployment(invocation: Invocation, messages: list[Message]) -> N
         return
     # No message depends on it.
     with suppress(Exception):
-        answer = json.loads(await _ask(invocation, ", ".join(map(_literal, [consumer, name, queue]))) or "{}")
+        answer = json.loads(await _ask(invocation, queue) or "{}")
         for metric, warning in answer.get("warnings", {}).items():
             invocation.log("warn", warning)
             _count(consumer, [metric])
@@ -46,12 +44,30 @@ async def check_deployment(invocation: Invocation, messages: list[Message]) -> N
             write_metrics(group, gauges, function_name=answer["prune"]["function_name"])
 
 
+async def warnings_now(invocation: Invocation, messages: list[Message]) -> object:
+    """Returns the warnings for `inboxctl verify`, even if the check is not due. Returns None if the database cannot say."""
+    if _function_name() and messages and messages[0].state.is_done and (queue := _queue_of(messages)):
+        with suppress(Exception):
+            return json.loads(await _ask(invocation, queue) or "{}").get("warnings")
+    return None
+
+
+def _function_name() -> str:
+    return os.environ.get("AWS_LAMBDA_FUNCTION_NAME", "")
+
+
+def _queue_of(messages: list[Message]) -> str:
+    """A self-managed Kafka has no ARN."""
+    item = messages[0].item
+    return str(messages[0].record.get("eventSourceARN") or (item.source if item else ""))
+
+
 def privileges_sql() -> str:
     """Answers with now() and whether we may call check_consumer. It returns no row if we may not even call note_reader."""
     return f"SELECT concat({NOW}, ' ', {_may_call('check_consumer')}) WHERE {_may_call('note_reader')}"
 
 
-async def _ask(invocation: Invocation, reader: str) -> str | None:
+async def _ask(invocation: Invocation, queue: str) -> str | None:
     """If the driver keeps a transaction open, we must neither fail nor write in it. Both queries then have the same now()."""
     if (tables := invocation.privileges) is None:
         try:
@@ -62,6 +78,7 @@ async def _ask(invocation: Invocation, reader: str) -> str | None:
     if not tables:
         return None
     began, are_migrated = tables.split(" ")
+    reader = ", ".join(map(_literal, [invocation.consumer, _function_name(), queue]))
     if are_migrated == "t":
         check = f"{_schema()}.check_consumer({reader}, ARRAY[{', '.join(map(_literal, own_names))}])"
     else:

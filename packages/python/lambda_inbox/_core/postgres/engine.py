@@ -13,7 +13,7 @@ from ..batch.verify import answer_verify, question_of
 from ..ground.errors import printable
 from ..outcome.outcomes import Judged
 from ..record.messages import Message, read_event
-from .checks import check_deployment
+from .checks import check_deployment, warnings_now
 from .look_up import count_outage, find_duplicates, insist
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ class Engine:
             await streak.check_for_outage(invocation, messages)
         judged = await self._report(messages)
         if question_of(event) == "probe":
-            return answer_verify(invocation, messages)
+            return answer_verify(invocation, messages, await warnings_now(invocation, messages))
         self._fail_in_an_outage(messages)
         if streak:
             streak.end_batch(messages)

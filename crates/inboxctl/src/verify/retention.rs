@@ -1,0 +1,87 @@
+//! Whether the prune keeps keys for as long as their messages can be redelivered.
+//!
+//! The doctor reads the prune's variables, but an option in the code overrides them. So this check
+//! uses the retention that the running prune has reported in its dry run.
+
+use super::report::{Checked, Problem, of};
+use super::target::{Target, Variables};
+use crate::call::{Error, find_queue};
+use lambda_inbox::sqs::Attributes;
+use lambda_inbox_connect::chain;
+use lambda_inbox_functions::FunctionSettings;
+use lambda_inbox_functions::duration::show;
+use lambda_inbox_store::GRACE;
+use serde_json::Value;
+use std::time::Duration;
+
+/// The doctor's code for this fault.
+pub(super) const CODE: &str = "keys-pruned-too-early";
+
+/// `answer` is that of a dry run which has found the consumer's keys.
+pub(super) async fn check(
+    function: &str,
+    target: &Target,
+    consumer: &str,
+    answer: &Value,
+) -> Checked {
+    let Some(kept) = kept_in(answer, consumer) else {
+        return Err(Problem::not_checked(format!(
+            "{function} does not report its retention, which an option in its code could override. Upgrade it to lambda-inbox 0.1.5."
+        )));
+    };
+    let variables = target.variables_of(function).await?;
+    let settings = settings_in(&variables)?;
+    let queue = attributes(&target.queue_arn, &target.region).await?;
+    let dead_letters = match &queue.dead_letter_queue {
+        Some(dead) => attributes(&dead.arn(), &dead.region).await?.retention,
+        None => Duration::ZERO,
+    };
+    let name = target.queue_name();
+    let lifetime = settings.lifetime(name, target.is_fifo(), queue.retention, dead_letters);
+    let needed = lifetime.total();
+    let seen = format!(
+        "The running prune keeps keys for {}, and messages of {name} can be redelivered for {}.",
+        show(kept),
+        show(needed)
+    );
+    if kept >= needed {
+        return Ok(seen);
+    }
+    if settings.is_forced() {
+        let why = format!("{seen} LAMBDA_INBOX_PRUNE_FORCE accepts that.");
+        return Err(Problem::NotChecked(why));
+    }
+    Err(Problem::failed(
+        format!(
+            "{seen} A message that is redelivered after its key was deleted is processed twice ({CODE})."
+        ),
+        format!(
+            "Set the retention of {function} to at least {}. If its code has the option `retention`, that overrides LAMBDA_INBOX_RETENTION.",
+            show(needed.saturating_sub(GRACE))
+        ),
+    ))
+}
+
+/// Returns how long the consumer's keys are kept, including the grace period. Rust's prune reports
+/// that for each consumer, and the packages report their one retention.
+fn kept_in(answer: &Value, consumer: &str) -> Option<Duration> {
+    let duration = |seconds: &Value| Duration::try_from_secs_f64(seconds.as_f64()?).ok();
+    if let Some(retention) = duration(&answer["retention_seconds"]) {
+        return Some(retention.saturating_add(GRACE));
+    }
+    let consumers = answer["consumers"].as_array()?;
+    let own = consumers.iter().find(|row| row["consumer"] == consumer)?;
+    duration(&own["kept_seconds"])
+}
+
+fn settings_in(variables: &Variables) -> Result<FunctionSettings, Problem> {
+    FunctionSettings::read(|name| variables.get(name).cloned())
+        .map_err(|error| Problem::NotChecked(chain(&error)))
+}
+
+async fn attributes(arn: &str, region: &str) -> Result<Attributes, Error> {
+    let queue = find_queue(arn, region).await;
+    let queue = queue.map_err(of("sqs:GetQueueUrl"))?;
+    let attributes = queue.attributes().await;
+    attributes.map_err(of("sqs:GetQueueAttributes"))
+}
