@@ -62,7 +62,7 @@ Examples:
   inboxctl verify payments-function --prune payments-prune
   inboxctl verify payments-function:live --alarm --yes --json >report.json
 
-Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe or the dead-letter queue could not be checked";
+Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe could not be checked, or the dead-letter queue was not found";
 
 impl Verify {
     pub(crate) async fn run(&self, common: &Common) -> Result<ExitCode, Error> {
