@@ -230,6 +230,17 @@ class Verify(unittest.TestCase):
                 self.assert_is("not_checked", "function", saying=cause)
                 self.assert_keys(0)
 
+    def test_a_wrapper_that_throws_if_all_records_fail_does_not_fail(self):
+        self.deploy("node", "throws_if_all_fail")
+        self.verify(3)
+        self.assert_is("not_checked", "response", saying="all records failed")
+
+    def test_a_misspelt_function_is_not_verified(self):
+        self.deploy()
+        for option in "--prune", "--function":
+            self.verify(3, option, "misspelt")
+            self.assertIn("there is no function misspelt", self.said)
+
     def test_a_shared_consumer_name_fails_until_it_is_accepted(self):
         for language in RUNTIMES:
             with self.subTest(language):

@@ -38,6 +38,12 @@ exports.fails_all = async (event, context) => {
   return { ...response, batchItemFailures: event.Records.map(({ messageId }) => ({ itemIdentifier: messageId })) };
 };
 
+exports.throws_if_all_fail = async (event, context) => {
+  const response = await exports.consumer(event, context);
+  if (event.Records.length && response.batchItemFailures.length === event.Records.length) throw new Error('all records failed');
+  return response;
+};
+
 exports.returns_early = async (event, context) => (event.Records.length ? exports.consumer(event, context) : undefined);
 
 exports.reads_the_first_record = async (event, context) => {

@@ -31,9 +31,9 @@ pub(crate) struct Deployment {
     pub(crate) assumed: Vec<String>,
     /// What could not be found out, and how to let the doctor see it. One short line each.
     pub(crate) not_checked: Vec<String>,
-    /// See the report's field of this name.
-    pub(crate) missing_dead_letter_queues: Vec<String>,
-    /// See the report's field of this name.
+    /// The names of the queues and dead-letter queues whose settings could not be read.
+    pub(crate) unread_queues: Vec<String>,
+    /// The errors of requests that failed for another reason than a missing permission.
     pub(crate) failed_requests: Vec<String>,
 }
 

@@ -171,7 +171,7 @@ impl Doctor {
         if let Some(name) = &table {
             let (table, gaps) = aws::key_table(name).await?;
             report.findings.extend(rules::dynamodb::table(&table));
-            report.add_gaps(&gaps);
+            report.add_unchecked(&gaps);
         }
         for deployment in &deployments {
             let findings = rules::redis::caches(deployment, redis_url.is_some());

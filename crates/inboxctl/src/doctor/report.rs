@@ -15,9 +15,9 @@ pub(crate) struct Report {
     pub(crate) assumed: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) accepted: Vec<Accepted>,
-    /// The names of the dead-letter queues that SQS did not find. Each is deleted or forbidden, and has a line in `not_checked`.
+    /// The names of the queues and dead-letter queues whose settings could not be read. Each has a line in `not_checked`.
     #[serde(skip)]
-    pub(crate) missing_dead_letter_queues: Vec<String>,
+    pub(crate) unread_queues: Vec<String>,
     /// The errors of requests that failed for another reason than a missing permission. Each has a line in `not_checked`.
     #[serde(skip)]
     pub(crate) failed_requests: Vec<String>,
@@ -38,12 +38,12 @@ impl Report {
     }
 
     /// Takes over what the reader of a deployment could not find out.
-    pub(super) fn add_gaps(&mut self, deployment: &Deployment) {
+    pub(super) fn add_unchecked(&mut self, deployment: &Deployment) {
         self.not_checked.extend_from_slice(&deployment.not_checked);
         self.failed_requests
             .extend_from_slice(&deployment.failed_requests);
-        self.missing_dead_letter_queues
-            .extend_from_slice(&deployment.missing_dead_letter_queues);
+        self.unread_queues
+            .extend_from_slice(&deployment.unread_queues);
     }
 
     /// Sets aside what is accepted, here or in a template, and puts the worst first.
@@ -69,7 +69,7 @@ impl Report {
         keep_once(&mut self.accepted);
         keep_once(&mut self.not_checked);
         keep_once(&mut self.assumed);
-        keep_once(&mut self.missing_dead_letter_queues);
+        keep_once(&mut self.unread_queues);
     }
 
     /// The lists that follow the findings, with their titles. None is empty.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const NOT_CONFIRMED: &str = "No inbox has answered an event without records, so no probe is sent. Either your code returns early \
-    for such an event or splits it, or the function has no inbox of lambda-inbox 0.1.4 or later. Pass each whole event to the inbox.";
+    for such an event, splits it or drops its other fields, or the function has no inbox of lambda-inbox 0.1.4 or later. Pass each whole event to the inbox.";
 
 /// Matches the errors of code that expects at least one record, in JavaScript, Python and Rust, and
 /// those of the usual schema libraries. Python's `StopIteration` has no message.
@@ -125,6 +125,19 @@ impl Consumer {
             )),
             _ => Err(Problem::not_checked(ON_REDIS)),
         }
+    }
+
+    /// Sends probes that the inbox reports as failed. If the function throws instead, SQS would
+    /// redeliver them too, so that is no fault.
+    pub(super) async fn look_up(&self, records: &[Value]) -> Result<Response, Problem> {
+        let response = self.ask("look-up", records).await;
+        response.map_err(
+            |(Problem::Failed { seen, .. } | Problem::NotChecked(seen))| {
+                Problem::NotChecked(format!(
+                    "There is no partial batch response to check. {seen}"
+                ))
+            },
+        )
     }
 
     /// `question` is `look-up` or `probe`.

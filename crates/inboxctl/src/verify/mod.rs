@@ -22,7 +22,7 @@ use clap::Args;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-/// Prove a deployed consumer of SQS with a test message
+/// Test a deployed SQS consumer with probe messages
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
 pub(crate) struct Verify {
@@ -44,17 +44,17 @@ pub(crate) struct Verify {
     /// The longest wait for the probe, and again for the metric and the alarm
     #[arg(long, value_name = "TIME", default_value = "3m", value_parser = humantime::parse_duration)]
     wait: Duration,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
 
-const HELP: &str = "A probe is a test message that commits only its key. The inbox never gives it to your handler. The consumer needs the variable LAMBDA_INBOX_PROBES=on, and must confirm that it knows probes.
+const HELP: &str = "A probe is a test message that commits only its key. The inbox never gives it to your handler. The consumer needs the variable LAMBDA_INBOX_PROBES=on, and must confirm that it supports probes.
 
 Up to three Lambda functions take part:
   CONSUMER_FUNCTION  your function with the inbox, which receives the probes
   --prune            the function that deletes old keys
-  --function         the function operate, through which the doctor examines the database
+  --function         the function lambda-inbox-operate, through which the doctor examines the database
 
 --json leaves out account ids.
 
@@ -62,7 +62,7 @@ Examples:
   inboxctl verify payments-function --prune payments-prune
   inboxctl verify payments-function:live --alarm --yes --json >report.json
 
-Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe could not be checked, or the dead-letter queue was not found";
+Exit codes: 0 the probe passed and no check failed, 1 a check failed, 2 wrong arguments, 3 the probe, a queue or a named function could not be checked";
 
 impl Verify {
     pub(crate) async fn run(&self, common: &Common) -> Result<ExitCode, Error> {
@@ -143,6 +143,7 @@ impl Verify {
         if is_safe {
             let batch = probe::batch_is_reported(target, consumer).await;
             is_safe = !matches!(batch, Err(Problem::Failed { .. }));
+            report.is_inconclusive |= batch.is_err() && consumer.counts_records;
             report.add("batch", batch);
         }
         let has_arrived =
@@ -201,8 +202,8 @@ impl Verify {
         let (function, queue) = (&target.name, target.queue_name());
         let probes = target.declares_probes().then(|| {
             format!(
-                "{function} gets an event without records. If its inbox answers, it gets probes directly,\n\
-                 and one through the queue {queue}. Two of them leave their keys. If the database refuses it, the alarm for outages fires.\n\
+                "{function} is invoked with an empty event. If its inbox answers, it then gets probes, one of them through the queue {queue}.\n\
+                 Two probes leave their keys in the inbox. If the database rejects a probe, the alarm for outages fires.\n\
                  Your own code can still get a probe: if you roll back at this moment, if another program reads the queue,\n\
                  or if your code looks at the event before the inbox does."
             )

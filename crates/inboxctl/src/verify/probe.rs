@@ -14,9 +14,8 @@ use uuid::Uuid;
 
 const ATTRIBUTE: &str = "inbox-probe";
 
-/// The most records in the batch that tests the response. It is above Lambda's default of ten, in
-/// case a wrapper relies on that default.
-const BATCH_MAX: i32 = 20;
+/// The most records in the batch that tests the response. DynamoDB reads that many keys in one request.
+const BATCH_MAX: i32 = 100;
 
 const RETURN_THE_RESPONSE: &str =
     "Pass the whole event to the inbox, and return the inbox's response unchanged.";
@@ -37,7 +36,7 @@ pub(super) async fn batch_is_reported(target: &Target, consumer: &Consumer) -> C
         .map(|_| Probe::new(target, consumer))
         .collect();
     let records: Vec<_> = probes.iter().map(Probe::record).collect();
-    let response = consumer.ask("look-up", &records).await?;
+    let response = consumer.look_up(&records).await?;
     let sent = probes.len();
     let reported = probes
         .iter()
@@ -45,7 +44,7 @@ pub(super) async fn batch_is_reported(target: &Target, consumer: &Consumer) -> C
     let seen = match (reported.count(), response.records_received()) {
         (reported, _) if reported == sent => {
             return Ok(format!(
-                "All {sent} failed messages of a batch are reported."
+                "The response has listed all {sent} probes of a batch as failed, as it should."
             ));
         }
         (_, Some(received)) if received < sent => {
@@ -104,12 +103,12 @@ impl<'a> Probe<'a> {
 
     /// For a probe that has not run. A wrapper that drops the inbox's response loses each failed message.
     pub(super) async fn is_reported(&self) -> Checked {
-        let response = self.consumer.ask("look-up", &[self.record()]).await?;
+        let response = self.consumer.look_up(&[self.record()]).await?;
         let is_reported = self.is_in(&response.failures);
         response.into_answer()?;
         match is_reported {
             true => {
-                Ok("Failed messages are reported to Lambda. An outage was not tried.".to_owned())
+                Ok("Failed messages are reported to Lambda. An outage was not tested: it loses messages if your code swallows the inbox's error.".to_owned())
             }
             false => Err(Problem::failed(
                 "The response does not name a message that has not committed, so Lambda deletes failed messages.",

@@ -15,8 +15,10 @@ pub(super) async fn dry_run(function: &str) -> Result<Value, Problem> {
         .map_err(|text| Problem::failed(format!("Its dry run has failed: {text}"), SEE_THE_LOG))?;
     if answer["dry_run"] != true {
         return Err(Problem::failed(
-            format!("{function} does not answer as a prune does."),
-            "Name the prune's function with --prune.",
+            format!(
+                "{function} has not returned the result of a dry run. If it is a prune that ignores its event, it has pruned as on its schedule."
+            ),
+            "Name the prune's function with --prune, and let it pass its event to the prune handler.",
         ));
     }
     Ok(answer)

@@ -44,8 +44,14 @@ pub(super) async fn check(
         show(kept),
         show(needed)
     );
-    if kept >= needed {
+    if kept >= needed + dead_letters.saturating_sub(lifetime.dead_letters) {
         return Ok(seen);
+    }
+    if kept >= needed {
+        return Ok(format!(
+            "{seen} That is too short for a redrive: the dead-letter queue keeps messages for {}.",
+            show(dead_letters)
+        ));
     }
     if settings.is_forced() {
         let why = format!("{seen} LAMBDA_INBOX_PRUNE_FORCE accepts that.");

@@ -14,11 +14,12 @@ pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target,
         Ok(done) => done,
         Err(error) => {
             report.add("doctor", Err(error.into()));
+            report.is_inconclusive = true;
             return;
         }
     };
-    // If the dead-letter queue is gone, a message that keeps failing expires and is lost.
-    report.is_inconclusive |= !found.missing_dead_letter_queues.is_empty();
+    // For example, if the dead-letter queue is gone, a message that keeps failing expires and is lost.
+    report.is_inconclusive |= !found.unread_queues.is_empty() || !found.failed_requests.is_empty();
     let (old_tables, faults): (Vec<_>, Vec<_>) = found
         .findings
         .into_iter()
@@ -52,7 +53,7 @@ pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target,
         report.add("doctor", Err(Problem::NotChecked(line)));
     }
     if common.function.is_none() && !target.is_on_dynamodb {
-        let why = "The database's own settings. To check them, run `inboxctl doctor` with DATABASE_URL, or name the function operate with --function.";
+        let why = "The database was not examined. Pass the function lambda-inbox-operate as --function, or run `inboxctl doctor` with DATABASE_URL.";
         report.add("doctor", Err(Problem::not_checked(why)));
     }
 }

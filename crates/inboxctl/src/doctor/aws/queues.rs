@@ -45,27 +45,39 @@ impl Account {
             name,
             ..Queue::default()
         };
-        let found = find_queue(arn, &self.region).await;
-        if found.as_ref().is_err_and(is_missing_queue) {
-            self.not_found(&queue.name, is_dead_letter_queue);
-            return Ok((queue, None));
-        }
-        let Some(found) = self.allowed(found, "sqs:GetQueueUrl", &queue.name)? else {
-            return Ok((queue, None));
-        };
-        let answer = found.attributes().await;
-        let Some(attributes) = self.allowed(answer, "sqs:GetQueueAttributes", &queue.name)? else {
+        let Some((url, attributes)) = self.attributes(arn, is_dead_letter_queue).await? else {
+            self.found.unread_queues.push(queue.name.clone());
             return Ok((queue, None));
         };
         queue.place = Place::Account(format!(
-            "aws sqs set-queue-attributes --region {} --queue-url {}",
-            self.region, found.url
+            "aws sqs set-queue-attributes --region {} --queue-url {url}",
+            self.region
         ));
         queue.visibility_timeout = attributes.visibility_timeout;
         queue.retention = Some(attributes.retention);
         queue.messages = Some(attributes.visible);
         queue.has_content_ids = Some(attributes.has_content_ids);
         Ok((queue, Some(attributes)))
+    }
+
+    /// Returns the queue's URL and attributes, or lists the queue as not checked.
+    async fn attributes(
+        &mut self,
+        arn: &str,
+        is_dead_letter_queue: bool,
+    ) -> Result<Option<(String, Attributes)>, Error> {
+        let name = name_of(arn);
+        let found = find_queue(arn, &self.region).await;
+        if found.as_ref().is_err_and(is_missing_queue) {
+            self.not_found(name, is_dead_letter_queue);
+            return Ok(None);
+        }
+        let Some(found) = self.allowed(found, "sqs:GetQueueUrl", name)? else {
+            return Ok(None);
+        };
+        let answer = found.attributes().await;
+        let attributes = self.allowed(answer, "sqs:GetQueueAttributes", name)?;
+        Ok(attributes.map(|attributes| (found.url, attributes)))
     }
 
     /// SQS gives the same answer for a deleted queue and for one that the caller may not see.
@@ -82,9 +94,6 @@ impl Account {
         self.has_answered = true;
         self.found.not_checked.push(line.clone());
         self.found.failed_requests.push(line);
-        if is_dead_letter_queue {
-            self.found.missing_dead_letter_queues.push(name.to_owned());
-        }
     }
 
     async fn oldest_message(&mut self, queue: &str) -> Result<Option<Duration>, Error> {

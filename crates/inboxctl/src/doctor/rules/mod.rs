@@ -68,7 +68,7 @@ pub(crate) fn check(all: &[Deployment]) -> Report {
     findings.extend(readers::check(all, &mut report.assumed));
     findings.extend(streams::check(all, &mut report.not_checked));
     for deployment in all {
-        report.add_gaps(deployment);
+        report.add_unchecked(deployment);
         report.assumed.extend(deployment.assumed.clone());
         findings.extend(batches::reserved(deployment, all));
         findings.extend(key_twice(deployment));
