@@ -5,6 +5,7 @@
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { deliver } = require('lambda-inbox/testing');
+const { Pool } = require('pg');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders } = require('./opened');
 
@@ -34,6 +35,26 @@ for (const [version, connect] of Object.entries(SEQUELIZES)) {
     assert.doesNotMatch(shop.logged, /strict cannot see/);
   });
 }
+
+test("Kysely 0.27 refuses a compiled query on a failed message's tx, which would commit with the next message", async (t) => {
+  const { CompiledQuery, Kysely, PostgresDialect } = require('kysely-0.27');
+  for (const hasOption of [false, true]) {
+    const pool = new Pool({ connectionString: shop.database.url, max: 1 });
+    const db = new Kysely({ dialect: new PostgresDialect({ pool }) });
+    t.after(() => db.destroy());
+    let earlier;
+    const handler = inboxOn(db, hasOption ? { pool } : {}).handler(async (_, tx) => {
+      if (!earlier) {
+        earlier = tx;
+        throw new Error('it is not valid');
+      }
+      await earlier.executeQuery(CompiledQuery.raw(insert('late'))).catch(() => {});
+      await tx.executeQuery(CompiledQuery.raw(insert('good')));
+    });
+    assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), ['failed, retried', 'processed']);
+  }
+  assert.deepEqual(await shop.booked(), ['good', 'good']);
+});
 
 test('strict warns at startup if it cannot watch the client', async (t) => {
   const { db: adapter } = await open(t, 'own');
