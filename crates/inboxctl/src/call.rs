@@ -184,7 +184,7 @@ pub(crate) fn aws_config(region: String, service: &str) -> SdkConfig {
         .build()
 }
 
-/// Finds a queue by name, URL or ARN. Its requests use [`aws_config`].
+/// Finds a queue by name, URL or ARN. Its requests use [`aws_config()`].
 pub(crate) async fn find_queue(
     queue: &str,
     region: &str,
