@@ -104,8 +104,8 @@ test('without deferred constraints, a transaction and a plain SET take no more r
   await assertProcessed(db, handle, ['a']);
   assert.deepEqual(
     sent.map((sql) => /\w+/.exec(sql)[0]),
-    // The first savepoint has come with the claim, so the connection's one search for deferrable constraints is sent alone.
-    ['SELECT', 'INSERT', 'RELEASE', 'SET'],
+    // The RELEASE of the code's COMMIT goes with the next savepoint.
+    ['SAVEPOINT', 'INSERT', 'RELEASE', 'SET'],
   );
 });
 
@@ -123,7 +123,13 @@ for (const name of JOINING) {
 test('a joined handler that begins on tx writes in the top-level transaction, and ten messages take 21 round trips', async (t) => {
   const { db } = await service(t, 'pg');
   const sql = "INSERT INTO booking VALUES ('top') RETURNING xmin = xid(pg_current_xact_id()) AS is_top";
-  const handler = joined(db).handler(async (_, tx) => assert.deepEqual((await tx.query(sql)).rows, [{ is_top: true }]));
+  const inbox = joined(db);
+  // After this message, the next claim brings a savepoint.
+  await deliver(
+    inbox.handler(() => db.query('SELECT 1').then(ignore)),
+    orders('joined'),
+  );
+  const handler = inbox.handler(async (_, tx) => assert.deepEqual((await tx.query(sql)).rows, [{ is_top: true }]));
   assert.equal(await roundTripsOfTen(handler), 21);
   assert.equal((await shop.booked()).length, 11);
 });
@@ -135,10 +141,12 @@ test('a first transaction that has ignored an error rolls back at its COMMIT, an
     await transaction((own) => run(insert('kept'), own));
     await transaction((own) => run(insert('undone'), own).then(refuse)).catch(ignore);
   };
-  await assertProcessed(db, handle, ['kept']);
+  // The second message's first savepoint comes with its claim.
+  assert.deepEqual(outcomes(await deliver(joined(db).handler(handle), orders('a', 'b'))), ['processed', 'processed']);
+  assert.deepEqual(await shop.booked(), ['kept', 'kept']);
 });
 
-test('a rollback of the code never reaches the savepoint that has come with the claim', async (t) => {
+test('a rollback of the code fails the message if the code has released our savepoint', async (t) => {
   const { db, run, transaction } = await service(t, 'pg');
   const handler = joined(db).handler(async (_, tx) => {
     await tx.query(`${insert('on tx')}; SAVEPOINT early`);

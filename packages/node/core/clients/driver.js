@@ -75,7 +75,7 @@ const { RESERVE_MS } = require('../record/messages');
  * @property {Hook[]} hooks They run after the COMMIT. If there is one, the connection goes back to the pool first.
  */
 
-/** With `join`, this savepoint follows the claim, so that the handler's first statement or transaction need not wait for one. */
+/** With `join`, this savepoint follows the claim if the last handler began with one, so that the next need not wait for it. */
 const FIRST_SAVEPOINT = 'inbox_joined_first';
 
 /** The ORM has not taken its connection, or begun its transaction, in the way that we know. No handler has run. */

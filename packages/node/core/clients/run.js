@@ -16,7 +16,7 @@ const { writeIn } = require('./statement');
  * @property {import('../ground/log.js').Log} log
  * @property {boolean} isStrict
  * @property {boolean} joins
- * @property {boolean} [skipsFirstSavepoint] Whether a joined handler has begun without a savepoint, as with a query on `tx`.
+ * @property {boolean} [beginsWithSavepoint] Whether the last joined handler needed a savepoint for its first query, unlike a query on `tx`.
  * @property {boolean} hasBarePool Whether the client is a Pool, which may be below an ORM that we do not know.
  * @property {Set<string>} warned
  * @property {unknown[]} watched The parts of its client on which we see the queries outside of `tx`.

@@ -27,7 +27,7 @@ const NEXT_WAIT_MS = 5;
 const IN_DOUBT = 'it has not run, because the COMMIT was not confirmed; if the message has committed, it never will';
 
 /** @param {Handler} handler */
-const sendsSavepoint = ({ rules }) => rules.joins && !rules.skipsFirstSavepoint;
+const sendsSavepoint = ({ rules }) => Boolean(rules.beginsWithSavepoint);
 
 /** @type {(driver: Driver, invocation: PostgresInvocation, handler: Handler) => Worker} */
 function driverWorker(driver, invocation, handler) {

@@ -72,6 +72,7 @@ class SavepointStack {
   #waiting = [];
   #queue = inOrder();
   #busy = 0;
+  #hasSent = false;
   /** The names of our open savepoints, from the outermost. @type {string[]} */
   #savepoints = [];
   /** A RELEASE that goes with our next statement, which saves a round trip. The message's COMMIT needs none. */
@@ -135,7 +136,7 @@ class SavepointStack {
 
   /** Sends a query of the handler. @param {any[]} args */
   async send(args) {
-    this.#releaseUnusedSavepoint();
+    this.#noteFirstQuery(false);
     if (this.#releaseSql) await this.control('');
     try {
       return await this.#send(args);
@@ -150,7 +151,7 @@ class SavepointStack {
 
   /** Sends SQL of our own, and returns the last result. @param {string} sql */
   async control(sql) {
-    this.#releaseUnusedSavepoint();
+    this.#noteFirstQuery(false);
     const release = this.#releaseSql;
     this.#releaseSql = '';
     try {
@@ -163,9 +164,7 @@ class SavepointStack {
 
   /** Creates a savepoint. `sql` follows in the same round trip, and its result is returned. */
   async begin(sql = '') {
-    const { fence } = this;
-    if (fence.isAtSavepoint && !this.isOver) {
-      fence.isAtSavepoint = false;
+    if (this.#noteFirstQuery(true)) {
       this.#savepoints.push(FIRST_SAVEPOINT);
       return sql ? this.control(sql) : undefined;
     }
@@ -175,14 +174,19 @@ class SavepointStack {
   }
 
   /**
-   * Queries on `tx` belong to the top-level transaction, which `xmin` and `pg_export_snapshot()` can tell. Later messages get no
-   * savepoint with their claim, because releasing it costs a round trip.
+   * Notes whether the handler's first query needs a savepoint, so that the next claim can bring one. Returns whether this claim has.
+   * @param {boolean} needsSavepoint
    */
-  #releaseUnusedSavepoint() {
-    if (!this.fence.isAtSavepoint) return;
-    this.fence.isAtSavepoint = false;
-    this.run.rules.skipsFirstSavepoint = true;
-    this.#releaseSql = `RELEASE ${FIRST_SAVEPOINT}; `;
+  #noteFirstQuery(needsSavepoint) {
+    const { fence } = this;
+    if (this.#hasSent || this.isOver) return false;
+    this.#hasSent = true;
+    this.run.rules.beginsWithSavepoint = needsSavepoint;
+    const hasSavepoint = fence.isAtSavepoint;
+    fence.isAtSavepoint = false;
+    // Queries on `tx` belong to the top-level transaction, which `xmin` and `pg_export_snapshot()` can tell.
+    if (hasSavepoint && !needsSavepoint) this.#releaseSql = `RELEASE ${FIRST_SAVEPOINT}; `;
+    return hasSavepoint;
   }
 
   get #innermost() {
