@@ -151,8 +151,9 @@ fn classify_listed_errors(
 ) -> AttemptError {
     let cause = failed
         .iter()
+        .filter(|(_, error)| error.is_caused_by_session() || !error.is_transient())
         .map(|(_, error)| classify_handler_error(batch, error, is_reused_session))
-        .find(|error| !matches!(error, AttemptError::Failed(_) | AttemptError::Conflict(_)))
+        .find(|error| !matches!(error, AttemptError::Failed(_)))
         .unwrap_or_else(|| {
             let reason = "the handler named no message of the batch as failed";
             AttemptError::Failed(Verdict::failed(reason))
