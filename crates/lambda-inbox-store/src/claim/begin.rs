@@ -361,6 +361,7 @@ mod tests {
             .await
             .unwrap_err();
         assert_eq!(started.elapsed().as_secs(), REUSED_RESPONSE_MAX.as_secs());
+        assert_eq!(failure.error.stage(), Stage::Claim);
         assert_eq!(failure.error.kind(), ErrorKind::Connection);
         assert!(failure.connection.is_none());
     }
