@@ -51,7 +51,6 @@ impl Address {
         let region = region.or_else(|| ours().ok())?;
         let partition = match region.split('-').collect::<Vec<_>>()[..] {
             ["cn", ..] => "aws-cn",
-            ["eusc", ..] => "aws-eusc",
             ["us", "gov", ..] => "aws-us-gov",
             _ => "aws",
         };
@@ -139,10 +138,6 @@ mod tests {
             (
                 "https://sqs.cn-north-1.amazonaws.com.cn/111122223333/orders",
                 "arn:aws-cn:sqs:cn-north-1:111122223333:orders",
-            ),
-            (
-                "https://sqs.eusc-de-east-1.amazonaws.eu/111122223333/orders",
-                "arn:aws-eusc:sqs:eusc-de-east-1:111122223333:orders",
             ),
             (
                 "https://vpce-0a1-b2c.sqs.us-gov-west-1.vpce.amazonaws.com/111122223333/orders",

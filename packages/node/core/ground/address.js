@@ -11,13 +11,6 @@ const URL_OF_QUEUE = /^https?:\/\/([^/]*)\/(?:.*\/)?([^/]+)\/([^/]+)\/*$/;
 /** Such as `eu-central-1`, `us-gov-west-1` or `eusc-de-east-1`. */
 const REGION = /^([a-z]{2}|eusc)(-[a-z]+)+-[0-9]+$/;
 
-/** The prefixes of the regions outside the partition `aws`. */
-const PARTITIONS = [
-  ['cn-', 'aws-cn'],
-  ['eusc-', 'aws-eusc'],
-  ['us-gov-', 'aws-us-gov'],
-];
-
 /**
  * Reads an ARN, or a queue's URL. Returns nothing if the text is neither.
  * @type {(text: unknown) => Address | undefined}
@@ -36,7 +29,7 @@ function arnOfUrl(url) {
   // An emulator's URL may lack the region.
   const region = host.split(/[.:]/).find((label) => REGION.test(label)) || process.env.AWS_REGION || process.env.AWS_DEFAULT_REGION;
   if (!region) return undefined;
-  const partition = PARTITIONS.find(([prefix]) => region.startsWith(prefix))?.[1] ?? 'aws';
+  const partition = region.startsWith('cn-') ? 'aws-cn' : region.startsWith('us-gov-') ? 'aws-us-gov' : 'aws';
   return `arn:${partition}:sqs:${region}:${account}:${name}`;
 }
 

@@ -15,9 +15,6 @@ URL_OF_QUEUE = r"https?://([^/]*)/(?:.*/)?([^/]+)/([^/]+)/*"
 # Such as eu-central-1, us-gov-west-1 or eusc-de-east-1.
 REGION = r"([a-z]{2}|eusc)(-[a-z]+)+-[0-9]+"
 
-# The prefixes of the regions outside the partition "aws".
-PARTITIONS = {"cn-": "aws-cn", "eusc-": "aws-eusc", "us-gov-": "aws-us-gov"}
-
 
 class Address(NamedTuple):
     arn: str
@@ -41,5 +38,5 @@ def _arn_of_url(url: str) -> str | None:
     named = next((label for label in re.split("[.:]", host) if re.fullmatch(REGION, label)), None)
     if not (region := named or os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION")):
         return None
-    partition = next((partition for prefix, partition in PARTITIONS.items() if region.startswith(prefix)), "aws")
+    partition = "aws-cn" if region.startswith("cn-") else "aws-us-gov" if region.startswith("us-gov-") else "aws"
     return f"arn:{partition}:sqs:{region}:{account}:{name}"
