@@ -28,6 +28,7 @@ fn a_url_is_read_as_in_the_other_languages() {
             "user": "app", "password": "hunter2", "host": "db.example", "port": 5432, "database": "shop",
             "sslmode": "verify-full", "application_name": null, "warns": false, "pooled": false,
         });
+        case.remove("python");
         let in_rust = case.remove("rust").and_then(|it| it.as_object().cloned());
         for (field, value) in case.into_iter().chain(in_rust.unwrap_or_default()) {
             expected[field] = value;

@@ -21,6 +21,8 @@ export interface DatabaseConfig {
  * TLS and verify its certificate, unless `sslmode` or LAMBDA_INBOX_DB_TLS specifies a weaker mode. LAMBDA_INBOX_DB_CA is the path of a CA
  * bundle, and LAMBDA_INBOX_CONNECTIONS sets the pool size.
  *
+ * If the URL has `channel_binding=require` or `sslaccept=strict`, the certificate is verified even with `sslmode=require`.
+ *
  * @example
  * import { databaseConfig } from 'lambda-inbox/connect';
  * import { Pool } from 'pg';

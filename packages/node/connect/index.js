@@ -16,7 +16,7 @@ const { VARIABLES, databaseSettings } = require('../core/connection/variables');
  * @type {typeof import('./index.js').databaseConfig}
  */
 function databaseConfig() {
-  const settings = databaseSettings();
+  const settings = databaseSettings('pg');
   markAsRead([...VARIABLES, 'CONNECTIONS']);
   const size = variable('CONNECTIONS') && { max: whole(variable('CONNECTIONS'), 'LAMBDA_INBOX_CONNECTIONS', 1) };
   const { host, port, database, user, connectionString, secretArn, tlsFor } = settings;

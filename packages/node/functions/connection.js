@@ -4,7 +4,7 @@
 
 const { logIn } = require('../core/connection/rotation');
 const { databaseSettings } = require('../core/connection/variables');
-const { openConnection } = require('../core/connection/open');
+const { findDriver, openConnection } = require('../core/connection/open');
 const { Late, endsWithin, within } = require('../core/ground/deadline');
 const { jsonLog } = require('../core/ground/log');
 
@@ -55,7 +55,7 @@ async function connected(until, work) {
  * @type {(until: number) => ReturnType<typeof openConnection>}
  */
 async function openPatiently(until) {
-  const settings = databaseSettings();
+  const settings = databaseSettings((await findDriver())?.name);
   const retryUntil = Date.now() + Math.min((until - Date.now()) / 2, RETRY_MAX_MS);
   for (;;) {
     try {

@@ -57,7 +57,10 @@ class Cases(unittest.TestCase):
                         self.assertIn(case["refused"], json.loads(last).get("refused", ""))
                         self.assertNotIn("hunter2", printed)
                     else:
-                        expected = USUAL | {name: it for name, it in case.items() if name not in ("name", "url", "pooled", "rust")}
+                        expected = USUAL | {
+                            name: it for name, it in case.items() if name not in ("name", "url", "pooled", "rust", "python")
+                        }
+                        expected |= case.get("python", {}) if way == "psycopg" else {}
                         self.assertEqual(json.loads(last) | {"warns": "LAMBDA_INBOX_SCHEMA" in log}, expected)
 
 
@@ -131,6 +134,43 @@ class Programs(unittest.TestCase):
             self.succeeds(command("pg", "migrate", DATABASE_URL=text, LAMBDA_INBOX_DB_CA=authority))
         self.fails(command("pg", "migrate", DATABASE_URL=self.database.url, PGSSLMODE="verify-full"), "no connection")
         self.fails(command("pg", "migrate", DATABASE_URL=f"{self.database.url}?sslmode=prefer"), "no connection")
+
+    def test_with_pg_a_url_that_asks_for_proof_connects_only_to_a_verified_server(self):
+        url, authority = self.behind()
+        for query in (
+            "channel_binding=require&sslmode=require",
+            "sslmode=no-verify&sslaccept=strict&application_name=shop",
+            "sslmode=PREFER&channel_binding=require",
+        ):
+            with self.subTest(query):
+                variables = {"DATABASE_URL": f"{url}?{query}"}
+                self.assertIn("unable to verify", run_code("pg", CONNECT_IN_NODE, **variables).stderr)
+                self.fails(command("pg", *PRUNE, **variables), "LAMBDA_INBOX_DB_CA")
+                self.succeeds(run_code("pg", CONNECT_IN_NODE, **variables, LAMBDA_INBOX_DB_CA=authority))
+                self.succeeds(command("pg", *PRUNE, **variables, LAMBDA_INBOX_DB_CA=authority))
+        read_by_pg = f"{url}?uselibpqcompat=true&sslmode=require&channel_binding=require"
+        self.assertIn("unable to verify", run_code("pg", CONNECT_IN_NODE, DATABASE_URL=read_by_pg).stderr)
+        self.succeeds(run_code("pg", CONNECT_IN_NODE, DATABASE_URL=f"{read_by_pg}&sslrootcert={authority}"))
+
+    def test_with_pg_an_explicit_choice_overrides_the_request_for_proof(self):
+        url, _ = self.behind()
+        for variables in (
+            {"DATABASE_URL": f"{url}?channel_binding=require", "LAMBDA_INBOX_DB_TLS": "require"},
+            {"DATABASE_URL": f"{self.database.url}?sslaccept=strict&sslmode=disable"},
+            {"DATABASE_URL": f"{url}?sslmode=require&sslaccept=accept_invalid_certs"},
+        ):
+            with self.subTest(variables):
+                self.succeeds(run_code("pg", CONNECT_IN_NODE, **variables))
+                self.succeeds(command("pg", *PRUNE, **variables))
+
+    def test_a_driver_that_enforces_channel_binding_needs_no_trusted_certificate(self):
+        url, _ = self.behind()
+        for way in {"postgres", "psycopg"} & set(DRIVERS):
+            with self.subTest(way):
+                # The server offers no binding, so each driver gets past the certificate and then refuses the login.
+                ran = command(way, *PRUNE, DATABASE_URL=f"{url}?sslmode=require&channel_binding=require")
+                self.fails(ran, "binding")
+                self.assertNotIn("LAMBDA_INBOX_DB_CA", ran.stderr)
 
     def test_the_certificate_of_citus_is_refused_with_a_fix_that_works(self):
         url, _ = self.behind(as_citus=True)

@@ -4,7 +4,7 @@
 
 const { builtin, requireFromHere } = require('../ground/builtin');
 const { isUnknownAuthority } = require('../ground/errors');
-const { readUrl } = require('./url');
+const { asksForProof, readUrl } = require('./url');
 const { fromUrl } = require('./variables');
 
 /** @import { Login } from './secret.js' */
@@ -73,8 +73,7 @@ async function connect(given) {
  */
 function withOurTls(read) {
   const { parameters } = read;
-  // pg ignores both, so the certificate is the server's only proof.
-  if (parameters.get('channel_binding') === 'require' || parameters.get('sslaccept') === 'strict') parameters.set('sslmode', 'verify-full');
+  if (asksForProof(read)) parameters.set('sslmode', 'verify-full');
   const { connectionString, host, tlsFor } = fromUrl(read);
   const [mode, file] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
   // The driver has tried TLS, so we never go on without it.
@@ -89,23 +88,34 @@ function withOurTls(read) {
  * @type {(login: Login, another?: () => Login | undefined) => Promise<Connection>}
  */
 async function openConnection(login, another) {
+  const driver = await findDriver();
+  if (!driver) {
+    throw new Error(
+      'no driver was found: run `npm install pg`, or `npx lambda-inbox migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`; ' +
+        'in a bundle in the ES format, keep pg external',
+    );
+  }
+  // A driver's error may hold the URL, so it is not kept as the cause.
+  const refuse = (/** @type {any} */ error) => Promise.reject(Object.assign(new Error(whyNoConnection(error)), { code: error.code }));
+  return driver.open(login).catch(async (error) => {
+    const next = /certificate|ssl|encryption/i.test(error.message) && another?.();
+    if (!next) return refuse(error);
+    const connection = await driver.open(next).catch(refuse);
+    if (/certificate/i.test(error.message) && skipsVerification(next)) console.warn(acceptedCertificate(error));
+    return connection;
+  });
+}
+
+/**
+ * Returns the first driver that is installed.
+ * @type {() => Promise<{ name: string, open(login: Login): Promise<Connection> } | undefined>}
+ */
+async function findDriver() {
   for (const [name, { load, open }] of Object.entries(DRIVERS)) {
     const driver = installedHere(name) ?? (await load());
-    if (!driver) continue;
-    // A driver's error may hold the URL, so it is not kept as the cause.
-    const refuse = (/** @type {any} */ error) => Promise.reject(Object.assign(new Error(whyNoConnection(error)), { code: error.code }));
-    return open(driver.default ?? driver, login).catch(async (error) => {
-      const next = /certificate|ssl|encryption/i.test(error.message) && another?.();
-      if (!next) return refuse(error);
-      const connection = await open(driver.default ?? driver, next).catch(refuse);
-      if (/certificate/i.test(error.message) && skipsVerification(next)) console.warn(acceptedCertificate(error));
-      return connection;
-    });
+    if (driver) return { name, open: (login) => open(driver.default ?? driver, login) };
   }
-  throw new Error(
-    'no driver was found: run `npm install pg`, or `npx lambda-inbox migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`; ' +
-      'in a bundle in the ES format, keep pg external',
-  );
+  return undefined;
 }
 
 /** Whether the login skips CA or hostname verification. @type {(login: any) => boolean} */
@@ -144,4 +154,4 @@ function installedHere(name) {
   }
 }
 
-module.exports = { openConnection, withConnection };
+module.exports = { findDriver, openConnection, withConnection };

@@ -61,4 +61,12 @@ function without(url, names) {
   return kept.length ? `${address}?${kept.join('&')}` : address;
 }
 
-module.exports = { readUrl, unquoted, without };
+/**
+ * Whether the URL asks the server to prove its identity, by a parameter that pg ignores.
+ * @type {(read: Url) => boolean}
+ */
+function asksForProof({ parameters }) {
+  return parameters.get('channel_binding') === 'require' || parameters.get('sslaccept') === 'strict';
+}
+
+module.exports = { asksForProof, readUrl, unquoted, without };

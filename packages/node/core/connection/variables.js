@@ -4,7 +4,7 @@
 
 const { variable, whole } = require('../settings');
 const { tlsOf } = require('./tls');
-const { readUrl, without } = require('./url');
+const { asksForProof, readUrl, without } = require('./url');
 
 /** @import { TlsFor } from './tls.js' */
 /** @import { Url } from './url.js' */
@@ -30,16 +30,26 @@ const VARIABLES = [...PARTS, 'DB_TLS', 'DB_CA', 'DB_POOLED'];
 /** With one of these parameters in a URL, the driver ignores our options for TLS. */
 const TLS_OF_THE_DRIVER = ['ssl', 'sslcert', 'sslkey', 'uselibpqcompat'];
 
-/** @returns {DatabaseSettings} */
-function databaseSettings() {
+/** @type {(driver: string | undefined) => DatabaseSettings} */
+function databaseSettings(driver) {
   const [url, part] = [process.env.DATABASE_URL?.trim(), PARTS.find(variable)];
   if (url && part) throw new Error(`DATABASE_URL and LAMBDA_INBOX_${part} are both set; unset one of them`);
-  if (url) return fromUrl(readUrl(url));
+  if (url) return fromUrl(driver === 'pg' ? withProofByCertificate(readUrl(url)) : readUrl(url));
   if (part) return fromParts();
   throw new Error(
     'DATABASE_URL is not set; it looks like postgres://user:password@host:5432/database. Alternatively, set LAMBDA_INBOX_DB_HOST ' +
       'and LAMBDA_INBOX_DB_NAME, with either LAMBDA_INBOX_DB_SECRET_ARN or LAMBDA_INBOX_DB_AUTH=iam and LAMBDA_INBOX_DB_USER',
   );
+}
+
+/**
+ * With pg, the certificate is the server's only proof. The mode goes into the URL, because pg may read it there: see TLS_OF_THE_DRIVER.
+ * @type {(read: Url) => Url}
+ */
+function withProofByCertificate(read) {
+  const isWeak = /^(prefer|require|no-verify|verify-ca)?$/i.test(read.parameters.get('sslmode') ?? '');
+  if (!asksForProof(read) || !isWeak || variable('DB_TLS')) return read;
+  return readUrl(`${without(read.url, ['sslmode'])}&sslmode=verify-full`);
 }
 
 /** @type {(read: Url) => DatabaseSettings} */
