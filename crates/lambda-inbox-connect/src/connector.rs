@@ -27,6 +27,9 @@ pub enum Pooler {
     Tracking,
     /// Any other pooler. sqlx calls each client's first prepared statement `sqlx_s_1`, so one client could run another's.
     Plain,
+    /// A pooler in session mode, which gives each client its own server session. It passes on no startup options,
+    /// so consumers treat it as [`Plain`](Self::Plain).
+    Session,
 }
 
 /// A custom setting that is sent at startup and has no effect. A session without it belongs to a
@@ -41,7 +44,7 @@ pub const DIRECT_MARK: &str = "lambda_inbox.direct";
 pub struct Connector {
     login: Login,
     tls: Tls,
-    pooler: Pooler,
+    pub(crate) pooler: Pooler,
     read_only: bool,
     /// We warn at the first connection, because logging may not be set up yet while the settings are read.
     pub(crate) must_warn_of_schema: AtomicBool,
@@ -194,7 +197,7 @@ impl Connector {
             .disable_statement_logging();
         match pooler {
             Pooler::Plain => options.extra_float_digits(None).statement_cache_capacity(0),
-            Pooler::Tracking => options.extra_float_digits(None),
+            Pooler::Tracking | Pooler::Session => options.extra_float_digits(None),
             Pooler::None => {
                 // Sent at start-up, because RESET does not undo it then. The server stops a statement soon after its connection
                 // was closed, so a role's `statement_timeout` is not needed, and a short one would stop our own statements.

@@ -103,7 +103,7 @@ pub enum DatabaseEnvError {
     TokenInTheOpen,
     /// Startup options are set, but the pooler rejects them.
     #[error(
-        "{DB_POOLED} is on or the URL has pgbouncer=true, but DATABASE_URL or PGOPTIONS has options, which RDS Proxy \
+        "{DB_POOLED} or the URL's pgbouncer=true declares a pooler, but DATABASE_URL or PGOPTIONS has options, which RDS Proxy \
          and PgBouncer refuse; set them with ALTER ROLE .. SET instead"
     )]
     PooledOptions,

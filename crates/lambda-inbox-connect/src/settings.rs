@@ -37,6 +37,7 @@ const POOLERS: &[(&str, Pooler)] = &[
     ("off", Pooler::None),
     ("on", Pooler::Plain),
     ("tracking", Pooler::Tracking),
+    ("session", Pooler::Session),
 ];
 
 impl Connector {
@@ -60,7 +61,7 @@ impl Connector {
         let read = &read;
         let env = Variables { read, invalid };
         let part = PARTS.into_iter().find(|part| env.text(*part).is_some());
-        let connector = match (env.text(DATABASE_URL), part) {
+        let mut connector = match (env.text(DATABASE_URL), part) {
             (Some(_), Some(part)) => return Err(conflict(DATABASE_URL, part)),
             (Some(url), None) => from_url(&url, &env)?,
             (None, Some(_)) => from_parts(&env)?,
@@ -71,6 +72,12 @@ impl Connector {
             _ if connector.has_options() => Err(DatabaseEnvError::PooledOptions),
             Pooler::Tracking => Ok(connector.pooled_with_tracking()),
             Pooler::Plain => Ok(connector.pooled()),
+            // The URL has pgbouncer=true, which stands for transaction mode. That is the safer assumption.
+            Pooler::Session if connector.is_pooled() => Ok(connector),
+            Pooler::Session => {
+                connector.pooler = Pooler::Session;
+                Ok(connector)
+            }
         }
     }
 }

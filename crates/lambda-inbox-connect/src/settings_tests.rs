@@ -80,7 +80,7 @@ fn what_cannot_work_is_refused_with_the_fix_and_shows_no_password() {
             "\"/no/such/file\" (LAMBDA_INBOX_DB_CA or sslrootcert)",
         ),
         (&[URL, (DB_CA, "/dev/null")], "there is no certificate"),
-        (&[URL, (DB_POOLED, "yes")], "on, off or tracking"),
+        (&[URL, (DB_POOLED, "yes")], "on, off, tracking or session"),
         (
             &[
                 (
@@ -108,6 +108,16 @@ fn what_cannot_work_is_refused_with_the_fix_and_shows_no_password() {
                     "postgres://app:hunter2@db/shop?options=-c%20geqo%3Doff",
                 ),
                 (DB_POOLED, "on"),
+            ],
+            "ALTER ROLE",
+        ),
+        (
+            &[
+                (
+                    DATABASE_URL,
+                    "postgres://db/shop?options=-c%20search_path%3Dtenant",
+                ),
+                (DB_POOLED, "session"),
             ],
             "ALTER ROLE",
         ),

@@ -56,7 +56,8 @@ table! {
         DB_CA = "LAMBDA_INBOX_DB_CA", Exact("the path of a PEM file");
         /// Enable this if the consumer connects through [RDS Proxy or PgBouncer](connecting.md#rds-proxy-and-pgbouncer).
         /// With `tracking`, Rust keeps its prepared statements behind a PgBouncer that tracks them.
-        DB_POOLED = "LAMBDA_INBOX_DB_POOLED", Word("on, off or tracking"), default: "off";
+        /// With `session`, `inboxctl` and the Rust functions accept a pooler in [session mode](connecting.md#session-mode).
+        DB_POOLED = "LAMBDA_INBOX_DB_POOLED", Word("on, off, tracking or session"), default: "off";
         /// The Postgres schema that holds the inbox's tables.
         SCHEMA = "LAMBDA_INBOX_SCHEMA", Text("a name"), default: "lambda_inbox";
         /// The [table of keys](rust.md#the-time-ordered-layout).

@@ -1,8 +1,10 @@
 //! The one connection of an invocation.
 
 use lambda_inbox_connect::table::{AWS_LAMBDA_FUNCTION_NAME, DB_POOLED, DB_SECRET_ARN};
-use lambda_inbox_connect::{ConnectError, Connector, DatabaseEnvError, chain, is_behind_pooler};
-use sqlx::PgConnection;
+use lambda_inbox_connect::{
+    ConnectError, Connector, DatabaseEnvError, Pooler, chain, is_behind_pooler,
+};
+use sqlx::{Executor as _, PgConnection};
 use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -48,29 +50,54 @@ fn may_pass(error: &ConnectError) -> bool {
 
 /// Connects to the database that the environment names, as [`Connector::from_env`] reads it.
 ///
-/// The connection must be direct. A consumer's own migrations may take a session lock, and a pooler would keep
-/// that lock and hand it to another client. An undeclared pooler is refused too.
+/// The connection must keep one server session, because the commands prepare statements by name, and a consumer's own
+/// migrations may take a session lock. So every pooler is refused, unless the user declares that it is in session mode.
 ///
 /// # Errors
 /// [`NoConnection`]; never quotes the password.
 pub(crate) async fn connect(until: Instant) -> Result<PgConnection, NoConnection> {
     let connector = Connector::from_env()?;
-    if connector.is_pooled() {
-        return Err(NoConnection::Pooled);
+    match connector.pooler() {
+        Pooler::None => connect_directly(&connector, until).await,
+        Pooler::Session => Ok(connect_in_session_mode(&connector, until).await?),
+        Pooler::Plain | Pooler::Tracking => Err(NoConnection::Pooled),
     }
+}
+
+async fn connect_in_session_mode(
+    connector: &Connector,
+    until: Instant,
+) -> Result<PgConnection, ConnectError> {
+    // A direct connection sends this at startup. Without it, an abandoned statement runs on and keeps its locks.
+    let sql = "SET client_connection_check_interval = '100ms'";
+    let mut connection = connector.connect(until).await?;
+    answer_by(until, connection.execute(sql)).await?;
+    Ok(connection)
+}
+
+async fn connect_directly(
+    connector: &Connector,
+    until: Instant,
+) -> Result<PgConnection, NoConnection> {
     let mut connection = match connector.connect(until).await {
         // Its own text is for consumers, and asks for the setting that we refuse.
         Err(ConnectError::StartUpRefused { .. }) => return Err(NoConnection::Pooled),
         connection => connection?,
     };
-    let is_pooled = timeout_at(until, is_behind_pooler(&mut connection))
-        .await
-        .map_err(|late| ConnectError::Driver(sqlx::Error::Io(late.into())))?
-        .map_err(ConnectError::Driver)?;
-    if is_pooled {
+    if answer_by(until, is_behind_pooler(&mut connection)).await? {
         return Err(NoConnection::Pooled);
     }
     Ok(connection)
+}
+
+async fn answer_by<T>(
+    until: Instant,
+    query: impl Future<Output = sqlx::Result<T>>,
+) -> Result<T, ConnectError> {
+    timeout_at(until, query)
+        .await
+        .map_err(|late| ConnectError::Driver(sqlx::Error::Io(late.into())))?
+        .map_err(ConnectError::Driver)
 }
 
 /// Whether the environment names a table of DynamoDB, or a Redis and no database.
@@ -89,10 +116,11 @@ pub enum NoConnection {
     /// The environment does not name a database.
     #[error(transparent)]
     Settings(#[from] DatabaseEnvError),
-    /// The connection goes through a pooler.
+    /// The connection goes through a pooler that is not declared to be in session mode.
     #[error(
         "the connection goes through a pooler, or a setting says so, but this command needs the server itself: name the \
-         instance's or cluster's own endpoint, without pgbouncer=true, and leave {DB_POOLED} off"
+         instance's or cluster's own endpoint, without pgbouncer=true, and leave {DB_POOLED} off; or, only if the \
+         pooler is in session mode, set {DB_POOLED}=session"
     )]
     Pooled,
     /// The server could not be reached, or did not let us in.

@@ -43,7 +43,7 @@ pub struct Facts {
 /// The way from this process to the database. Consumers have settings of their own, which may differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Way {
-    /// Whether `LAMBDA_INBOX_DB_POOLED` is on.
+    /// Whether `LAMBDA_INBOX_DB_POOLED` declares a pooler.
     pub is_pooler_declared: bool,
     /// Whether there is a pooler that nobody has declared.
     pub has_undeclared_pooler: bool,

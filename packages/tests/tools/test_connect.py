@@ -137,7 +137,7 @@ class Connecting:
 
     def test_the_variables_of_a_deployment_cause_no_warning(self):
         place = {"DB_SECRET_ARN": self.secret(), "DB_HOST": "127.0.0.1", "DB_PORT": PORT, "DB_NAME": self.name, "DB_USER": self.name}
-        self.assertEqual(self.log_in(**place, DB_POOLED="off", CONNECTIONS=2, SCHEMA="lambda_inbox", DB_HOTS="misspelt"), self.who)
+        self.assertEqual(self.log_in(**place, DB_POOLED="session", CONNECTIONS=2, SCHEMA="lambda_inbox", DB_HOTS="misspelt"), self.who)
         self.assertIn("unless your own code reads them: LAMBDA_INBOX_DB_HOTS.", self.log)
 
     def test_wrong_settings_name_the_fix(self):

@@ -117,7 +117,9 @@ fn pooler(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
         seen: "There is a pooler, such as RDS Proxy or PgBouncer, in front of the database, and LAMBDA_INBOX_DB_POOLED is off."
             .to_owned(),
         why: UNDECLARED_POOLER.to_owned(),
-        fix: "LAMBDA_INBOX_DB_POOLED=on".to_owned(),
+        fix: "LAMBDA_INBOX_DB_POOLED=on\n\
+              # If the pooler is in session mode, set LAMBDA_INBOX_DB_POOLED=session instead, which also lets inboxctl use it."
+            .to_owned(),
     })
 }
 

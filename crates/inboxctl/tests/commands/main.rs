@@ -23,6 +23,7 @@ mod refusals;
 mod relay;
 mod reopen;
 mod sequences;
+mod session_pooler;
 mod shared_names;
 mod slips;
 mod sources;

@@ -1,7 +1,9 @@
 //! The server of `inboxctl ui`. Its page is tested in a browser: `make test-ui`.
 
 use crate::redrive::mock;
+use crate::session_pooler::session_pooler;
 use crate::support::{World, inboxctl};
+use lambda_inbox_testkit::postgres::is_left_out;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
@@ -394,4 +396,23 @@ fn what_keeps_the_page_from_starting_is_named_with_its_fix() {
         let said = inboxctl(&Vec::from_iter(line.split(' ')), None).failed(code);
         assert!(said.contains(fix), "{said}");
     }
+}
+
+#[tokio::test]
+async fn it_works_through_a_pooler_in_session_mode() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let mut world = World::migrated().await;
+    world.key("shop", "order", "7").await;
+    let pooler = session_pooler(&world).await;
+    let url = pooler.url();
+    let variables = [
+        ("DATABASE_URL", url.as_str()),
+        ("LAMBDA_INBOX_DB_POOLED", "session"),
+    ];
+    let ui = Ui::start(&["--no-open"], &variables);
+    ui.overview(json!("newest_keys")).await;
+    ui.answer(forget()).await;
+    assert_eq!(world.keys().await, 0);
 }

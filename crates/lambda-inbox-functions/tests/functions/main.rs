@@ -12,4 +12,5 @@ mod prune;
 #[cfg(feature = "sqs")]
 mod schedule;
 mod server;
+mod session_pooler;
 mod support;

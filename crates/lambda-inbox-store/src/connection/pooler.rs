@@ -32,7 +32,8 @@ impl Route {
         let statements = |profile| Arc::new(Statements::new(&table.with_profile(profile)));
         Self {
             declared: match (table.profile, connector.pooler()) {
-                (Profile::Pooled, Pooler::None) => Pooler::Plain,
+                // A session pooler drops the startup options that make a direct session read-only.
+                (Profile::Pooled, Pooler::None) | (_, Pooler::Session) => Pooler::Plain,
                 (_, pooler) => pooler,
             },
             // This stops a handler from writing after it has ended the claim's transaction: see
@@ -56,7 +57,7 @@ impl Route {
     pub(super) fn statements_for(&self, pooler: Pooler) -> Arc<Statements> {
         Arc::clone(match pooler {
             Pooler::None => &self.direct,
-            Pooler::Tracking | Pooler::Plain => &self.pooled,
+            Pooler::Tracking | Pooler::Plain | Pooler::Session => &self.pooled,
         })
     }
 

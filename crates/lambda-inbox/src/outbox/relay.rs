@@ -34,7 +34,7 @@ pub struct Relayed {
 /// can run concurrently. If you drop the future, close the connection, because a transaction may
 /// still be open.
 ///
-/// `connection` must be a direct connection, not one through a pooler. `schema` is the schema of
+/// `connection` must be direct, or go through a pooler in session mode. `schema` is the schema of
 /// the inbox's tables.
 ///
 /// # Errors

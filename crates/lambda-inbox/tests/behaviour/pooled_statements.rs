@@ -77,6 +77,45 @@ async fn with_the_setting_each_consumer_runs_its_own_statement() {
     assert_eq!(warnings(&log), 0, "{log}");
 }
 
+fn declared_as_session(pooler: &PgBouncer) -> Connector {
+    let read = |name| match name {
+        "DATABASE_URL" => Some(pooler.url()),
+        "LAMBDA_INBOX_DB_POOLED" => Some("session".to_owned()),
+        _ => None,
+    };
+    Connector::from_variables(read).unwrap()
+}
+
+#[tokio::test]
+async fn every_kind_of_handler_commits_once_behind_a_pooler_in_session_mode() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let world = World::new().await;
+    for (kind, serve) in KINDS {
+        world.clear().await;
+        let pooler = pgbouncer(&world, &[("pool_mode", "session")]).await;
+        let service = serve(world.inbox_on(declared_as_session(&pooler)).connections(2));
+        let batch = event((0..5).map(|n| Record::new(n.to_string())));
+        for _ in 0..2 {
+            let answer = world.deliver(&service, MINUTE, batch.clone()).await;
+            assert_eq!(answer, Ok(vec![]), "{kind}");
+        }
+        assert_eq!(world.effects().await, 5, "{kind}");
+    }
+}
+
+#[tokio::test]
+async fn consumers_are_safe_if_session_is_declared_for_a_pooler_in_transaction_mode() {
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let world = World::new().await;
+    let pooler = pgbouncer(&world, &[]).await;
+    let log = charge_and_refund(&world, || declared_as_session(&pooler)).await;
+    assert_eq!(warnings(&log), 0, "{log}");
+}
+
 #[tokio::test]
 async fn without_the_setting_the_pooler_is_found_and_named_once_by_each_consumer() {
     if is_left_out("pgbouncer") {

@@ -60,6 +60,7 @@ fn needed(mapping: &Mapping) -> Option<(u64, u64)> {
 }
 
 fn too_many(mapping: &Mapping, (at_once, each): (u64, u64), others: u64, limit: u64) -> Finding {
+    // In session mode, a pooler needs one server connection for each client.
     let is_pooled = matches!(
         mapping.function.environment.get("LAMBDA_INBOX_DB_POOLED"),
         Setting::Is("on" | "tracking")
