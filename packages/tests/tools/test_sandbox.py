@@ -1,11 +1,13 @@
 """`sandbox` and `invoke` off the beaten path. The quickstart itself is in tests/install."""
 
+import json
 import shutil
 import tempfile
 import unittest
 from pathlib import Path
 
 import psycopg
+from support import ROOT, Database, PgBouncer
 from support.commands import command
 
 
@@ -102,3 +104,21 @@ import os, lambda_inbox, psycopg
 def handler(record, claim):
     raise LookupError("the reason")
 """
+
+
+class PythonSample(unittest.TestCase):
+    def test_it_works_behind_a_pooler_that_tracks_no_prepared_statements(self):
+        database = Database()
+        self.addCleanup(database.drop)
+        database.connection.execute("INSERT INTO account (id, balance) VALUES (3, 50)")
+        pooler = PgBouncer(database)
+        self.addCleanup(pooler.stop)
+        with tempfile.TemporaryDirectory() as folder:
+            shutil.copy(ROOT / "packages/python/lambda_inbox/_cli/sample.py", Path(folder, "index.py"))
+            # By default, psycopg prepares a statement after five uses. The second process gets the server session of the first.
+            for process in "first", "second":
+                records = [{"messageId": f"{process}-{n}", "body": '{"account": 3, "amount": 2}'} for n in range(10)]
+                Path(folder, "event.json").write_text(json.dumps({"Records": records}))
+                ran = command("psycopg", "invoke", "event.json", cwd=folder, DATABASE_URL=pooler.url)
+                self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
+        self.assertEqual(database.one("SELECT balance FROM account WHERE id = 3"), 10)

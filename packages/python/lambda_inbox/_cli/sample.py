@@ -1,11 +1,11 @@
-import os
 from typing import Any
 
 import psycopg
 
 from lambda_inbox import InboxMessage, create_inbox
+from lambda_inbox.connect import connect
 
-inbox = create_inbox("payments", lambda: psycopg.connect(os.environ["DATABASE_URL"]), strict=True)
+inbox = create_inbox("payments", connect, strict=True)  # connect reads DATABASE_URL
 
 
 @inbox.handler
