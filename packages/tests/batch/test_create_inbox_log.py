@@ -60,6 +60,26 @@ class Log(SideBySide):
         self.assertEqual(counts, {"processed": 1, "duplicates": 1, "failed": 2, "poison": 1, "boundary_violations": 1})
 
     @for_each
+    def test_a_message_that_did_not_start_has_the_reason_that_applies_to_it(self, function):
+        batch = [message("fails", group="g"), message(group="g"), message(group="h")]
+        self.assert_back(function, batch, batch[:2])
+        self.assertRegex(function.report(batch[1])["reason"], "^an earlier message of its group did not finish")
+        self.assertNotIn("time", function.report(batch[1])["reason"])
+        late = message(group="g")
+        self.assert_back(function, [late], [late], seconds=0.9, still_clock=True)
+        self.assertEqual(function.report(late)["reason"], "too little time was left to start it")
+
+    @for_each
+    def test_exactly_once_has_the_same_outcomes_for_a_permanent_error_and_its_group(self, function):
+        batch = [message("is poison", group="g"), message(group="g")]
+        self.assert_back(function, batch, batch, form="released", options={"logger": True})
+        lines = [line["own"] for line in function.lines("own") if line["own"].get("outcome")]
+        self.assertEqual([line["outcome"] for line in lines], ["poison", "not_started"])
+        self.assertEqual(lines[0]["reason"], "there is no such currency")
+        self.assert_back(function, batch, batch, form="released")
+        self.assertRegex(function.logged(), "can never be processed: there is no such currency")
+
+    @for_each
     def test_only_a_hundred_messages_that_did_not_start_get_a_line(self, function):
         batch = [message("fails", group="g") for _ in range(150)]
         self.assert_back(function, batch, batch)

@@ -53,6 +53,16 @@ class OnRedis(WithRedis):
         cases = [(NODE, {}, None, [6, 12]), (("node", "redis"), {}, None, [6, 12]), (NODE, {}, "a", range(6, 18))]
         self.each([*cases, (PYTHON, {}, None, [6, 8, 10, 12, 14, 16, 17])], check)
 
+    def test_a_permanent_error_is_poison_and_the_log_says_why_its_group_waits(self):
+        def check(package):
+            mailer, batch = self.start(package), [record("is poison", "a"), record("", "a")]
+            self.assertEqual(mailer.deliver(batch), ids(*batch))
+            self.assertEqual(mailer.outcomes(), ["poison", "not_started"])
+            self.assertRegex(mailer.logged(), "(?s)never be processed: there is no such mailbox.*an earlier message of its group")
+            self.assertEqual(states(self.redis, batch), [None, None])
+
+        self.each([NODE, PYTHON], check)
+
     def test_a_group_waits_behind_a_message_that_is_not_done(self):
         def check(package):
             mailer = self.start(package)

@@ -6,7 +6,7 @@
 const { appendFileSync, existsSync, writeFileSync } = require('node:fs');
 const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { onceOnRedis } = require('lambda-inbox');
+const { onceOnRedis, Permanent } = require('lambda-inbox');
 const clock = require('./still-clock');
 
 let url, SENT, client, consume;
@@ -31,6 +31,7 @@ async function waitForTest(file) {
 async function send({ messageId, body }, idempotencyKey) {
   appendFileSync(SENT, `${JSON.stringify([messageId, idempotencyKey])}\n`);
   if (body === 'fails') throw new Error('the mailbox is full');
+  if (body === 'is poison') throw new Permanent('there is no such mailbox');
   if (body === 'dies') process.kill(process.pid, 'SIGKILL');
   if (body.startsWith('{')) JSON.parse(body);
   if (body.startsWith('takes')) await clock.sleep(1000 * body.split(' ')[1]);

@@ -118,6 +118,7 @@ function released(consumer, { db }, options) {
     try {
       await client.query('BEGIN');
       await claim((sql) => client.query(sql));
+      if (record.body.includes('is poison')) throw new Permanent('there is no such currency');
       await client.query('INSERT INTO effect VALUES ($1)', [record.messageId]);
       await client.query('COMMIT');
     } catch (error) {

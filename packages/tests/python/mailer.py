@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import still_clock
-from lambda_inbox import once_on_redis
+from lambda_inbox import Permanent, once_on_redis
 
 logging.basicConfig(format="%(message)s", level=logging.INFO)
 
@@ -33,6 +33,8 @@ def send(record, idempotency_key):
         sent.write(json.dumps([record["messageId"], idempotency_key]) + "\n")
     if body == "fails":
         raise NoErrors("the mailbox is full")
+    if body == "is poison":
+        raise Permanent("there is no such mailbox")
     if body == "dies":
         os.kill(os.getpid(), signal.SIGKILL)
     if body.startswith("{"):

@@ -294,6 +294,8 @@ def released(consumer, url, options):
     def book(record, claim):
         with connection.transaction():
             claim(connection.execute)
+            if "is poison" in record["body"]:
+                raise Permanent("there is no such currency")
             connection.execute("INSERT INTO effect VALUES (%s)", [record["messageId"]])
         show(told={"idempotency": claim.idempotency_key, "request": claim.context.aws_request_id})
 

@@ -4,7 +4,7 @@
 
 const { textLog } = require('../ground/log');
 const { metricsOf } = require('../outcome/outcomes');
-const { judge } = require('../outcome/verdict');
+const { GROUP_BLOCKED, judgeBatch } = require('../outcome/verdict');
 const { placeOf } = require('../record/messages');
 const { isPastClaim } = require('../record/state');
 
@@ -21,7 +21,7 @@ const NOT_STARTED_LINES_MAX = 100;
  * @type {(invocation: Invocation, messages: Message[]) => Judged[]}
  */
 function report({ consumer, settings, log, context, form, spans }, messages) {
-  const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
+  const judged = judgeBatch(messages, form.judgeAttempt);
   const metrics = judged.flatMap(metricsOf);
   let notStarted = 0;
   for (const { message, verdict } of judged) {
@@ -71,6 +71,7 @@ function sentence(message, { outcome, reason: why = '', isBug }) {
   const andThen = placeOf(message) ? '' : ' and comes back';
   if (outcome === 'duplicate') return [isBug ? 'error' : 'info', `was processed before, and is skipped${isBug ? `, but ${why}` : ''}`];
   if (isBug) return ['error', why];
+  if (why === GROUP_BLOCKED) return ['info', `was not started${andThen}: ${why}`];
   if (outcome === 'mismatch' && isDone)
     return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${why}`];
   if (outcome === 'mismatch') return ['error', `is a mismatch${andThen}: ${why}`];

@@ -2,7 +2,7 @@
 
 // Answers the direct invocations of `inboxctl verify`. tests/conformance/README.md has their form.
 
-const { judge } = require('../outcome/verdict');
+const { judgeBatch } = require('../outcome/verdict');
 const { withoutStack } = require('./report');
 const { responseOf } = require('./response');
 
@@ -13,7 +13,7 @@ const { responseOf } = require('./response');
  * @param {object} [warnings] The database's warnings about the deployment, if it was asked.
  */
 function answerVerify({ consumer, form }, messages, warnings) {
-  const judged = messages.map((message) => ({ message, verdict: judge(message, form.judgeAttempt) }));
+  const judged = judgeBatch(messages, form.judgeAttempt);
   const verdict = judged[0]?.verdict;
   const reason = verdict && withoutStack(verdict);
   const answer = { lambdaInbox: { consumer, engine: form.engine, records: messages.length, outcome: verdict?.outcome, reason, warnings } };

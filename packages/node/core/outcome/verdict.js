@@ -3,18 +3,20 @@
 // The one place that names a message's outcome. It reads the message's state, and changes nothing.
 
 const { Duplicate, Violation, hasState, isDisconnect, isReadOnly, isUnstorable, reason, unlisted } = require('../ground/errors');
+const { isOpen } = require('../record/messages');
 const { hasTriedToCommit, isPastClaim } = require('../record/state');
 const { Permanent } = require('../source/item');
 
 /** @import { Message } from '../record/messages.js' */
 /** @import { Attempt, Obstacle } from '../record/state.js' */
-/** @import { Outcome, Verdict } from './outcomes.js' */
+/** @import { Judged, Outcome, Verdict } from './outcomes.js' */
 
 /** @typedef {(message: Message, attempt: Attempt) => Verdict} JudgeAttempt What an attempt means depends on who sends the COMMIT. */
 
 const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
 const BUSY = "another delivery of the same message is in progress, or another transaction locks the inbox's table";
-const NOT_STARTED = 'too little time was left to start it, or an earlier message of its group did not finish';
+const NO_TIME = 'too little time was left to start it';
+const GROUP_BLOCKED = 'an earlier message of its group did not finish, and order is kept';
 const BEHIND = 'it waits behind an earlier record of its group, and runs after it';
 const KEEPS_ENDING = 'its batch keeps crashing the process, and its broker would soon discard it';
 const IN_THE_TABLE = 'an earlier delivery has parked it, or stored it';
@@ -49,18 +51,29 @@ const BY_OBSTACLE = { unserved: 'not_started', contended: 'busy', aborted: 'fail
 /** @type {Verdict} */
 const DUPLICATE = { outcome: 'duplicate', reason: 'committed by an earlier delivery' };
 
-/** @type {(message: Message, judgeAttempt: JudgeAttempt) => Verdict} */
-function judge(message, judgeAttempt) {
+/** Why a message has not started depends on the others. @type {(messages: Message[], judgeAttempt: JudgeAttempt) => Judged[]} */
+function judgeBatch(messages, judgeAttempt) {
+  const outage = messages.map(({ state }) => state.attempt?.obstacle).find((obstacle) => obstacle?.isOutage)?.reason;
+  const blockedGroups = new Set();
+  return messages.map((message) => {
+    const verdict = judge(message, judgeAttempt, blockedGroups.has(message.group) ? GROUP_BLOCKED : outage);
+    if (message.group !== undefined && isOpen(message)) blockedGroups.add(message.group);
+    return { message, verdict };
+  });
+}
+
+/** @type {(message: Message, judgeAttempt: JudgeAttempt, whyNotStarted?: string) => Verdict} */
+function judge(message, judgeAttempt, whyNotStarted = NO_TIME) {
   const { state, parking } = message;
   const { attempt } = state;
   if (!state.isDone && parking?.isBehind) return { outcome: 'not_started', reason: whyBehind(message) };
   if (parking?.place && !parking.isNoted) return { outcome: 'not_started', reason: IN_THE_TABLE };
   if (state.isMismatch) return { outcome: 'mismatch', reason: state.error.message };
-  if (attempt?.obstacle) return { outcome: BY_OBSTACLE[attempt.obstacle.kind], reason: attempt.obstacle.reason ?? NOT_STARTED };
+  if (attempt?.obstacle) return { outcome: BY_OBSTACLE[attempt.obstacle.kind], reason: attempt.obstacle.reason };
   if (attempt) return judgeAttempt(message, attempt);
   if (state.isDone) return DUPLICATE;
   if (state.error) return { outcome: 'poison', reason: state.error.message };
-  return { outcome: 'not_started', reason: state.isHeld ? `it was not started, ${HELD}` : NOT_STARTED };
+  return { outcome: 'not_started', reason: state.isHeld ? `it was not started, ${HELD}` : whyNotStarted };
 }
 
 /** @type {JudgeAttempt} */
@@ -96,7 +109,7 @@ function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
 }
 
 /** @type {JudgeAttempt} */
-function ifHandlerCommits({ state, parking }, attempt) {
+function ifHandlerCommits({ state }, attempt) {
   const { stage, error } = attempt;
   if (state.isDone) {
     if (stage === 'declined') return { outcome: 'ignored' };
@@ -109,7 +122,7 @@ function ifHandlerCommits({ state, parking }, attempt) {
   }
   /** @type {(why: string) => Verdict} */
   const violation = (why) => ({ outcome: 'failed', reason: why, isBug: true, metrics: ['boundary_violations'] });
-  if (parking && isHopeless(attempt)) return poison(attempt);
+  if (isHopeless(attempt)) return poison(attempt);
   if (isBusy(attempt)) return { outcome: 'busy', reason: BUSY };
   if (isReadOnly(attempt.claimError)) return { outcome: 'not_started', reason: reason(attempt.claimError, 0) };
   if (attempt.isElsewhere) return violation(ELSEWHERE);
@@ -129,4 +142,4 @@ const poison = ({ error }) => ({ outcome: 'poison', reason: reason(error, 0).rep
 /** @param {Message} message */
 const whyBehind = ({ group }) => (group === undefined ? KEEPS_ENDING : BEHIND);
 
-module.exports = { HELD, ifHandlerCommits, ifInboxCommits, isBusy, judge, whyBehind };
+module.exports = { GROUP_BLOCKED, HELD, ifHandlerCommits, ifInboxCommits, isBusy, judge, judgeBatch, whyBehind };

@@ -20,6 +20,8 @@ const { isPastClaim } = require('../record/state');
 /** @typedef {(record: any, claim: ClaimOfMessage) => unknown} Handler */
 /** @typedef {InstanceType<typeof import('./stopped-handlers.js').Guard>} Guard */
 
+const CROWDED = 'another handler runs on the same connection, so this one cannot claim its message';
+
 /** @type {(invocation: PostgresInvocation, guard: Guard, message: Message, handler: Handler, limit: number) => Promise<Attempt>} */
 async function runHandler(invocation, guard, message, handler, limit) {
   const { consumer, settings, context, form } = invocation;
@@ -31,7 +33,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
   let isRefused = false;
   const refuseIfCrowded = () => {
     isRefused = guard.isCrowded;
-    if (isRefused) throw new Error('another handler runs on the same connection, so this one cannot claim its message');
+    if (isRefused) throw new Error(CROWDED);
   };
   // The test helper can have the server refuse the COMMIT.
   const callerCommits = !context?.lambdaInbox?.failsBeforeCommit;
@@ -97,7 +99,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
     attempt.error = error ?? new Error('it was rejected without a reason');
   }
   cancelTimer();
-  if (isRefused) [attempt.obstacle, attempt.error] = [{ kind: 'unserved' }, undefined];
+  if (isRefused) [attempt.obstacle, attempt.error] = [{ kind: 'unserved', reason: CROWDED }, undefined];
   await guard.makeWay(invocation.ends, attempt);
   // Some handlers end their transaction only if all goes well, and the next one gets their connection.
   if (attempt.error) await guard.rollBack(invocation.ends);

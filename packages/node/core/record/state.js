@@ -21,7 +21,7 @@
  * - `contended`: another delivery is at work on it
  * - `aborted`: its work has failed, or was refused
  * - `unconfirmed`: it may have committed, and we cannot ask
- * @typedef {{ kind: 'unserved' | 'contended' | 'aborted' | 'unconfirmed', reason?: string, isOutage?: boolean }} Obstacle
+ * @typedef {{ kind: 'unserved' | 'contended' | 'aborted' | 'unconfirmed', reason: string, isOutage?: boolean }} Obstacle
  */
 
 /**

@@ -12,7 +12,7 @@ const { spansOf } = require('../batch/invocation');
 const { count, warnOfLastingId, warnOfNil } = require('../batch/report');
 const { responseOf } = require('../batch/response');
 const { metricsOf } = require('../outcome/outcomes');
-const { HELD, ifInboxCommits, judge } = require('../outcome/verdict');
+const { GROUP_BLOCKED, HELD, ifInboxCommits, judgeBatch } = require('../outcome/verdict');
 
 /** @import { Level } from '../ground/log.js' */
 /** @import { Verdict } from '../outcome/outcomes.js' */
@@ -52,7 +52,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
     warnOfNil(consumer, messages);
     const judged = await spans.batch(messages, async () => {
       await batch.run();
-      const all = messages.map((message) => ({ message, verdict: judge(message, ifInboxCommits) }));
+      const all = judgeBatch(messages, ifInboxCommits);
       spans.noteOutcomes(all);
       return all;
     });
@@ -90,6 +90,7 @@ function sentence({ state }, { outcome, reason = '' }) {
   if (outcome === 'mismatch' && !state.isDone) return ['error', `is a mismatch and comes back: ${reason}`];
   if (outcome === 'mismatch') return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${reason}`];
   if (outcome === 'poison') return ['error', `can never be processed: ${reason}`];
+  if (reason === GROUP_BLOCKED) return ['info', `was not started, and comes back: ${reason}`];
   if (outcome === 'not_started') return ['info', `was not started, and comes back${state.isHeld ? `, ${HELD}` : ''}`];
   if (outcome === 'busy') return ['info', reason];
   return state.isDone ? ['debug', outcome] : ['error', reason];

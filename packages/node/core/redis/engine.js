@@ -5,10 +5,11 @@
 const { randomUUID } = require('../ground/builtin').crypto;
 const { clock } = require('../ground/clock');
 const { agrees } = require('../key/fingerprint');
-const { reason } = require('../ground/errors');
+const { reason, unlisted } = require('../ground/errors');
 const { causeOfMismatch, idempotencyKey } = require('../key/key');
 const { RESERVE_MS, receivesOf } = require('../record/messages');
 const { hindered } = require('../record/state');
+const { Permanent } = require('../source/item');
 const { Places } = require('./limiter');
 const { nameOf } = require('../key/expiring');
 const { ask } = require('./store');
@@ -246,6 +247,7 @@ class RedisBatch {
 function attemptOf(message, { state, runner, error }) {
   if (runner === message) {
     if (state === 'done') return { stage: 'committed' };
+    if (unlisted(error) instanceof Permanent) return { stage: 'claimed', error };
     if (error) return hindered('aborted', `failed and comes back: ${reason(error)}`);
     if (state === 'running') return hindered('aborted', 'comes back, because its handler has not ended in time; it keeps its claim');
     return hindered('unconfirmed', 'has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN');

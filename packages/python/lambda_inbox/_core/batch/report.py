@@ -11,7 +11,7 @@ from itertools import groupby
 from ..ground.errors import first_line, real_error
 from ..ground.log import Log, is_written, log_of
 from ..outcome.outcomes import Judged, Verdict, metrics_of
-from ..outcome.verdict import PROCESSED, judge
+from ..outcome.verdict import GROUP_BLOCKED, PROCESSED, judge_batch
 from ..record.messages import Message
 from .invocation import Invocation
 
@@ -26,7 +26,7 @@ FRAMES_MAX = 20
 
 def report(invocation: Invocation, messages: list[Message]) -> Judged:
     """Reports each message's verdict, and returns them."""
-    judged = [(message, judge(message, invocation.form.judge_attempt)) for message in messages]
+    judged = judge_batch(messages, invocation.form.judge_attempt)
     metrics, not_started = metrics_of(judged), 0
     shows_all = hasattr(invocation.context, "print_outcome")
     explains_success = shows_all or invocation.settings.has_logger or is_written("debug")
@@ -87,6 +87,8 @@ def _sentence(message: Message, verdict: Verdict) -> tuple[str, str]:
         return ("error", f"{skipped}, but {why}") if verdict.is_bug else ("info", skipped)
     if verdict.is_bug:
         return "error", why
+    if why == GROUP_BLOCKED:
+        return "info", f"was not started{and_then}: {why}"
     if outcome == "mismatch" and message.state.is_done:
         return "warn", f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
     return {

@@ -8,7 +8,7 @@ from ..ground.errors import BoundaryViolation, Duplicate, first_line, is_disconn
 from ..record.messages import Message
 from ..record.state import Attempt, Obstacle
 from ..source.item import Permanent
-from .outcomes import Outcome, Verdict
+from .outcomes import Judged, Outcome, Verdict
 
 # What an attempt means depends on who sends the COMMIT.
 JudgeAttempt = Callable[[Message, Attempt], Verdict]
@@ -19,7 +19,8 @@ IN_THE_TABLE = "an earlier delivery has parked it, or stored it"
 BUSY = "another delivery of the same message is in progress, or another transaction locks the inbox's table"
 BEHIND = "it waits behind an earlier record of its group, and runs after it"
 KEEPS_ENDING = "its batch keeps crashing the process, and its broker would soon discard it"
-NOT_STARTED = "too little time was left to start it, or an earlier message of its group did not finish"
+NO_TIME = "too little time was left to start it"
+GROUP_BLOCKED = "an earlier message of its group did not finish, and order is kept"
 
 UNGUARDED = (
     "the handler has ended the transaction itself, and yet its key is stored. If the inbox's trigger is off, ONLY A PART OF ITS WORK "
@@ -53,7 +54,21 @@ PROCESSED = Verdict("processed")
 DUPLICATE = Verdict("duplicate", "committed by an earlier delivery")
 
 
-def judge(message: Message, judge_attempt: JudgeAttempt) -> Verdict:
+def judge_batch(messages: list[Message], judge_attempt: JudgeAttempt) -> Judged:
+    """Why a message has not started depends on the others."""
+    attempts = (message.state.attempt for message in messages)
+    outage = next((attempt.reason for attempt in attempts if attempt and attempt.is_outage), None)
+    judged = []
+    blocked_groups = set()
+    for message in messages:
+        why_not_started = GROUP_BLOCKED if message.group in blocked_groups else outage or NO_TIME
+        judged.append((message, judge(message, judge_attempt, why_not_started)))
+        if message.group is not None and message.is_open:
+            blocked_groups.add(message.group)
+    return judged
+
+
+def judge(message: Message, judge_attempt: JudgeAttempt, why_not_started: str = NO_TIME) -> Verdict:
     state, parking = message.state, message.parking
     if parking and parking.is_behind and not state.is_done:
         return Verdict("not_started", why_behind(message))
@@ -67,7 +82,7 @@ def judge(message: Message, judge_attempt: JudgeAttempt) -> Verdict:
         return DUPLICATE
     if state.error is not None:
         return Verdict("poison", str(state.error))
-    return Verdict("not_started", HELD if state.is_held else NOT_STARTED)
+    return Verdict("not_started", HELD if state.is_held else why_not_started)
 
 
 def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
@@ -108,7 +123,7 @@ def if_handler_commits(message: Message, attempt: Attempt) -> Verdict:
         if stage != "claimed":
             return DUPLICATE
         return PROCESSED if error is None else _failed_afterwards(error)
-    if error is not None and message.parking and is_hopeless(message):
+    if error is not None and is_hopeless(message):
         return _poison(error)
     if is_busy(attempt):
         return Verdict("busy", BUSY)

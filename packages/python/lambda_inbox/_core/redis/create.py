@@ -15,7 +15,7 @@ from ..ground.log import log, log_of
 from ..key.expiring import kept_ms
 from ..key.key import check_consumer
 from ..outcome.outcomes import Verdict, metrics_of
-from ..outcome.verdict import HELD, if_inbox_commits, judge
+from ..outcome.verdict import GROUP_BLOCKED, HELD, if_inbox_commits, judge_batch
 from ..record.messages import Message, read_event
 from ..record.reading import Envelope, reading_of
 from ..settings import mismatch_of, tracer_of, warn_of_variables
@@ -76,7 +76,7 @@ def once_on_redis(
             spans = spans_of(consumer, tracer, log_of(consumer))
             with spans.batch(messages):
                 problem = RedisBatch(consumer, client, messages, kept, policy or "skip", total, spans.around).run(handler, log_of(consumer))
-                judged = [(message, judge(message, if_inbox_commits)) for message in messages]
+                judged = judge_batch(messages, if_inbox_commits)
                 spans.note_outcomes(judged)
 
             for message, verdict in judged:
@@ -103,12 +103,13 @@ def once_on_redis(
 def _sentence(message: Message, verdict: Verdict) -> tuple[int, str] | None:
     """The level and text of what we log behind the message's id."""
     state, why = message.state, verdict.reason or ""
+    behind = f": {why}" if why == GROUP_BLOCKED else ""
     if verdict.outcome == "mismatch" and state.is_done:
         return WARNING, f'is a mismatch, and IS SKIPPED; set mismatch="report" to keep such messages: {why}'
     return {
         "duplicate": (INFO, "was processed before, and is skipped"),
         "mismatch": (ERROR, f"is a mismatch and comes back: {why}"),
         "poison": (ERROR, f"can never be processed: {why}"),
-        "not_started": (INFO, f"comes back: {HELD}" if state.is_held else "was not started, and comes back"),
+        "not_started": (INFO, f"comes back: {HELD}" if state.is_held else f"was not started, and comes back{behind}"),
         "busy": (INFO, why),
     }.get(verdict.outcome, None if state.is_done else (ERROR, why))

@@ -18,13 +18,14 @@ from ..batch.turns import Turns, Waiting, hold, in_order, is_patient
 from ..ground import clock
 from ..ground.deadline import Stopped, _stopped_after, clean_up_after, time_to_clean_up
 from ..ground.driver import _finish
+from ..ground.errors import real_error
 from ..ground.log import Log
 from ..key.expiring import name_of
 from ..key.fingerprint import agrees
 from ..key.key import cause_of_mismatch, idempotency_key
 from ..record.messages import Message
 from ..record.state import Attempt, hindered
-from ..source.item import Record
+from ..source.item import Permanent, Record
 from .store import Store
 
 RedisHandler = Callable[[Record, str], Any]
@@ -66,6 +67,8 @@ class _Claim:
     def attempt_of(self, message: Message) -> Attempt | None:
         """What has happened to a message by the end of its batch. Each reason follows the message's id in the log."""
         if self.runner is message:
+            if self.error is not None and isinstance(real_error(self.error), Permanent):
+                return Attempt("claimed", self.error)
             if self.error is not None:
                 return hindered("aborted", f"failed and comes back: {_text(self.error)}")
             if self.state == "done":
