@@ -8,6 +8,7 @@ const { test } = require('node:test');
 const { deliver } = require('lambda-inbox/testing');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, open, orders } = require('./opened');
+const { service } = require('./services');
 
 const NOTES_LEVEL = "INSERT INTO booking VALUES (current_setting('transaction_isolation'))";
 const FAILS_AT_COMMIT = 'CREATE TEMP TABLE twice (n int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO twice VALUES (1), (1)';
@@ -161,6 +162,7 @@ for (const name of ['knex', 'sequelize', 'typeorm']) {
 const SETS = "SET shop.tenant = 'north'";
 const sets = (client) => void client.query(SETS);
 const LISTENERS = {
+  pg: (db) => db.on('acquire', sets),
   'drizzle on pg': (db) => db.$client.on('acquire', sets),
   knex: (db) => db.client.pool.on('acquireSuccess', (_, client) => sets(client)),
   'pg-promise': (db) => (db.$config.options.disconnect = ({ client }) => sets(client)),
@@ -178,6 +180,24 @@ for (const [name, listen] of Object.entries(LISTENERS)) {
       orders('a', 'b'),
     );
     assert.deepEqual(await shop.booked(), ['north', 'north']);
+  });
+}
+
+for (const [name, join] of [
+  ['pg', false],
+  ['pg', true],
+  ['prisma', true],
+]) {
+  test(`a pool's release listener runs between two messages with ${name}${join ? ' and join' : ''}`, async (t) => {
+    const { db, joinable: pool, run } = await service(t, name, 1);
+    // With join, the listener also runs for each connection of the handler, so only the message's own has this setting.
+    pool.on('release', (_, client) => Object.hasOwn(client, 'processID') && client.query('RESET shop.tenant'));
+    const handler = inboxOn(db, { join }).handler(async (_, tx) => {
+      await run("INSERT INTO booking VALUES (coalesce(current_setting('shop.tenant', true), ''))", tx);
+      await run("SET shop.tenant = 'south'", tx);
+    });
+    await deliver(handler, orders('a', 'b'));
+    assert.deepEqual(await shop.booked(), ['', '']);
   });
 }
 

@@ -19,6 +19,7 @@ function nodePostgres(pool, lend = lendToHandler) {
     idle: () => pool.idleCount,
     query: (sql, tx = pool) => tx.query(sql),
     checkouts: () => [ofPool(pool)],
+    needsItBack: () => hasListeners(pool),
     async connect() {
       const client = await pool.connect();
       return hold(client, (closes) => client.release(closes), lend);

@@ -3,7 +3,7 @@
 const { ofPool } = require('../checkout');
 const { watching } = require('../nested');
 const { lendToOrm } = require('../lend');
-const { hasListeners, nodePostgres } = require('../node-postgres');
+const { nodePostgres } = require('../node-postgres');
 const { checkVersion, postgresJs } = require('../postgres-js');
 
 /** @import { Adapter } from '../../../index.js' */
@@ -32,7 +32,7 @@ function drizzle(db) {
     return { ...adapter, name: 'Drizzle on this driver', watchNested };
   }
   const checkouts = () => [pool, ...(db.$replicas ?? []).map((/** @type {any} */ it) => it.$client)].map(ofPool);
-  return { ...nodePostgres(pool, lendToOrm(transactionOn)), ...shared, checkouts, needsItBack: () => hasListeners(pool) };
+  return { ...nodePostgres(pool, lendToOrm(transactionOn)), ...shared, checkouts };
 }
 
 module.exports = { drizzle };

@@ -3,7 +3,7 @@
 // A PrismaClient with the option `join`. We hold a connection of its node-postgres pool, and Prisma's queries join at that pool.
 
 const { ofPool, watchCheckouts } = require('../checkout');
-const { nodePostgres } = require('../node-postgres');
+const { hasListeners, nodePostgres } = require('../node-postgres');
 const { PrismaPool, hasClientEngine, hasPgAdapter } = require('./prisma-pool');
 
 /** @import { Client } from '../driver.js' */
@@ -41,6 +41,7 @@ function joinedPrisma(db) {
     idle: () => pool.current?.idleCount ?? 0,
     query: (/** @type {string} */ sql, tx = db) => tx.$queryRawUnsafe(sql),
     checkouts,
+    needsItBack: () => !pool.current || hasListeners(pool.current),
     connect: async () => nodePostgres(await currentPool(), lend).connect(),
   };
 }
