@@ -7,6 +7,7 @@ const { test } = require('node:test');
 const { deliver } = require('lambda-inbox/testing');
 const { Client, Pool } = require('pg');
 const ERRORS = require('../../../tests/conformance/handlers/joined_errors.json');
+const LOCK_TIMEOUTS = require('../../../tests/conformance/handlers/joined_lock_timeouts.json');
 const { outcomes, shop } = require('./forms');
 const { inboxOn, insert, orders, roundTripsOfTen } = require('./opened');
 const { JOINING, ignore, refuse, service } = require('./services');
@@ -38,6 +39,63 @@ test('an error that joining may have caused is not caught', async (t) => {
     if (['55006', '42P03', '53200'].includes(sqlstate)) assert.doesNotMatch(result.reason, /inbox\.outside/);
   }
 });
+
+/** Locks the table `blocked`. New sessions get a short timeout that join cannot see, which stands for the inbox's 5 seconds. */
+async function block(t) {
+  const other = await shop.pool.connect();
+  const [{ name }] = (await other.query('SELECT current_database() AS name')).rows;
+  await other.query(`CREATE TABLE blocked (id int); ALTER DATABASE "${name}" SET lock_timeout = '30ms'`);
+  await other.query('BEGIN; LOCK blocked');
+  t.after(() => other.query(`DROP TABLE blocked; ALTER DATABASE "${name}" RESET lock_timeout; COMMIT`).finally(() => other.release()));
+}
+
+async function assertLockTimeout(db, handle, outcome, about) {
+  const before = (await shop.booked()).length;
+  const [result] = await deliver(joined(db).handler(handle), orders('a'));
+  const stored = (await shop.booked()).length - before;
+  assert.deepEqual([result.outcome, stored], outcome === 'fail' ? ['failed', 0] : ['processed', 1], `${about}: ${result.reason}`);
+  if (outcome === 'fail') assert.match(result.reason, /^Error: with join, .* NOWAIT.* due to lock timeout/, about);
+}
+
+test('a caught lock timeout fails the message, unless the code has set it', async (t) => {
+  await block(t);
+  const { db, run } = await service(t, 'pg');
+  for (const { about, connections, outcome } of LOCK_TIMEOUTS) {
+    const handle = async () => {
+      await run(insert('order'));
+      for (const statements of connections) {
+        const client = await db.connect();
+        for (const sql of statements) await client.query(sql).catch(ignore);
+        client.release();
+      }
+    };
+    await assertLockTimeout(db, handle, outcome, about);
+  }
+});
+
+test("a read beside an open transaction does not have that transaction's own lock timeout", async (t) => {
+  await block(t);
+  const { db, run, transaction } = await service(t, 'pg');
+  const readBeside = async (own) => {
+    await run("SET LOCAL lock_timeout = '20ms'", own);
+    await run('SELECT * FROM blocked').catch(ignore);
+  };
+  await assertLockTimeout(db, () => transaction(readBeside), 'fail');
+});
+
+for (const name of JOINING) {
+  test(`${name}: the code can catch only a lock timeout of its own`, async (t) => {
+    await block(t);
+    const { joinable, run, transaction } = await service(t, name);
+    for (const [setting, outcome] of Object.entries({ 'shop.patience': 'fail', lock_timeout: 'catchable' })) {
+      const optionalStep = async (own) => {
+        await run(`SET LOCAL ${setting} = '20ms'`, own);
+        await run('INSERT INTO blocked VALUES (1)', own);
+      };
+      await assertLockTimeout(joinable, () => run(insert('order')).then(() => transaction(optionalStep).catch(ignore)), outcome, setting);
+    }
+  });
+}
 
 async function createFamily(t) {
   await shop.pool.query(`

@@ -76,6 +76,31 @@ for (const name of JOINING) {
   });
 }
 
+const timerWarnings = () => shop.logged.match(/waited for a timer.*clear the timer, call its unref/g)?.length ?? 0;
+
+for (const [outcome, end] of Object.entries({ processed: ignore, [FAILED]: refuse })) {
+  test(`a wait for a timer that sends no query causes one warning if the message is ${outcome}`, async (t) => {
+    const { db } = await service(t, 'pg');
+    const handler = joined(db).handler(() => end(setTimeout(ignore, 300)));
+    assert.deepEqual(outcomes(await deliver(handler, orders('a', 'b'))), [outcome, outcome]);
+    assert.equal(timerWarnings(), 1);
+  });
+
+  test(`a timer that sends a query, or follows the advice, causes no such warning if the message is ${outcome}`, async (t) => {
+    const { db, run } = await service(t, 'pg');
+    const inbox = joined(db);
+    const handler = inbox.handler(async () => {
+      setTimeout(() => run('SELECT 1'), 60);
+      clearTimeout(setTimeout(ignore, 400));
+      setTimeout(ignore, 400).unref();
+      await inbox.outside(() => void setTimeout(ignore, 400));
+      await end();
+    });
+    assert.deepEqual(outcomes(await deliver(handler, orders('a'))), [outcome]);
+    assert.equal(timerWarnings(), 0);
+  });
+}
+
 test("a listener's timer finds its message committed", async (t) => {
   const { db, run } = await service(t, 'pg');
   let seen;

@@ -7,18 +7,21 @@ from functools import partial
 
 import psycopg
 import psycopg2
+import psycopg2.pool
 import psycopg_pool
 from python.existing import Existing, create_inbox, put, run, save, taken
 from python.short_clients import Django
-from sqlalchemy import exc, text
+from sqlalchemy import create_engine, exc, text
 from sqlalchemy.orm import Session
 from support import ROOT, record
 from support.waiting import wait_until
 
 CASES = json.loads((ROOT / "tests/conformance/handlers/joined_errors.json").read_text())
+LOCK_TIMEOUTS = json.loads((ROOT / "tests/conformance/handlers/joined_lock_timeouts.json").read_text())
 
 TABLES = """
 CREATE TABLE shelf (id text PRIMARY KEY);
+CREATE TABLE blocked (id int);
 CREATE SCHEMA "Back Room";
 CREATE TABLE "Back Room".box (shelf text CONSTRAINT "on a shelf" REFERENCES shelf DEFERRABLE INITIALLY DEFERRED);
 CREATE TABLE slot (position int UNIQUE DEFERRABLE)"""
@@ -65,6 +68,63 @@ class Errors(Existing):
                     runs = []
                     seen = self.handle(db, handler, join=True)
                     self.assertEqual((seen.outcomes, seen.rows, len(runs)), expected[case["outcome"]], seen.reason)
+
+    def block(self):
+        """Locks the table `blocked`. Returns a URL with a short timeout that `join` cannot see, which stands for the inbox's 5 seconds."""
+        other = psycopg.connect(self.database.url)
+        self.addCleanup(other.close)
+        other.execute("LOCK blocked")
+        return psycopg.conninfo.make_conninfo(self.database.url, options="-c lock_timeout=30ms")
+
+    def test_a_caught_lock_timeout_fails_the_message_unless_the_code_has_set_it(self):
+        def handler(message):
+            save(db, "a")
+            for statements in case["connections"]:
+                with taken(db) as connection:
+                    connection.autocommit = True
+                    for sql in statements:
+                        with suppress(Exception):
+                            run(connection, sql)
+
+        url = self.block()
+        new, old = psycopg_pool.ConnectionPool(url, min_size=1, open=True), psycopg2.pool.SimpleConnectionPool(1, 1, url)
+        self.addCleanup(new.close)
+        self.addCleanup(old.closeall)
+        for db in new, old:
+            for case in LOCK_TIMEOUTS:
+                with self.subTest(case["about"], db=db):
+                    seen = self.handle(db, handler, join=True)
+                    if case["outcome"] == "fail":
+                        self.assert_failed(seen, "lock timeout; with join, .* NOWAIT")
+                    else:
+                        self.assert_stored(seen, "a")
+
+    def test_the_orms_cannot_catch_a_lock_timeout_either(self):
+        def with_django(message):
+            write(put("a"))
+            with suppress(Exception), atomic():
+                write(f"SELECT set_config('{setting}', '20ms', true)")
+                write("INSERT INTO blocked VALUES (1)")
+
+        def with_sqlalchemy(message):
+            save(engine, "a")
+            with suppress(exc.OperationalError), Session(engine) as session, session.begin():
+                session.execute(text("SELECT set_config(:name, '20ms', true)"), {"name": setting})
+                session.execute(text("INSERT INTO blocked VALUES (1)"))
+
+        engine = create_engine("postgresql+psycopg2://", creator=partial(psycopg2.connect, self.block()))
+        self.addCleanup(engine.dispose)
+        write = partial(Django(self.database.url, 1).run, None)
+        from django.db import connection
+        from django.db.transaction import atomic
+
+        self.addCleanup(connection.close)
+        write("SET lock_timeout = '30ms'")
+        for db, handler in (connection, with_django), (engine, with_sqlalchemy):
+            setting = "shop.patience"
+            self.assert_failed(self.handle(db, handler, join=True), "lock timeout; with join")
+            setting = "lock_timeout"
+            self.assert_stored(self.handle(db, handler, join=True), "a")
 
     def test_a_caught_deadlock_runs_the_message_again(self):
         def lock_in_the_other_order():

@@ -97,6 +97,7 @@ class JoinedConnection {
 
   /** @param {any[]} args */
   query(args) {
+    this.stack.run.joined?.pendingWork.noteQuery();
     return this.#inOrder(() => this.#inTurn(args));
   }
 
@@ -172,6 +173,8 @@ class JoinedConnection {
     this.#hasWaitedLong = false;
     if (this.isTx) for (const statement of statements) stack.fence.queries.checkRollback(statement);
     else if (statements.some(mayWrite)) stack.fence.queries.share();
+    if (!this.isTx && !this.#transaction) stack.lockTimeout.begin();
+    stack.lockTimeout.note(statements, valuesIn(args));
     if (this.isTx && !this.#transaction) return this.#sendOnTx(statements, args);
 
     const transaction = this.#transaction ?? newTransaction();
@@ -198,7 +201,11 @@ class JoinedConnection {
       return result;
     }
     await stack.sessionSettings.remember(settingQueries, (sql) => stack.begin(sql));
-    const result = await stack.endStatement(send());
+    const result = await stack.endStatement(send()).catch((error) => {
+      stack.lockTimeout.end(false);
+      throw error;
+    });
+    stack.lockTimeout.end(true);
     stack.hasUncheckedWrites ||= statements.some(mayWrite);
     stack.sessionSettings.commit(settingQueries);
     if (localSettings.restoreSql) await stack.control(localSettings.restoreSql);
@@ -239,7 +246,10 @@ class JoinedConnection {
     const transaction = this.#transaction;
     if (BEGIN.test(words)) {
       if (transaction && this.isTx) throw this.#fail(TWICE);
-      if (!transaction) await stack.beginTransaction();
+      if (!transaction) {
+        stack.lockTimeout.begin();
+        await stack.beginTransaction();
+      }
       this.#transaction ??= newTransaction();
       return this.#setModes(words).then(() => resultOf('BEGIN'));
     }
@@ -249,6 +259,7 @@ class JoinedConnection {
     this.#transaction = undefined;
     if (COMMIT.test(words)) return this.#commit(transaction);
     if (this.#hasWaitedLong) this.#fail(GAVE_UP);
+    stack.lockTimeout.end(false);
     await stack.rollBack();
     return resultOf('ROLLBACK');
   }
@@ -259,11 +270,13 @@ class JoinedConnection {
     try {
       await stack.commit(localSettings.restoreSql, isReadOnly);
     } catch (error) {
+      stack.lockTimeout.end(false);
       if (!stack.run.hasEnded) await stack.rollBack();
       // After an error, the server treats a COMMIT as a ROLLBACK.
       if (hasState(error, /^25P02$/)) return resultOf('ROLLBACK');
       throw error;
     }
+    stack.lockTimeout.end(true);
     stack.sessionSettings.commit(settingQueries);
     return resultOf('COMMIT');
   }

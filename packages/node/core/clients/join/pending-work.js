@@ -21,6 +21,12 @@ const ACTIVE_WAIT_MS = 5000;
 /** How long a long wait lasts for work that keeps making progress. */
 const WAIT_MAX_MS = 30_000;
 const POLL_MS = 2;
+/** A shorter wait for a timer is not worth a warning. */
+const TIMER_WARNING_MS = 20;
+
+const TIMER_WAIT =
+  'the inbox has waited for a timer that the handler left running, in case it sends a query, but none came. To avoid the wait, ' +
+  'clear the timer, call its unref(), or start it in inbox.outside()';
 
 /** The work of the running handler. Only one joined handler runs at a time. @type {PendingWork | undefined} */
 let current;
@@ -127,10 +133,13 @@ class PendingWork {
     let lastProgress = nowMs();
     let chargedSince = nowMs();
     let hasGivenUp = false;
+    let timerWaitMs = 0;
     await nextTurn();
     while (current === this && !isOver?.()) {
       const isQuerying = this.isRunning('query');
-      const isActive = isQuerying || this.isRunning('request') || this.isRunning('timer', limitMs);
+      const waitsOnlyForTimer = !isQuerying && !this.isRunning('request') && this.isRunning('timer', limitMs);
+      const isActive = isQuerying || waitsOnlyForTimer || this.isRunning('request');
+      if (isQuerying || this.#hasQueried) timerWaitMs = 0;
       // Healthy code leaves promises that never settle, such as the loser of a Promise.race, so only a long wait includes them.
       if (!isActive && !(isLong && this.promises.size)) break;
       const now = nowMs();
@@ -145,7 +154,9 @@ class PendingWork {
         break;
       }
       await realSleep(POLL_MS);
+      if (waitsOnlyForTimer) timerWaitMs += nowMs() - now;
     }
+    if (timerWaitMs >= TIMER_WARNING_MS && !this.#hasQueried) this.run.warn(TIMER_WAIT);
     this.budget.leftMs -= nowMs() - chargedSince;
     return hasGivenUp;
   }

@@ -9,6 +9,7 @@ const { caller } = require('../../ground/place');
 const { FIRST_SAVEPOINT, hasEnded } = require('../driver');
 const { tablesIn } = require('../statement');
 const { CHECK_DEFERRED_SQL, FIND_DEFERRABLE_SQL } = require('./deferred-constraints');
+const { LockTimeout } = require('./lock-timeout');
 const { SessionSettings } = require('./session-settings');
 const { TemporaryTables } = require('./temporary-tables');
 
@@ -68,6 +69,7 @@ class SavepointStack {
   hasUncheckedWrites = false;
   /** Whether a query of `tx` has failed, after which the server refuses all others. */
   isAborted = false;
+  lockTimeout = new LockTimeout();
   /** @type {{ connection: unknown, wake: () => void }[]} */
   #waiting = [];
   #queue = inOrder();
@@ -134,8 +136,8 @@ class SavepointStack {
     });
   }
 
-  /** Sends a query of the handler. @param {any[]} args */
-  async send(args) {
+  /** Sends a query of the handler. `isPassing` is for `letReadPass`. @param {any[]} args */
+  async send(args, isPassing = false) {
     this.#noteFirstQuery(false);
     if (this.#releaseSql) await this.control('');
     try {
@@ -143,6 +145,7 @@ class SavepointStack {
     } catch (error) {
       if (hasState(error, /^57014$/) && !this.isOver) this.run.failure ??= new Error(CANCELLED);
       if (hasState(error, CONFLICTS)) this.run.failure ??= error;
+      if (!this.isOver) this.run.failure = this.lockTimeout.failureOf(error, isPassing);
       const fix = FIXES[sqlstate(error) ?? ''];
       if (fix && !this.isOver) this.run.fail(`a statement cannot run in the message's transaction (${reason(error, 0)}): ${fix}`);
       throw error;
@@ -257,7 +260,7 @@ class SavepointStack {
     if (tablesIn(statement).some((table) => this.written.has(table))) return undefined;
     try {
       await this.begin(`SET TRANSACTION READ ONLY; ${this.restoreSql}`);
-      return await this.send(args).finally(() => this.rollBack());
+      return await this.send(args, true).finally(() => this.rollBack());
     } catch (error) {
       if (!hasState(error, /^25(006|P02)$/)) throw error;
     }

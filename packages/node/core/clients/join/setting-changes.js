@@ -109,4 +109,4 @@ function possibleNames({ sql }, values = []) {
   return [...new Set(names)].slice(0, CANDIDATES_MAX);
 }
 
-module.exports = { mayAffectRows, settingsChangedBy };
+module.exports = { mayAffectRows, settingChanges, settingsChangedBy };

@@ -72,6 +72,12 @@ def is_unstorable(error: BaseException | None) -> bool:
     return sqlstate(error).startswith(("22", "0A"))
 
 
+def is_lock_timeout(error: BaseException | None) -> bool:
+    """For psycopg and psycopg2. NOWAIT has the same SQLSTATE, but only a timeout is raised by the server's handler for interrupts."""
+    routines = (getattr(getattr(it, "diag", None), "source_function", None) for it in _chain(error))
+    return sqlstate(error) == "55P03" and "ProcessInterrupts" in routines
+
+
 def could_not_connect(error: BaseException | None) -> bool:
     """psycopg and psycopg2 give no SQLSTATE if the server refuses a connection."""
     kinds = (kind for it in _chain(error) for kind in type(it).__mro__)

@@ -1,5 +1,6 @@
 """The errors that joining may have caused. They fail the message even if the application catches them, because the message would
-otherwise commit only part of its writes. tests/conformance/handlers/joined_errors.json has the cases."""
+otherwise commit only part of its writes. tests/conformance/handlers/joined_errors.json has the cases. A lock timeout is such an
+error too, unless the application has set that timeout: see joined_lock_timeouts.json in the same folder."""
 
 # The message runs again after these. The application's own retry would have the same snapshot and hold the same locks.
 CONFLICTS = ("40001", "40P01")

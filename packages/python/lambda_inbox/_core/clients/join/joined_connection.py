@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
 from ...ground.driver import IDLE, IN_ERROR, OPEN
-from ...ground.errors import BoundaryViolation, sqlstate
+from ...ground.errors import BoundaryViolation, is_lock_timeout, sqlstate
 from ...ground.place import place_of_caller
 from ...ground.sql import ISOLATION_LEVELS
 from ...ground.statement import TABLE, savepoint_in, statements_of, tables_read_by, writes_in
@@ -17,7 +17,7 @@ from ..deferrable import CHECK_CONSTRAINTS, has_deferrable
 from .errors import CONFLICTS, REFUSALS
 from .outer_transaction import OuterTransaction
 from .savepoint_stack import InnerTransaction, Savepoint, Segment
-from .setting_changes import setting_changes
+from .setting_changes import SettingChange, setting_changes
 
 # How long a thread waits for the end of another thread's transaction, in seconds. The two threads may be waiting for each other.
 THREAD_WAIT = 1.0
@@ -201,7 +201,7 @@ class JoinedConnection:
                         self._note(statement, segment)
                     outer.stack.hide(segment, [change.name for change in changes if change.is_local and change.name])
                 try:
-                    with self._recovering(transaction):
+                    with self._recovering(segment, plain_sets):
                         yield
                     transaction.plain_sets += plain_sets
                 finally:
@@ -235,10 +235,10 @@ class JoinedConnection:
             return
         with outer.busy():
             with outer.step():
-                outer.stack.enter(transaction)
+                segment = outer.stack.enter(transaction)
             # The check covers all pending rows, and those of `tx` or of another open transaction may still be incomplete.
             if not outer.has_incomplete_rows and not any(other.has_written for other in outer.open.values() if other is not transaction):
-                with self._recovering(transaction):
+                with self._recovering(segment):
                     outer.stack.send(CHECK_CONSTRAINTS)
 
     def _undo(self, transaction: InnerTransaction, kept: int) -> None:
@@ -246,17 +246,18 @@ class JoinedConnection:
             self.outer.stack.undo(transaction, kept)
 
     @contextmanager
-    def _recovering(self, transaction: InnerTransaction) -> Iterator[None]:
+    def _recovering(self, segment: Segment, plain_sets: Sequence[SettingChange] = ()) -> Iterator[None]:
         """If the statement fails, undoes its transaction at once, so that the other connections can continue."""
-        outer = self.outer
+        outer, transaction = self.outer, segment.transaction
         try:
             yield
         except (Exception, GeneratorExit) as error:
             state = sqlstate(error)
             if state in REFUSALS:
                 outer.loan.fail(BoundaryViolation(REFUSALS[state]))
+            has_own_timeout = "lock_timeout" in segment.hidden or outer.settings.sets_lock_timeout([*transaction.plain_sets, *plain_sets])
             # 25P02 follows an error that we have missed.
-            if state in (*CONFLICTS, "25P02") or outer.driver.closed:
+            if state in (*CONFLICTS, "25P02") or outer.driver.closed or (is_lock_timeout(error) and not has_own_timeout):
                 outer.loan.violation = outer.loan.violation or error
             elif outer.driver.info.transaction_status == IN_ERROR:
                 transaction.has_failed = True

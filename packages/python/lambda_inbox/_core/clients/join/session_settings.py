@@ -91,6 +91,11 @@ class SessionSettings:
             self._committed.pop(change.name, None)
             self._committed[change.name] = change
 
+    def sets_lock_timeout(self, uncommitted: list[SettingChange]) -> bool:
+        """Whether a plain SET of this message has replaced the inbox's lock_timeout."""
+        changes = [change for change in (*self._committed.values(), *uncommitted) if change.name in ("lock_timeout", "all")]
+        return bool(changes) and not changes[-1].is_reset
+
     async def restore(self) -> None:
         """After the message's ROLLBACK, repeats the plain SETs that the application has committed. Raises if it cannot."""
         changes = [change for change in self._committed.values() if self.must_restore and (change.is_reset or change.name not in ROLES)]
