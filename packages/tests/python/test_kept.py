@@ -3,15 +3,18 @@
 # ruff: noqa: B023 - each handler runs within its turn of the loop
 
 import threading
+import time
 import weakref
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
+from itertools import pairwise
 from types import SimpleNamespace
 from unittest import mock
 
 import asyncpg
 import psycopg
 import psycopg2
+from python import still_clock
 from python.existing import Existing, create_inbox, put, run
 from python.short_clients import Django
 from python.test_python import Effect
@@ -62,8 +65,65 @@ class Kept(Existing):
             for ready in weakref.WeakSet(), set():
                 sessions = []
                 self.assertEqual(self.handle(connect, handler, *records("abcd")).rows, ["northb", "northd"])
-                # Only the failure that has undone the setup costs the connection.
-                self.assertEqual([session == sessions[-1] for session in sessions], [False, True, True, True])
+                # Each failure costs the connection, and no other message does.
+                self.assertEqual([earlier == later for earlier, later in pairwise(sessions)], [False, True, False])
+
+    def test_a_failed_message_that_has_not_used_tx_as_a_key_keeps_its_connection(self):
+        def handler(message, tx):
+            sessions.add(tx.info.backend_pid)
+            assert message.body != "a"
+
+        for connect in self.connectors():
+            sessions = set()
+            self.assertEqual((self.handle(connect, handler, *records("ab")).outcomes, len(sessions)), (["failed", "processed"], 1))
+
+    def test_state_that_is_keyed_by_tx_ends_with_a_failed_message(self):
+        def outbox_in_a_dict(tx):
+            return outboxes.setdefault(tx, [])
+
+        def outbox_of_the_last_tx(tx):
+            if outboxes.get("tx") != tx:
+                outboxes.update(tx=tx, rows=[])
+            return outboxes["rows"]
+
+        def handler(message, tx):
+            (outbox := outbox_of(tx)).append(message.body)
+            assert message.body != "b"
+            while outbox:
+                run(tx, put(outbox.pop()))
+
+        for db in *self.connectors(), *self.pools():
+            for outbox_of in outbox_in_a_dict, outbox_of_the_last_tx:
+                outboxes = {}
+                self.assertEqual(self.handle(db, handler, *records("abc")).rows, ["a", "c"])
+
+    def test_a_job_with_an_earlier_tx_is_waited_for(self):
+        def write_later(service, id):
+            time.sleep(0.05)
+            run(service.orders.tx, put(id))
+
+        def handler(message, tx):
+            services[:] = services or [SimpleNamespace(orders=SimpleNamespace(tx=tx))]
+            threads = ThreadPoolExecutor(1)
+            threads.submit(write_later, services[0], message.body)
+            threads.shutdown(wait=False)
+
+        for connect in self.connectors():
+            services = []
+            with still_clock.standing_still():
+                self.assert_stored(self.handle(connect, handler, *records("abc"), strict=True), "abc")
+
+    def test_a_refused_job_on_an_older_thread_is_reported_even_if_nobody_reads_its_error(self):
+        def handler(message, tx):
+            kept.append(tx)
+            wait([threads.submit(run, kept[0], put(message.body))])
+
+        for connect in self.connectors():
+            for is_strict, outcome, warnings in (True, "failed", 0), (False, "processed", 1):
+                with ThreadPoolExecutor(1) as threads:
+                    kept = []
+                    seen = self.handle(connect, handler, *records("ab"), strict=is_strict)
+                self.assertEqual((seen.outcomes, seen.rows, len(seen.warnings)), (["processed", outcome], ["a"], warnings))
 
     def test_asyncio_code_sets_up_each_connection_once_and_keeps_tx(self):
         async def handler(message, tx):

@@ -64,13 +64,11 @@ class LentConnection(Lent):
         loan.fences.callback(_keep_weak_references_alive, self)
 
     def __eq__(self, other: object) -> bool:
-        is_equal = self._lender is (other._lender if isinstance(other, LentConnection) else other)
-        # A lookup that succeeds hashes and then compares.
-        self._current_loan().missed_lookups -= is_equal
-        return is_equal
+        self._current_loan().is_tx_used_as_key = True
+        return self._lender is (other._lender if isinstance(other, LentConnection) else other)
 
     def __hash__(self) -> int:
-        self._current_loan().missed_lookups += 1
+        self._current_loan().is_tx_used_as_key = True
         return hash(self._lender)
 
     def _current_loan(self) -> Loan:

@@ -18,6 +18,11 @@ HOOK_QUERY = (
     "crash can lose them: move them into the handler"
 )
 
+EARLIER_TX = (
+    "a query was refused, because a job on a long-lived thread has used an earlier message's tx or cursor, so it may be that message's "
+    "work: pass the current tx to the job"
+)
+
 
 class Loan:
     """An ORM has a subclass, which runs the ORM's own transaction on the connection."""
@@ -30,8 +35,8 @@ class Loan:
     # Whether the message has committed, and whether a hook has used the connection since then.
     has_committed = False
     has_hook_query = False
-    # How often the handler has looked for `tx` in a set or dict without finding it, as code does that then sets up the connection.
-    missed_lookups = 0
+    # Whether the handler has hashed or compared `tx`, as code does that keeps state for each connection.
+    is_tx_used_as_key = False
     # The driver's own connection, and the client's pool or engine. The run of the handler sets them, together with `warn`.
     driver: Any = None
     shared: Any = None
@@ -87,7 +92,7 @@ class Loan:
 
     def check_open(self) -> None:
         if self.is_over and not self.serves_hook():
-            raise BoundaryViolation.late()
+            self._refuse_late_use()
 
     def check(self) -> None:
         """Runs before each query. After the handler's own COMMIT or ROLLBACK, that query could commit without the key."""
@@ -95,7 +100,7 @@ class Loan:
             self.has_hook_query = True
             self.warn(HOOK_QUERY, place_of_caller())
         elif self.is_over:
-            raise BoundaryViolation.late()
+            self._refuse_late_use()
         elif self._is_idle():
             self.refuse()
 
@@ -119,6 +124,13 @@ class Loan:
     def for_hooks_only(self, end_transaction: Callable[[], Any]) -> Callable[[], Any]:
         """Wraps a connection's `commit` or `rollback`. Only an after-commit hook has a transaction of its own to end."""
         return lambda: end_transaction() if self.serves_hook() else self.refuse()
+
+    def _refuse_late_use(self) -> NoReturn:
+        # The running handler has submitted this job, so its message may lack the write, and nobody may ever read the job's error.
+        run: Any = current_scope()
+        if run and not run.is_over and run.driver is self.driver and not run.includes_caller() and run.loan is not self:
+            run.object_to(EARLIER_TX, place_of_caller())
+        raise BoundaryViolation.late()
 
     def _loan_of_caller(self) -> Loan | None:
         """The loan of the handler that is running on this connection, if the caller belongs to that handler."""

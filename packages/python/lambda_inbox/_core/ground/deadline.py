@@ -11,6 +11,7 @@ from types import FrameType
 from typing import Any
 
 from . import clock
+from .pool_calls import prepare_pool_for_stop
 
 # The time for work to end after it was stopped, in seconds. Then a signal stops it again, because its cleanup may block too.
 GRACE = 0.25
@@ -27,19 +28,20 @@ class Deadline:
     def __init__(self, seconds: float, is_async: bool, cleanup: float = GRACE):
         self._began, self._is_async, self._cleanup = clock.now(), is_async, cleanup
         self.until = self._began + max(seconds, LEAST)
-        self._stops: list[Stopped] = []
+        self.stops: list[Stopped] = []
+        self._is_cancelled = False
 
     @property
     def has_stopped(self) -> bool:
         """It is also true if the work has caught the exception that stopped it."""
-        return bool(self._stops)
+        return bool(self.stops)
 
     def extend(self, until: float) -> None:
         """Work that was stopped gets only a whole GRACE before the next signal."""
-        if not self._stops:
+        if not self.stops:
             self.until = max(self.until, until)
         if not self._is_async and _can_signal():
-            clock.set_alarm(GRACE if self._stops else max(self.until - clock.now(), 0.001), GRACE)
+            clock.set_alarm(GRACE if self.stops else max(self.until - clock.now(), 0.001), GRACE)
 
     async def run(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Raises a TimeoutError if the work was stopped. A task that ignores this may still run then."""
@@ -47,12 +49,12 @@ class Deadline:
             result = await (self._in_a_task(work) if self._is_async else self._under_a_timer(work))
         except BaseException as error:
             if isinstance(error, Stopped):
-                self._stops.append(error)
-            if not self._stops:
+                self.stops.append(error)
+            if not self.stops or self._is_cancelled:
                 raise
             # The frames show where it hung.
             raise self._late().with_traceback(error.__traceback__) from None
-        if self._stops:
+        if self.stops:
             raise self._late()
         return result
 
@@ -60,7 +62,7 @@ class Deadline:
         return TimeoutError(f"it was stopped after {self.until - self._began:.1f} s")
 
     async def _under_a_timer(self, work: Coroutine[Any, Any, Any]) -> Any:
-        with _stopped_after(max(self.until - clock.now(), 0.001), repeats_in=work, cleanup=self._cleanup) as self._stops:
+        with _stopped_after(max(self.until - clock.now(), 0.001), repeats_in=work, cleanup=self._cleanup) as self.stops:
             return await work
 
     async def _in_a_task(self, work: Coroutine[Any, Any, Any]) -> Any:
@@ -70,9 +72,13 @@ class Deadline:
         try:
             while not task.done() and (left := self.until - clock.now()) > 0:
                 await clock.wait_for_tasks([task], left)
+        except asyncio.CancelledError:
+            # Our caller's own cancellation must not pass for a timeout, or the batch would continue.
+            self._is_cancelled = True
+            raise
         finally:
             if task.cancel():
-                self._stops.append(Stopped())
+                self.stops.append(Stopped())
                 # Otherwise asyncio would log its error, which may quote a body.
                 task.add_done_callback(lambda it: it.cancelled() or it.exception())
         if not task.done():
@@ -98,6 +104,21 @@ def postponed() -> Iterator[float | None]:
         yield seconds
     finally:
         clock.set_alarm(max(until - clock.now(), LEAST), interval)
+
+
+@contextmanager
+def own_alarm_suspended() -> Iterator[None]:
+    """Suspends the process's own timer. Its signal handler may raise, which must not happen while we hold a connection."""
+    began = clock.now()
+    seconds, interval = clock.get_alarm() if _can_signal() else (0, 0)
+    if seconds:
+        clock.set_alarm(0)
+    try:
+        yield
+    finally:
+        if seconds:
+            # A timer that became due meanwhile fires now.
+            clock.set_alarm(max(seconds - (clock.now() - began), 0.001), interval)
 
 
 def clean_up_after(stop: BaseException) -> None:
@@ -146,41 +167,36 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         # A stop in the cleanup below would leave the timer running.
         if has_ended or (repeats_in and not repeats_in.cr_running):
             return
-        # A stop within an import would leave that package half loaded for the life of the process.
-        if repeats_in and _is_importing(frame, repeats_in):
+        if grace:
+            clock.set_alarm(grace, GRACE if repeats_in else 0)
+            grace = 0
+        elif repeats_in and not _prepare_stop(frame, repeats_in):
             clock.set_alarm(LEAST, GRACE)
-            return
-        if not grace:
+        else:
             if repeats_in and not stops:
                 clock.set_alarm(cleanup, GRACE)
             stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
             raise stops[-1]
-        clock.set_alarm(grace, GRACE if repeats_in else 0)
-        grace = 0
 
-    began = clock.now()
-    own_seconds, own_interval = clock.get_alarm()
-    # The process's own timer must not fire into our handler.
-    clock.set_alarm(0)
-    own_handler = signal.signal(signal.SIGALRM, stop)
-    clock.set_alarm(seconds, GRACE if repeats_in else 0)
-    try:
-        yield stops
-    finally:
-        # A signal that is on its way must not set the timer again.
-        has_ended = True
-        clock.set_alarm(0)
-        # Python cannot restore a handler that was installed from C.
-        signal.signal(signal.SIGALRM, signal.SIG_IGN if own_handler is None else own_handler)
-        if own_seconds:
-            # A timer that became due meanwhile fires now.
-            clock.set_alarm(max(own_seconds - (clock.now() - began), 0.001), own_interval)
+    with own_alarm_suspended():
+        own_handler = signal.signal(signal.SIGALRM, stop)
+        clock.set_alarm(seconds, GRACE if repeats_in else 0)
+        try:
+            yield stops
+        finally:
+            # A signal that is on its way must not set the timer again.
+            has_ended = True
+            clock.set_alarm(0)
+            # Python cannot restore a handler that was installed from C.
+            signal.signal(signal.SIGALRM, signal.SIG_IGN if own_handler is None else own_handler)
 
 
-def _is_importing(frame: FrameType | None, work: Any) -> bool:
-    """Whether an import is running within `work`. The function itself may have been called during an import."""
-    while frame and frame is not work.cr_frame:
-        if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
-            return True
-        frame = frame.f_back
-    return False
+def _prepare_stop(innermost: FrameType | None, work: Any) -> bool:
+    """Returns whether `work` can be stopped now. Only its own frames count, because the function may be called during an import."""
+    frames = []
+    while innermost and innermost is not work.cr_frame:
+        frames.append(innermost)
+        innermost = innermost.f_back
+    # A stop within an import would leave that package half loaded for the life of the process.
+    is_importing = any(frame.f_code.co_filename == "<frozen importlib._bootstrap>" for frame in frames)
+    return not is_importing and prepare_pool_for_stop(frames)

@@ -19,7 +19,7 @@ def run_on_loop(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop 
         with _lock:
             if not loop and not _loops:
                 _loops.append(asyncio.new_event_loop())
-            return (loop or _loops[0]).run_until_complete(work)
+            return _run(work, loop or _loops[0])
     if running is loop or running in _loops:
         work.close()
         raise RuntimeError("the client's event loop is running: write `await handler.run_async(event, context)`")
@@ -28,3 +28,13 @@ def run_on_loop(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop 
     # A test calls us from its own loop, and a thread can run only one.
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(copy_context().run, run_on_loop, work, loop).result()
+
+
+def _run(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop) -> Any:
+    task = loop.create_task(work)
+    try:
+        return loop.run_until_complete(task)
+    finally:
+        # If a signal handler has raised out of the loop, the task still has its connections and open transactions.
+        if task.cancel():
+            loop.run_until_complete(asyncio.gather(task, return_exceptions=True))

@@ -11,9 +11,10 @@ from ..batch.invocation import RESERVE, Invocation, Next, end_process
 from ..batch.turns import SUSPECT
 from ..clients.standby import uncancelled
 from ..ground import clock
-from ..ground.deadline import GRACE, Deadline, called_after, clean_up_after, time_to_clean_up
+from ..ground.deadline import GRACE, Deadline, called_after, time_to_clean_up
 from ..ground.driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
 from ..ground.errors import Duplicate, first_line, name_the_fix, sqlstate
+from ..ground.finalizers import Finalizer
 from ..ground.sql import WHICH_DATABASE
 from ..key.key import idempotency_key
 from ..outcome.actions import STAYS_OPEN
@@ -185,14 +186,15 @@ class HandlerWorker:
 
     async def _call(self, message: Message, claim: Claim, deadline: Deadline) -> None:
         claim._note_task()
+        finalizer = Finalizer(self._invocation.is_async)
         try:
             with self._invocation.around_handler(message.record["messageId"]):
                 work = self._shared.handler(message.record, claim)
                 if self._invocation.is_async:
                     await work
         except BaseException as error:
-            if deadline.has_stopped:
-                clean_up_after(error)
+            if deadline.has_stopped or not isinstance(error, Duplicate):
+                await finalizer.finalize([error])
             raise
 
     async def _wait_for(self, tasks: list[Any], message: Message) -> None:

@@ -19,7 +19,18 @@ from ..clients.watch.run import Run
 from ..ground import clock
 from ..ground.deadline import GRACE, Deadline
 from ..ground.driver import _value, unwrapped
-from ..ground.errors import BoundaryViolation, Unusable, first_line, follows_from, is_disconnect, name_the_fix, real_error, sqlstate
+from ..ground.errors import (
+    BoundaryViolation,
+    Unusable,
+    first_line,
+    follows_from,
+    is_disconnect,
+    is_lock_timeout,
+    name_the_fix,
+    real_error,
+    sqlstate,
+)
+from ..ground.finalizers import Finalizer
 from ..ground.threads import WAIT
 from ..key.key import is_plain
 from ..outcome.actions import Action, action_of
@@ -48,6 +59,10 @@ CURSOR_FIX = (
     "; this function of psycopg2 takes neither `tx` nor a joined connection, so give it `tx.cursor()` or a cursor of that connection"
 )
 DURABLE_FIX = "; the handler runs within the inbox's `atomic`, so remove durable=True, or call create_inbox with the option join"
+LOCK_TIMEOUT_FIX = (
+    "; with join, a lock timeout fails the message even if it is caught. To skip a step that is blocked, use NOWAIT, or SET LOCAL "
+    "lock_timeout in that step's transaction"
+)
 THREAD_LEFT = "the handler has left a thread running, which has then failed or not ended. If that thread should write, wait for it"
 HOOK_FAILED = "a hook after the commit has failed"
 IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
@@ -100,6 +115,8 @@ class Transaction:
             with self.lease.watched(deadline, cancels=lambda: self.attempt.stage in ("claimed", "committed")):
                 await deadline.run(self._work(deadline, next))
         except BaseException as error:
+            if self._following:
+                await self._following.lease.discard()
             if not deadline.has_stopped or not isinstance(error, TimeoutError):
                 await self.lease.discard()
                 raise
@@ -108,8 +125,6 @@ class Transaction:
                 self._note(error)
             if self._watched and self.attempt.stage == "claimed":
                 self.attempt.reason += self._watched.cause_of_stop()
-            if self._following:
-                await self._following.lease.discard()
             if self.lease.link and not self.lease.link.can_discard:
                 self._invocation.log("warn", CANNOT_DISCARD, {"message_id": message.record["messageId"]})
             else:
@@ -131,7 +146,7 @@ class Transaction:
                 loan = link.loan or await link.lend()
                 run = self._watch(link, loan)
                 with run.cleanup, run.running():
-                    await self._handle(link, run, deadline)
+                    await self._handle_or_finalize(link, run, deadline)
                     # The handler may have caught the exception that stopped it.
                     if not deadline.has_stopped:
                         self._has_returned = True
@@ -175,6 +190,19 @@ class Transaction:
         self._watched.lend_read_only = partial(lend_read_only, self._handling.client)
         watch(self._watched, watches_tx=self._handling.is_async or not link.loan)
         return self._watched
+
+    async def _handle_or_finalize(self, link: Link, run: Run, deadline: Deadline) -> None:
+        """If the message fails, the handler's objects are finalized while its transaction is open, so their writes are rolled back."""
+        finalizer, failure = Finalizer(self._handling.is_async), None
+        try:
+            await self._handle(link, run, deadline)
+        except BaseException as error:
+            failure = error
+            raise
+        finally:
+            if failure is not None or deadline.has_stopped:
+                with run.loan.guarded():
+                    await finalizer.finalize([failure, run.loan.violation, *deadline.stops])
 
     async def _handle(self, link: Link, run: Run, deadline: Deadline) -> None:
         loan = run.loan
@@ -304,10 +332,10 @@ class Transaction:
         link, had_tasks = self.lease.link, self._has_tasks()
         if link and self._begun and not self.attempt.has_tried_to_commit:
             await self._begun.stop(waits_for_all=not link.can_discard)
-        # The rollback may undo the setup of a connection that the handler believes to be ready.
-        loses_setup = link and link.loan and link.loan.missed_lookups > 0 and self.attempt.stage != "committed"
+        # The rollback does not undo state that the handler keys by `tx`. A new connection has a different `tx`, and so starts afresh.
+        has_stale_state = link and link.loan and link.loan.is_tx_used_as_key and self.attempt.stage != "committed"
         # The exception of a stop can land anywhere in a driver, and leave its book-keeping wrong.
-        await (self.lease.discard() if deadline.has_stopped or had_tasks or loses_setup else self.lease.release())
+        await (self.lease.discard() if deadline.has_stopped or had_tasks or has_stale_state else self.lease.release())
 
     def _note(self, error: BaseException) -> None:
         attempt, error = self.attempt, real_error(error)
@@ -345,6 +373,8 @@ class Transaction:
             attempt.reason = CURSOR_FIX
         elif isinstance(error, RuntimeError) and "durable atomic block" in first_line(error):
             attempt.reason = DURABLE_FIX
+        elif self._watched and error is self._watched.loan.violation and is_lock_timeout(error):
+            attempt.reason = LOCK_TIMEOUT_FIX
         elif self._has_returned:
             name_the_fix(error, PROOF_FIX)
         attempt.error = error

@@ -1,0 +1,25 @@
+"""Keeps a stop from costing a psycopg pool a connection. That pool cleans up only after an `Exception`, which a stop is not.
+
+This works on the call stack, so it also covers the pools that the inbox has never seen, such as that of a second Django database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from types import FrameType
+
+from .driver import shut_socket
+
+
+def prepare_pool_for_stop(frames: Iterable[FrameType]) -> bool:
+    """Returns whether the code with these frames can be stopped now. If not, its call of the pool is about to end."""
+    calls = {frame.f_code.co_name: frame for frame in frames if str(frame.f_globals.get("__name__")).startswith("psycopg_pool.")}
+    if wait := calls.get("wait"):
+        # Otherwise the waiter would stay in the pool's queue and be given the next connection. `ConnectionPool.wait` has no waiter.
+        waiter = wait.f_locals["self"]
+        return not hasattr(waiter, "fail") or bool(waiter.fail(TimeoutError()))
+    if query := calls.get("_check_connection") or calls.get("_reset_connection"):
+        # The pool's own query may never get an answer. If it fails, the pool replaces the connection.
+        shut_socket(query.f_locals.get("conn"))
+        return False
+    # A NullConnectionPool connects in the caller's thread, and counts the connection only afterwards.
+    return "_connect" in calls or not calls.keys() & {"_getconn_unchecked", "putconn"}

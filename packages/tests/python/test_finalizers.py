@@ -1,0 +1,152 @@
+"""What a failed handler leaves behind is finalized before its ROLLBACK, and never in a later message's transaction."""
+
+import asyncio
+import gc
+import json
+from functools import partial
+
+import psycopg
+import psycopg2
+from python import still_clock
+from python.existing import Existing, create_inbox, put, run, save
+from python.short_clients import Django
+from support import record
+
+from lambda_inbox import exactly_once  # isort: skip
+
+
+class Reader:
+    """It refers to itself, so only the garbage collector frees its rows."""
+
+    def __init__(self, rows):
+        self.rows, self.itself = rows, self
+        next(rows)
+
+
+def lines(write):
+    try:
+        yield from "xyz"
+    finally:
+        write("bookmark")
+
+
+def in_a_variable(rows):
+    next(rows)
+    raise ValueError("a line is invalid")
+
+
+def in_an_earlier_error(rows):
+    try:
+        in_a_variable(rows)
+    except ValueError:
+        raise LookupError("the file is invalid") from None
+
+
+def in_a_cycle(rows):
+    Reader(rows)
+    raise ValueError("a line is invalid")
+
+
+def in_an_old_cycle(rows):
+    reader = Reader(rows)
+    gc.collect()
+    raise ValueError(type(reader).__name__)
+
+
+def in_a_stopped_handler(rows):
+    next(rows)
+    still_clock.sleep(60)
+
+
+class Finalizers(Existing):
+    def setUp(self):
+        # The second message collects instead, so that the moment is always the same.
+        gc.disable()
+        self.addCleanup(gc.enable)
+
+    def assert_only_b_is_stored(self, function):
+        """Each message has its own invocation, because the inbox keeps a handler's error until the end of the batch."""
+        first, second = (self.send(function, record(body), seconds=30) for body in ('"a"', '"b"'))
+        self.assertEqual((first.outcomes, first.rows, first.warnings), (["failed"], [], []), first.reason)
+        self.assert_stored(second, "b")
+
+    @still_clock.standing_still()
+    def test_a_write_in_a_generators_finally_is_rolled_back(self):
+        def handler(message, tx):
+            write = partial(save, db) if joins else lambda id: run(tx, put(id))
+            if message.body == "a":
+                fail(lines(write))
+            gc.collect()
+            write("b")
+
+        django = Django(self.database.url, 1).db
+        self.addCleanup(django.close)
+        clients = [(db, False) for db in (self.connecting(), partial(psycopg2.connect, self.database.url), django)]
+        for db, joins in *clients, *((db, True) for db in self.clients()):
+            for fail in in_a_variable, in_an_earlier_error, in_a_cycle, in_an_old_cycle, in_a_stopped_handler:
+                with self.subTest(fail.__name__, db=db):
+                    self.assert_only_b_is_stored(create_inbox("payments", db, join=joins, strict=True).handler(handler))
+
+    def test_a_server_side_cursor_is_not_closed_in_a_later_message(self):
+        def export(tx):
+            with tx.cursor(name="export") as cursor:
+                cursor.execute("SELECT generate_series(1, 1000)")
+                yield from cursor
+
+        def work(id, tx):
+            if id == "a":
+                in_a_variable(export(tx))
+            gc.collect()
+            run(tx, put(id))
+
+        for connect in self.connecting(), partial(psycopg2.connect, self.database.url):
+            self.assert_only_b_is_stored(create_inbox("payments", connect).handler(lambda message, tx: work(message.body, tx)))
+
+        connection = self.connecting()()
+        connection.autocommit = True
+
+        @exactly_once("payments", connection)
+        def handler(record, claim):
+            with connection.transaction():
+                claim(connection)
+                work(json.loads(record["body"]), connection)
+
+        self.assert_only_b_is_stored(handler)
+
+    def test_an_asynchronous_generator_ends_before_the_rollback(self):
+        async def pages(tx):
+            try:
+                yield 1
+            finally:
+                await tx.execute(put("bookmark"))
+                ended.append(True)
+
+        async def handler(message, tx):
+            if message.body == "a":
+                rows = pages(tx)
+                await anext(rows)
+                raise ValueError("a page is invalid")
+            self.assertEqual(ended, [True])
+            await tx.execute(put("b"))
+
+        ended = []
+        self.assert_only_b_is_stored(create_inbox("payments", partial(psycopg.AsyncConnection.connect, self.database.url)).handler(handler))
+
+    def test_a_background_task_that_has_passed_its_error_on_keeps_running(self):
+        async def serve(requests):
+            while True:
+                id, answer = await requests.get()
+                try:
+                    answer.set_result({"b": "b"}[id])
+                except KeyError as error:
+                    answer.set_exception(error)
+
+        async def handler(message, tx):
+            if not service:
+                service.update(requests=(requests := asyncio.Queue()), task=asyncio.ensure_future(serve(requests)))
+            service["requests"].put_nowait((message.body, answer := asyncio.Future()))
+            await tx.execute(put(await answer))
+            service["task"].cancel()
+
+        service = {}
+        self.assert_only_b_is_stored(create_inbox("payments", partial(psycopg.AsyncConnection.connect, self.database.url)).handler(handler))
