@@ -1,0 +1,14 @@
+//! What release 0.1.5 added, used as its users do. If a test fails, fix the product: see `released/README.md`.
+
+// This code is never edited, so it cannot follow deprecations and new lints.
+#![allow(warnings, clippy::all)]
+
+mod command_line;
+#[path = "../../../../0.1.4/rust/tests/released/emulator.rs"]
+mod emulator;
+#[path = "../../../../0.1/rust/tests/released/json.rs"]
+mod json;
+mod probes;
+#[path = "../../../../0.1/rust/tests/released/shop.rs"]
+mod shop;
+mod verify;
