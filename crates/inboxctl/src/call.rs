@@ -120,6 +120,12 @@ pub(crate) fn has_database() -> bool {
     ways.iter().any(|way| way.in_env().is_some())
 }
 
+/// Whether this process has been told of an inbox on Redis or DynamoDB.
+pub(crate) fn has_other_store() -> bool {
+    let stores = [table::REDIS_URL, table::DYNAMODB_TABLE];
+    stores.iter().any(|store| store.in_env().is_some())
+}
+
 /// The database of DATABASE_URL, for a question.
 pub(crate) fn database() -> String {
     let url = table::DATABASE_URL.in_env();
@@ -143,9 +149,7 @@ pub(crate) const NO_DATABASE: &str = "no database is configured: set DATABASE_UR
                            deployed function with --function; for an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE";
 
 async fn here(duty: Duty, input: Value) -> Result<Value, Error> {
-    let engines = [table::REDIS_URL, table::DYNAMODB_TABLE];
-    let needs_no_database =
-        matches!(duty, Duty::Operate("redrive")) && engines.iter().any(|it| it.in_env().is_some());
+    let needs_no_database = matches!(duty, Duty::Operate("redrive")) && has_other_store();
     if !has_database() && !needs_no_database {
         lambda_inbox_connect::check_environment()?;
         return Err(NO_DATABASE.into());

@@ -1,13 +1,14 @@
 //! `inboxctl redrive`
 
 use crate::ask::ask;
-use crate::call::{Common, Error, FAILED, TIME_MAX, has_database};
+use crate::call::{Common, Error, FAILED, NO_DATABASE, TIME_MAX, has_database, has_other_store};
 use crate::dynamodb;
 use crate::print;
 use crate::progress::Progress;
+use clap::error::ErrorKind;
 use lambda_inbox::redis::KeyReader;
-use lambda_inbox_connect::table::REDIS_URL;
-use lambda_inbox_functions::{IsDone, RedriveInput, Redriven, redrive};
+use lambda_inbox_connect::table::{DATABASE_URL, DB_HOST, DB_SECRET_ARN, REDIS_URL};
+use lambda_inbox_functions::{IsDone, KeyKind, RedriveInput, Redriven, duration, redrive};
 use lambda_inbox_store::{Consumer, Key};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 pub(crate) const HELP: &str = "Redriven messages carry their original MessageId, so nothing is processed twice. Messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
+
+If you cannot reach the database, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute.
 
 If a --skip value is not a valid MessageId, nothing is moved. If it is valid but matches no message in the DLQ, you get a warning before the confirmation prompt. With --yes, the warning comes after the redrive.
 
@@ -32,6 +35,9 @@ To confirm that a redriven message was processed, pass its key to `inboxctl expl
 Example:
   inboxctl redrive --from arn:aws:sqs:eu-central-1:111122223333:orders-dead \\
     --to arn:aws:sqs:eu-central-1:111122223333:orders --consumer orders --dry-run";
+
+/// The condition for a redrive with `--keys-kept`.
+const SAFE_ONLY_IF: &str = "safe only if the consumer takes its key from the body or an attribute, and not from the MessageId";
 
 /// Our JSON always has these two fields. The function's leaves them out if they are empty.
 #[derive(Serialize)]
@@ -49,6 +55,18 @@ pub(crate) async fn run(
     skip: Vec<String>,
     yes: bool,
 ) -> Result<ExitCode, Error> {
+    if let Some(conflict) = keys_kept_conflict(common, &input) {
+        clap::Error::raw(ErrorKind::ArgumentConflict, format!("{conflict}\n")).exit();
+    }
+    let has_keys = common.function.is_some() || has_database() || has_other_store();
+    if !has_keys && input.keys_kept.is_none() {
+        lambda_inbox_connect::check_environment()?;
+        return Err(format!(
+            "{NO_DATABASE}\nTo redrive without a database, pass `--key other --keys-kept 28d`, with your key retention \
+             in place of 28d. This is {SAFE_ONLY_IF}."
+        )
+        .into());
+    }
     for id in only.iter().chain(&skip) {
         if Uuid::try_parse(id).is_err() {
             let id = print::harmless(id);
@@ -66,6 +84,12 @@ pub(crate) async fn run(
         eprintln!("warning: the keys are not read: {error}. Messages that were already processed are redriven too, and run again if the consumer ignores redrive stamps.");
         None
     });
+    if let Some(kept) = input.keys_kept.map(duration::show) {
+        eprintln!(
+            "This redrive relies on the consumer to skip the messages that it has processed in the last {kept}.\n\
+             It is {SAFE_ONLY_IF}."
+        );
+    }
     if !command.dry_run && !confirm(common, &input, is_done.as_deref(), yes).await? {
         return Ok(ExitCode::SUCCESS);
     }
@@ -89,9 +113,31 @@ pub(crate) async fn run(
             error: all.error.take(),
             rest: all,
         })?,
-        false => tell(&all),
+        false => tell(&all, has_keys),
     }
     Ok(code.into())
+}
+
+/// Why `--keys-kept` cannot be used with the other arguments, or with this environment.
+fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
+    input.keys_kept?;
+    let reason = "because the database knows the actual key retention";
+    if common.function.is_some() {
+        Some(format!(
+            "--keys-kept cannot be used with --function, {reason}: remove one of them"
+        ))
+    } else if has_database() {
+        Some(format!(
+            "--keys-kept cannot be used with a database, {reason}: remove the option, or, if this machine cannot reach \
+             the database, unset {DATABASE_URL}, {DB_HOST} and {DB_SECRET_ARN}"
+        ))
+    } else if input.command.key != Some(KeyKind::Other) {
+        Some(format!(
+            "--keys-kept requires --key other. It is {SAFE_ONLY_IF}; otherwise set {DATABASE_URL} or pass --function instead"
+        ))
+    } else {
+        None
+    }
 }
 
 /// Asks whether to redrive. Before that, a dry run looks for the messages to skip, because a mistyped id would let one through.
@@ -177,9 +223,10 @@ pub(crate) async fn all(
 ) -> Result<Redriven, Error> {
     let mut all = Redriven::default();
     while !all.finished && all.error.is_none() {
-        let run = match is_done {
-            Some(_) => Box::pin(redrive(input.clone(), is_done, Instant::now() + TIME_MAX)).await?,
-            None => common.call(input).await?,
+        let run = if is_done.is_some() || input.keys_kept.is_some() {
+            Box::pin(redrive(input.clone(), is_done, Instant::now() + TIME_MAX)).await?
+        } else {
+            common.call(input).await?
         };
         let is_stuck = run.sent + run.booked == 0 || run.unseen > 0;
         all = Redriven {
@@ -196,7 +243,7 @@ pub(crate) async fn all(
     Ok(all)
 }
 
-fn tell(all: &Redriven) {
+fn tell(all: &Redriven, has_keys: bool) {
     let (sent, deleted) = match all.dry_run {
         true => (
             "would be redriven",
@@ -211,7 +258,9 @@ fn tell(all: &Redriven) {
     for id in &all.would_go_back {
         println!("       {id}");
     }
-    println!("{:>6} {deleted}", all.booked);
+    if has_keys {
+        println!("{:>6} {deleted}", all.booked);
+    }
     println!("{:>6} stay in the dead-letter queue", all.left);
     if !all.would_go_back.is_empty() {
         println!(

@@ -287,6 +287,7 @@ async fn send_back(
     let input = RedriveInput {
         command,
         older_than_keys: false,
+        keys_kept: None,
     };
     let _turn = page.letters.lock().await;
     match redrive::all(&page.common, &input, None, drop).await {

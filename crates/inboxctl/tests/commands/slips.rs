@@ -13,6 +13,7 @@ use wiremock::{Mock, MockServer, ResponseTemplate};
 
 const ACCOUNT_MIN: u64 = 100_000_000_000;
 const UNKNOWN: &str = "7c1de2aa-40bf-4e6d-9a3c-5f0b8d2e71c4";
+const SAFE_ONLY_IF: &str = "safe only if the consumer takes its key from the body or an attribute";
 
 /// Provides a MiniStack until standard input closes.
 const SERVE: &str = "import serve, sys
@@ -137,6 +138,7 @@ impl Shop {
         command.args(["-c", AT_A_TERMINAL, answer, env!("CARGO_BIN_EXE_inboxctl")]);
         let output = command
             .args(line.split(' '))
+            .env_remove("DATABASE_URL")
             .envs(self.all_variables())
             .output();
         String::from_utf8(output.unwrap().stderr).unwrap()
@@ -271,6 +273,50 @@ async fn a_letter_that_is_older_than_the_keys_stays_until_somebody_insists() {
     let reasons = shop.assert_moves("shop", [1, 0, 1]);
     assert!(reasons[old].to_string().contains("--older-than-keys"));
     shop.assert_moves("shop --older-than-keys", [1, 0, 0]);
+}
+
+#[tokio::test]
+async fn without_a_database_the_stated_retention_decides_which_messages_are_too_old() {
+    // The option wins over the variable.
+    let shop = Shop::open("LAMBDA_INBOX_RETENTION", "90d".into()).await;
+    shop.letter_of_age(8).await;
+    let old = shop.letter_of_age(10).await;
+    let flags = "shop --key other --keys-kept 9d";
+
+    let asked = shop.redrive_at_a_terminal(flags, "n");
+    let (condition, _) = asked.split_once("[y/N] Nothing was changed").expect(&asked);
+    assert!(condition.contains(SAFE_ONLY_IF), "{asked}");
+
+    let reasons = shop.assert_moves(flags, [1, 0, 1]);
+    assert!(reasons[old].to_string().contains("--older-than-keys"));
+    shop.assert_moves(&format!("{flags} --older-than-keys"), [1, 0, 0]);
+}
+
+#[tokio::test]
+async fn a_stated_retention_is_refused_with_a_database_or_a_message_id_key() {
+    let mut shop = Shop::open("LAMBDA_INBOX_RETENTION", "90d".into()).await;
+    shop.letter("a", "b").await;
+    let suggestion = shop.redrive("shop --key other").failed(3);
+    for words in ["--key other --keys-kept 28d", SAFE_ONLY_IF] {
+        assert!(suggestion.contains(words), "{suggestion}");
+    }
+    for (flags, reason) in [
+        ("9d", "requires --key other"),
+        ("9d --key message-id", "requires --key other"),
+        ("9d --key other --function f", "used with --function"),
+        ("9 --key other", "a duration such as 28d"),
+    ] {
+        let refusal = shop.redrive(&format!("shop --keys-kept {flags}")).failed(2);
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+    let flags = "shop --key other --keys-kept 9d";
+    for variable in ["DATABASE_URL", "LAMBDA_INBOX_DB_HOST"] {
+        shop.variables = vec![(variable, "127.0.0.1".into())];
+        let refusal = shop.redrive(flags).failed(2);
+        assert!(refusal.contains("used with a database"), "{refusal}");
+    }
+    shop.variables.clear();
+    shop.assert_moves(flags, [1, 0, 0]);
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! What the keys say about letters. The consumer's name may be a slip, so it alone never makes us delete a letter.
 
 use super::letter::{first_id, is_from_an_outbox};
-use crate::connect::{are_keys_elsewhere, connect};
+use crate::connect::connect;
 use crate::error::FunctionError::{self, Lookup};
 use crate::settings::FunctionSettings;
 use aws_sdk_sqs::types::Message;
@@ -25,7 +25,7 @@ pub type IsDone = dyn Fn(Consumer, Key) -> BoxFuture<'static, Result<bool, BoxEr
 pub(super) type Processed = HashMap<String, Consumer>;
 
 pub(super) struct Keys<'a> {
-    /// `None` for an inbox on DynamoDB or Redis.
+    /// `None` for an inbox on DynamoDB or Redis, and for a redrive without a database.
     connection: Option<PgConnection>,
     is_done: Option<&'a IsDone>,
     schema: Schema,
@@ -37,39 +37,42 @@ pub(super) struct Keys<'a> {
 }
 
 impl<'a> Keys<'a> {
-    pub(super) async fn open(
+    pub(super) fn new(
         settings: FunctionSettings,
         named: Consumer,
-        queue: &str,
         is_done: Option<&'a IsDone>,
-        until: Instant,
-    ) -> Result<Self, FunctionError> {
-        let (schema, retention) = (settings.schema, settings.retention);
+    ) -> Self {
+        let retention = settings.retention;
         // The default says nothing about a prune that runs elsewhere.
         let is_set = RETENTION.in_env().is_some() || retention.consumers().any(|it| *it.0 == named);
-        let mut keys = Self {
+        Self {
             connection: None,
             is_done,
-            schema: schema.clone(),
-            consumers: vec![named.clone()],
-            is_only_reader: false,
+            schema: settings.schema,
             safe_age: is_set.then(|| retention.of(&named)),
-        };
-        if are_keys_elsewhere() {
-            return Ok(keys);
+            consumers: vec![named],
+            is_only_reader: false,
         }
-        let connection = keys.connection.insert(connect(until).await?);
+    }
+
+    /// Connects to Postgres, and reads which consumers `queue` has and how long their keys are kept.
+    pub(super) async fn connect(
+        &mut self,
+        queue: &str,
+        until: Instant,
+    ) -> Result<(), FunctionError> {
+        let connection = self.connection.insert(connect(until).await?);
         let arn = Address::parse(queue).map(|it| it.arn()).unwrap_or_default();
-        let readers = readers_of(connection, &schema, &arn, STATEMENT_MAX).await;
+        let readers = readers_of(connection, &self.schema, &arn, STATEMENT_MAX).await;
         let readers = readers.map_err(Lookup)?;
-        keys.is_only_reader = readers == keys.consumers;
-        if !readers.contains(&named) {
-            keys.consumers.extend(readers);
+        self.is_only_reader = readers == self.consumers;
+        if !readers.contains(&self.consumers[0]) {
+            self.consumers.extend(readers);
         }
-        let reader = keys.consumers.get(1).unwrap_or(&named);
-        let declared = safe_age(connection, &schema, reader, STATEMENT_MAX).await;
-        keys.safe_age = declared.map_err(Lookup)?.or(keys.safe_age);
-        Ok(keys)
+        let reader = self.consumers.get(1).unwrap_or(&self.consumers[0]);
+        let declared = safe_age(connection, &self.schema, reader, STATEMENT_MAX).await;
+        self.safe_age = declared.map_err(Lookup)?.or(self.safe_age);
+        Ok(())
     }
 
     pub(super) async fn find(&mut self, letters: &[Message]) -> Result<Processed, BoxError> {

@@ -13,6 +13,7 @@ pub use self::keys::IsDone;
 
 use self::keys::Keys;
 use self::run::{Run, Seen};
+use crate::connect::are_keys_elsewhere;
 use crate::dead_letters::Pass;
 use crate::error::FunctionError;
 use crate::queues::Address;
@@ -103,6 +104,16 @@ pub struct RedriveInput {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(feature = "clap", arg(long, display_order = 10))]
     pub older_than_keys: bool,
+    /// Redrive without a database, given the consumer's key retention, such as 28d. Requires --key other.
+    // Not part of the JSON, because the operate function has the database.
+    #[serde(skip)]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "TIME", value_parser = retention, display_order = 10))]
+    pub keys_kept: Option<Duration>,
+}
+
+#[cfg(feature = "clap")]
+fn retention(text: &str) -> Result<Duration, &'static str> {
+    crate::duration::parse(text).ok_or("expected a duration such as 28d or 36h")
 }
 
 /// What became of the letters.
@@ -171,7 +182,12 @@ pub async fn redrive(
         None if to.is_fifo() => return Err(FunctionError::NoKey),
         key => key.unwrap_or(KeyKind::MessageId),
     };
-    let mut keys = Keys::open(settings, consumer, &command.to, is_done, until).await?;
+    let mut keys = Keys::new(settings, consumer, is_done);
+    if input.keys_kept.is_some() {
+        keys.safe_age = input.keys_kept;
+    } else if !are_keys_elsewhere() {
+        keys.connect(&command.to, until).await?;
+    }
     keys.safe_age.take_if(|_| input.older_than_keys);
     let mut from = Pass::new(from, HIDDEN);
     if !command.dry_run {
