@@ -153,8 +153,9 @@ class Programs(unittest.TestCase):
         self.succeeds(run_code("pg", CONNECT_IN_NODE, DATABASE_URL=f"{read_by_pg}&sslrootcert={authority}"))
 
     def test_with_pg_an_explicit_choice_overrides_the_request_for_proof(self):
-        url, _ = self.behind()
+        url, authority = self.behind()
         for variables in (
+            {"DATABASE_URL": f"{url.replace(REMOTE, 'localhost')}?sslaccept=strict&sslmode=verify-ca", "LAMBDA_INBOX_DB_CA": authority},
             {"DATABASE_URL": f"{url}?channel_binding=require", "LAMBDA_INBOX_DB_TLS": "require"},
             {"DATABASE_URL": f"{self.database.url}?sslaccept=strict&sslmode=disable"},
             {"DATABASE_URL": f"{url}?sslmode=require&sslaccept=accept_invalid_certs"},

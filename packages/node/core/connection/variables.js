@@ -47,7 +47,10 @@ function databaseSettings(driver) {
  * @type {(read: Url) => Url}
  */
 function withProofByCertificate(read) {
-  const isWeak = /^(prefer|require|no-verify|verify-ca)?$/i.test(read.parameters.get('sslmode') ?? '');
+  const mode = read.parameters.get('sslmode') ?? '';
+  // verify-ca accepts any certificate of the public authorities, but with an authority of the user's own it is proof enough.
+  const hasOwnAuthority = read.parameters.has('sslrootcert') || variable('DB_CA');
+  const isWeak = /^(prefer|require|no-verify)?$/i.test(mode) || (/^verify-ca$/i.test(mode) && !hasOwnAuthority);
   if (!asksForProof(read) || !isWeak || variable('DB_TLS')) return read;
   return readUrl(`${without(read.url, ['sslmode'])}&sslmode=verify-full`);
 }
