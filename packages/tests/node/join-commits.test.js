@@ -60,17 +60,40 @@ async function assertLockTimeout(db, handle, outcome, about) {
 test('a caught lock timeout fails the message, unless the code has set it', async (t) => {
   await block(t);
   const { db, run } = await service(t, 'pg');
-  for (const { about, connections, outcome } of LOCK_TIMEOUTS) {
+  for (const { about, connections, overlap, outcome } of LOCK_TIMEOUTS) {
     const handle = async () => {
       await run(insert('order'));
+      const held = [];
       for (const statements of connections) {
         const client = await db.connect();
         for (const sql of statements) await client.query(sql).catch(ignore);
-        client.release();
+        if (overlap) held.push(client);
+        else client.release();
       }
+      for (const client of held) client.release();
     };
     await assertLockTimeout(db, handle, outcome, about);
   }
+});
+
+test('a lock timeout that the code has set ends when the code closes its connection', async (t) => {
+  await block(t);
+  const { db, run } = await service(t, 'pg');
+  const handle = async () => {
+    const client = await db.connect();
+    await client.query("SET lock_timeout = '20ms'");
+    client.release(true);
+    await run('INSERT INTO blocked VALUES (1)').catch(ignore);
+  };
+  await assertLockTimeout(db, handle, 'fail');
+});
+
+test("a lock timeout that reaches the inbox is logged with the handler's own error", async (t) => {
+  await block(t);
+  const { db, run } = await service(t, 'pg');
+  const handle = () => run('INSERT INTO blocked VALUES (1)').catch((cause) => Promise.reject(new Error('no points', { cause })));
+  const [{ reason }] = await deliver(joined(db).handler(handle), orders('a'));
+  assert.match(reason, /^Error: no points; caused by .* lock timeout$/);
 });
 
 test("a read beside an open transaction does not have that transaction's own lock timeout", async (t) => {

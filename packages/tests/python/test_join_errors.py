@@ -2,8 +2,9 @@
 
 import json
 import threading
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
+from unittest import mock
 
 import psycopg
 import psycopg2
@@ -79,12 +80,15 @@ class Errors(Existing):
     def test_a_caught_lock_timeout_fails_the_message_unless_the_code_has_set_it(self):
         def handler(message):
             save(db, "a")
-            for statements in case["connections"]:
-                with taken(db) as connection:
+            with ExitStack() as held:
+                for statements in case["connections"]:
+                    connection = held.enter_context(taken(db))
                     connection.autocommit = True
                     for sql in statements:
                         with suppress(Exception):
                             run(connection, sql)
+                    if not case.get("overlap"):
+                        held.close()
 
         url = self.block()
         new, old = psycopg_pool.ConnectionPool(url, min_size=1, open=True), psycopg2.pool.SimpleConnectionPool(1, 1, url)
@@ -125,6 +129,13 @@ class Errors(Existing):
             self.assert_failed(self.handle(db, handler, join=True), "lock timeout; with join")
             setting = "lock_timeout"
             self.assert_stored(self.handle(db, handler, join=True), "a")
+
+        def add_points(message):
+            with engine.connect() as connection:
+                connection.execute(text("INSERT INTO blocked VALUES (1)"))
+
+        create_inbox("payments", engine, join=True, logger=(logger := mock.Mock())).handler(add_points)({"Records": [record("0")]})
+        self.assertRegex(str(logger.warning.call_args), "lock timeout.*in add_points")
 
     def test_a_caught_deadlock_runs_the_message_again(self):
         def lock_in_the_other_order():

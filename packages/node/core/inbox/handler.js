@@ -6,6 +6,7 @@ const { watch } = require('../clients/index');
 const { isStronger, levelOf } = require('../clients/isolation');
 const { Queries } = require('../clients/queries');
 const { context } = require('../clients/run');
+const { hasState } = require('../ground/errors');
 const { caller } = require('../ground/place');
 const { first } = require('../ground/sql');
 const { Writes } = require('../postgres/writes');
@@ -58,7 +59,8 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
         const options = { invocation, hasImplicitTx: Boolean(client.hasImplicitTx?.()) };
         await (rules.joins ? require('../clients/join/index').runJoined(run, fence, options, work) : context.run(run, work));
       } catch (error) {
-        throw run.failure ?? error;
+        // If the handler has not caught a lock timeout, its own error shows where it has waited.
+        throw hasState(run.failure, /^55P03$/) && hasState(error, /^55P03$/) ? error : (run.failure ?? error);
       } finally {
         run.hasEnded = true;
       }

@@ -111,6 +111,7 @@ class JoinedConnection {
         const sql = stack.sessionSettings.reset();
         if (!stack.isOver && !stack.isAborted) await stack.exclusively(() => stack.control(sql));
       }
+      stack.lockTimeout.release(this, closes);
       stack.endTurn(this);
       stack.connections.delete(this);
     });
@@ -174,7 +175,7 @@ class JoinedConnection {
     if (this.isTx) for (const statement of statements) stack.fence.queries.checkRollback(statement);
     else if (statements.some(mayWrite)) stack.fence.queries.share();
     if (!this.isTx && !this.#transaction) stack.lockTimeout.begin();
-    stack.lockTimeout.note(statements, valuesIn(args));
+    stack.lockTimeout.note(this, statements, valuesIn(args));
     if (this.isTx && !this.#transaction) return this.#sendOnTx(statements, args);
 
     const transaction = this.#transaction ?? newTransaction();

@@ -14,21 +14,27 @@ const FIX =
 
 /** Follows the changes that one message's code makes to lock_timeout. Only one joined transaction is open at a time. */
 class LockTimeout {
-  /** The changes that have not ended or been rolled back. @type {SettingChange[]} */
+  /** The changes in effect. Until its connection is released, a change counts only there. @type {(SettingChange & { owner?: object })[]} */
   #changes = [];
-  /** The number of changes at the start of the open transaction, and at each savepoint that the code has created. */
+  /** The number of changes at the start of the open transaction. */
   #start = 0;
-  /** @type {Map<string, number>} */
+  /** The number of changes at each savepoint that the code has created. @type {Map<string, number>} */
   #savepoints = new Map();
+  /** Whether the code has chosen the timeout of the running query. */
+  #isOwn = false;
 
-  /** Call it before the statements are sent. @type {(statements: Statement[], values?: unknown[]) => void} */
-  note(statements, values) {
+  /** Call it before a query is sent. @type {(owner: object | undefined, statements: Statement[], values?: unknown[]) => void} */
+  note(owner, statements, values) {
     for (const statement of statements) {
       const [, verb, savepoint] = SAVEPOINT.exec(statement.words.toLowerCase()) ?? [];
       if (verb === 'savepoint') this.#savepoints.set(savepoint, this.#changes.length);
       if (verb?.startsWith('rollback')) this.#changes.splice(this.#savepoints.get(savepoint) ?? 0);
       // RESET ALL has no name.
-      this.#changes.push(...settingChanges(statement, values).filter(({ name, isReset }) => (name ? name === 'lock_timeout' : isReset)));
+      const changes = settingChanges(statement, values).filter(({ name, isReset }) => (name ? name === 'lock_timeout' : isReset));
+      this.#changes.push(...changes.map((change) => ({ ...change, owner })));
+      const last = this.#changes.findLast((change) => !change.owner || change.owner === owner);
+      // A RESET at the end of a query comes after the statement that has waited.
+      if (!changes.at(-1)?.isReset || statements.length === 1) this.#isOwn = Boolean(last && !last.isReset);
     }
   }
 
@@ -42,16 +48,17 @@ class LockTimeout {
     this.#changes.push(...this.#changes.splice(this.#start).filter(({ isLocal }) => hasCommitted && !isLocal));
   }
 
-  /**
-   * Returns the message's failure if the error is a lock timeout that the code has not asked for.
-   * @param {any} error
-   * @param {boolean} isOtherConnection Whether the query ran beside the open transaction, whose settings do not apply to it.
-   */
-  failureOf(error, isOtherConnection) {
+  /** The pool's next connection inherits a plain SET, unless this one was closed. @type {(owner: object, closes: boolean) => void} */
+  release(owner, closes) {
+    for (const change of this.#changes)
+      if (change.owner === owner) Object.assign(change, { owner: undefined }, closes && { isReset: true });
+  }
+
+  /** Returns the message's failure if the error is a lock timeout that the code has not asked for. @param {any} error */
+  failureOf(error) {
     // NOWAIT has the same SQLSTATE, but only a timeout is raised by the server's handler for interrupts.
-    if (error?.code !== '55P03' || (error.routine ?? error.sourceFunction) !== 'ProcessInterrupts') return undefined;
-    const last = this.#changes.slice(0, isOtherConnection ? this.#start : undefined).at(-1);
-    return last && !last.isReset ? undefined : new Error(FIX, { cause: error });
+    const isTimeout = error?.code === '55P03' && (error.routine ?? error.sourceFunction) === 'ProcessInterrupts';
+    return isTimeout && !this.#isOwn ? new Error(FIX, { cause: error }) : undefined;
   }
 }
 

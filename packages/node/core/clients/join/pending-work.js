@@ -134,12 +134,14 @@ class PendingWork {
     let chargedSince = nowMs();
     let hasGivenUp = false;
     let timerWaitMs = 0;
+    let hasSeenQuery = false;
+    this.#hasQueried = false;
     await nextTurn();
     while (current === this && !isOver?.()) {
       const isQuerying = this.isRunning('query');
       const waitsOnlyForTimer = !isQuerying && !this.isRunning('request') && this.isRunning('timer', limitMs);
       const isActive = isQuerying || waitsOnlyForTimer || this.isRunning('request');
-      if (isQuerying || this.#hasQueried) timerWaitMs = 0;
+      hasSeenQuery ||= isQuerying || this.#hasQueried;
       // Healthy code leaves promises that never settle, such as the loser of a Promise.race, so only a long wait includes them.
       if (!isActive && !(isLong && this.promises.size)) break;
       const now = nowMs();
@@ -156,7 +158,7 @@ class PendingWork {
       await realSleep(POLL_MS);
       if (waitsOnlyForTimer) timerWaitMs += nowMs() - now;
     }
-    if (timerWaitMs >= TIMER_WARNING_MS && !this.#hasQueried) this.run.warn(TIMER_WAIT);
+    if (timerWaitMs >= TIMER_WARNING_MS && !hasSeenQuery && !this.#hasQueried) this.run.warn(TIMER_WAIT);
     this.budget.leftMs -= nowMs() - chargedSince;
     return hasGivenUp;
   }

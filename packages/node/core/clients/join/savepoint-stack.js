@@ -136,8 +136,8 @@ class SavepointStack {
     });
   }
 
-  /** Sends a query of the handler. `isPassing` is for `letReadPass`. @param {any[]} args */
-  async send(args, isPassing = false) {
+  /** Sends a query of the handler. @param {any[]} args */
+  async send(args) {
     this.#noteFirstQuery(false);
     if (this.#releaseSql) await this.control('');
     try {
@@ -145,7 +145,7 @@ class SavepointStack {
     } catch (error) {
       if (hasState(error, /^57014$/) && !this.isOver) this.run.failure ??= new Error(CANCELLED);
       if (hasState(error, CONFLICTS)) this.run.failure ??= error;
-      if (!this.isOver) this.run.failure = this.lockTimeout.failureOf(error, isPassing);
+      if (!this.isOver) this.run.failure = this.lockTimeout.failureOf(error);
       const fix = FIXES[sqlstate(error) ?? ''];
       if (fix && !this.isOver) this.run.fail(`a statement cannot run in the message's transaction (${reason(error, 0)}): ${fix}`);
       throw error;
@@ -260,7 +260,8 @@ class SavepointStack {
     if (tablesIn(statement).some((table) => this.written.has(table))) return undefined;
     try {
       await this.begin(`SET TRANSACTION READ ONLY; ${this.restoreSql}`);
-      return await this.send(args, true).finally(() => this.rollBack());
+      this.lockTimeout.note(undefined, [statement]);
+      return await this.send(args).finally(() => this.rollBack());
     } catch (error) {
       if (!hasState(error, /^25(006|P02)$/)) throw error;
     }

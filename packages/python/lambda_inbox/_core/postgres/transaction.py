@@ -211,8 +211,8 @@ class Transaction:
                 with loan.guarded():
                     await (self._run_async(link, loan, deadline) if self._handling.is_async else self._run_sync(run, deadline))
         except Exception as error:
-            # The handler may have turned our refusal into an error of its own.
-            if not ((run.joins or run.is_strict) and follows_from(error, loan.violation)):
+            # The handler may have turned our refusal into an error of its own. An uncaught lock timeout shows where it has waited.
+            if is_lock_timeout(error) or not ((run.joins or run.is_strict) and follows_from(error, loan.violation)):
                 raise
         if deadline.has_stopped:
             return

@@ -89,6 +89,7 @@ class ConnectionProxy:
 
     def close(self) -> None:
         self.rollback()
+        self._joined.is_released = True
         self._joined.outer.loan.release()
 
     def __enter__(self) -> Any:

@@ -42,6 +42,7 @@ UNREADABLE_SETTING = (
 class JoinedConnection:
     is_tx = False
     is_read_only = False
+    is_released = False
     level: str | None = None
     # The thread that began the open transaction, as long as other threads should wait for it.
     _thread: int | None = None
@@ -255,7 +256,7 @@ class JoinedConnection:
             state = sqlstate(error)
             if state in REFUSALS:
                 outer.loan.fail(BoundaryViolation(REFUSALS[state]))
-            has_own_timeout = "lock_timeout" in segment.hidden or outer.settings.sets_lock_timeout([*transaction.plain_sets, *plain_sets])
+            has_own_timeout = "lock_timeout" in segment.hidden or outer.settings.sets_lock_timeout(self, transaction.plain_sets, plain_sets)
             # 25P02 follows an error that we have missed.
             if state in (*CONFLICTS, "25P02") or outer.driver.closed or (is_lock_timeout(error) and not has_own_timeout):
                 outer.loan.violation = outer.loan.violation or error

@@ -4,7 +4,7 @@ the application's other connections, which may serve another tenant, and the mes
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Literal
 from weakref import WeakKeyDictionary
@@ -32,6 +32,8 @@ CROSSED = "a plain SET on one of the handler's connections would reach another, 
 class SessionSettings:
     # False if the message's failure may have kept the application from resetting a setting, which must not reach the next message.
     must_restore = True
+    # The joined connection that has last set lock_timeout. Without `join`, no other would have that timeout before its release.
+    _timeout_setter: Any = None
 
     def __init__(self, link: PlainLink, stack: SavepointStack):
         self._link = link
@@ -73,6 +75,8 @@ class SessionSettings:
             # A cleanup in `finally` counts even if the error then rolls its transaction back.
             if change.is_reset or re.search(CLEARED, change.sql):
                 self._committed = _after(change._replace(is_reset=True), self._committed)
+            if change.name == "lock_timeout":
+                self._timeout_setter = connection
             if not re.fullmatch(HARMLESS, change.name):
                 self._stack.session = _after(change, self._stack.session)
                 self._expected[connection] = _after(change, self._expected[connection])
@@ -91,9 +95,13 @@ class SessionSettings:
             self._committed.pop(change.name, None)
             self._committed[change.name] = change
 
-    def sets_lock_timeout(self, uncommitted: list[SettingChange]) -> bool:
-        """Whether a plain SET of this message has replaced the inbox's lock_timeout."""
-        changes = [change for change in (*self._committed.values(), *uncommitted) if change.name in ("lock_timeout", "all")]
+    def sets_lock_timeout(self, connection: object, earlier: list[SettingChange], running: Sequence[SettingChange]) -> bool:
+        """Whether a plain SET of this message has chosen the timeout of the running query. `earlier` are those of its transaction."""
+        setter = self._timeout_setter
+        committed = self._committed.values() if setter and (setter is connection or setter.is_released) else ()
+        # A RESET in the running query may come after the statement that has waited.
+        sets = (change for change in running if not change.is_reset)
+        changes = [change for change in (*committed, *earlier, *sets) if change.name in ("lock_timeout", "all")]
         return bool(changes) and not changes[-1].is_reset
 
     async def restore(self) -> None:
