@@ -999,7 +999,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         The oldest message has been waiting too long. The consumer is paused or cannot keep up, or a FIFO message group is stuck. See
-        docs/guide/operating.md.
+        "Messages wait too long" in docs/guide/operating.md.
       Namespace: AWS/SQS
       MetricName: ApproximateAgeOfOldestMessage
       Dimensions:
@@ -1020,7 +1020,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         There are messages in the dead-letter queue. If the consumer uses the default key, do not redrive them from the SQS console,
-        because they could be processed twice. See docs/guide/operating.md.
+        because they could be processed twice. See "Messages in the DLQ" in docs/guide/operating.md.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions:
@@ -1041,7 +1041,8 @@ Resources:
     Properties:
       AlarmDescription: >-
         Messages are failing repeatedly. The consumer's log shows each message and the reason. With a long function timeout, this alarm
-        stays in the ALARM state for hours and does not fire again for new failures during that time. See docs/guide/operating.md.
+        stays in the ALARM state for hours and does not fire again for new failures during that time. See "Messages keep failing" in
+        docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.failed
       Dimensions: &Consumer
@@ -1063,8 +1064,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        The consumer received a message that can never be processed. Its log shows the message and the reason. See
-        docs/guide/operating.md.
+        The consumer received a message that can never be processed. Its log shows the message and the reason. See "Poison and
+        mismatched messages" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.poison
       Dimensions: *Consumer
@@ -1080,8 +1081,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Replies to COMMIT have been getting lost for 15 minutes. The database or the network connection to it is unstable. See
-        docs/guide/operating.md.
+        Replies to COMMIT have been getting lost for 15 minutes. The database or the network connection to it is unstable. See "Commits
+        are not confirmed" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.unknown
       Dimensions: *Consumer
@@ -1098,7 +1099,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         A message arrived with a known key but a different body. Either a producer is reusing IDs, or the key is not specific enough.
-        See docs/guide/operating.md.
+        See "Poison and mismatched messages" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.mismatches
       Dimensions: *Consumer
@@ -1115,7 +1116,7 @@ Resources:
       AlarmDescription: >-
         Messages are failing because of a bug in a handler. If the log contains HAPPENS AGAIN, each delivery repeats the handler's
         writes, so disable the event source mapping now. Writes can also be repeated if the consumer connects through a proxy. On Citus,
-        the log may instead report that a setup script is missing. See docs/guide/operating.md.
+        the log may instead report that a setup script is missing. See "A handler breaks its transaction" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.boundary_violations
       Dimensions: *Consumer
@@ -1131,7 +1132,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         A producer is sending IDs that do not uniquely identify its events. Every such message is processed, even if the producer sent
-        it twice. See docs/guide/operating.md.
+        it twice. See "A producer sends weak IDs" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.weak_ids
       Dimensions: *Consumer
@@ -1166,7 +1167,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         The consumer cannot use the database, and its log shows why. Lambda keeps polling, and every attempt counts toward
-        maxReceiveCount. If the outage could last an hour, disable the event source mapping. See docs/guide/operating.md.
+        maxReceiveCount. If the outage could last an hour, disable the event source mapping. See "An outage" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.inbox.outages
       Dimensions: *Consumer
@@ -1184,7 +1185,7 @@ Resources:
       AlarmDescription: >-
         Entire invocations of the consumer are failing, because the database is unavailable or the function is timing out or crashing.
         For a stream or broker, this alarm also fires when failing records block the records behind them, for example after a bad
-        release. See docs/guide/operating.md.
+        release. See "Invocations fail" in docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: Errors
       Dimensions:
@@ -1208,8 +1209,8 @@ Resources:
         Lambda has detected a recursive loop and stopped invoking the consumer for that chain of messages. This happens after about 16
         invocations, and other messages in the same batch may fail too. Messages in the loop have a high count after Lineage= in their
         trace header. If the chain is intentional, run aws lambda put-function-recursion-config --function-name CONSUMER
-        --recursive-loop Allow, and also set RecursiveLoop in your template. After that, nothing stops an infinite loop. See
-        docs/guide/operating.md.
+        --recursive-loop Allow, and also set RecursiveLoop in your template. After that, nothing stops an infinite loop. See "Lambda has
+        stopped a loop" in docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: RecursiveInvocationsDropped
       Dimensions:
@@ -1228,7 +1229,8 @@ Resources:
     Condition: CallsSqs
     Properties:
       AlarmDescription: >-
-        A message has been in the outbox for more than ten minutes, or no function is sending the outbox. See docs/guide/operating.md.
+        A message has been in the outbox for more than ten minutes, or no function is sending the outbox. See "Messages in the outbox"
+        in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.outbox.oldest
       Dimensions:
@@ -1251,7 +1253,7 @@ Resources:
       AlarmDescription: >-
         The prune function has not completed a run in the last 12 to 24 hours, or this is a new stack and it has not run yet. Its
         schedule may be disabled, its consumer name may be wrong, or it may be failing or falling behind. If it is running, its log
-        shows the reason. See docs/guide/operating.md.
+        shows the reason. See "The prune does not finish" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.prune.finished
       Dimensions:
@@ -1275,7 +1277,7 @@ Resources:
     Condition: IsOtherSource
     Properties:
       AlarmDescription: >-
-        Some records are parked and need manual attention. Run inboxctl parked list, and see "Parked records" in docs/guide/parking.md.
+        Some records are parked and need manual attention. See "Records are parked or waiting" in docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.prune.parked_records
       Dimensions:
@@ -1295,8 +1297,8 @@ Resources:
     Condition: IsOtherSource
     Properties:
       AlarmDescription: >-
-        A record has been waiting for more than 15 minutes without being processed or parked. Run inboxctl parked list, and see "After a
-        bad release" in docs/guide/parking.md.
+        A record has been waiting for more than 15 minutes without being processed or parked. See "Records are parked or waiting" in
+        docs/guide/operating.md.
       Namespace: lambda-inbox
       MetricName: lambda_inbox.prune.oldest_waiting_record
       Dimensions:
@@ -1412,7 +1414,7 @@ Resources:
     Properties:
       AlarmDescription: >-
         Records have been waiting for more than 15 minutes. They are lost if the stream's retention period ends before they are read.
-        See docs/guide/operating.md.
+        See "A stream falls behind" in docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: IteratorAge
       Dimensions:
@@ -1431,7 +1433,9 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Condition: IsKafka
     Properties:
-      AlarmDescription: The consumer has been more than 1000 records behind the topic for 15 minutes. See docs/guide/operating.md.
+      AlarmDescription: >-
+        The consumer has been more than 1000 records behind the topic for 15 minutes. See "A stream falls behind" in
+        docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: OffsetLag
       Dimensions:
@@ -1449,7 +1453,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Condition: CanBisect
     Properties:
-      AlarmDescription: Lambda discarded a record and saved it in the stack's S3 bucket. See docs/guide/operating.md.
+      AlarmDescription: >-
+        Lambda discarded a record and saved it in the stack's S3 bucket. See "Discarded records" in docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: OnFailureDestinationDeliveredEventCount
       Dimensions:
@@ -1466,7 +1471,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Condition: CanBisect
     Properties:
-      AlarmDescription: Lambda discarded a record and could not save it in the stack's S3 bucket. See docs/guide/operating.md.
+      AlarmDescription: >-
+        Lambda discarded a record and could not save it in the stack's S3 bucket. See "Dropped records" in docs/guide/operating.md.
       Namespace: AWS/Lambda
       MetricName: DroppedEventCount
       Dimensions:

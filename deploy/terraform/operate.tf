@@ -6,7 +6,8 @@ module "operate" {
   name    = "${local.name}-operate"
   code    = merge(var.operate, { runtime = "provided.al2023", handler = "bootstrap" })
   timeout = local.defaults.operateTimeout
-  shared  = local.shared
+  # A release's zip has its architecture in its name, which may differ from that of the other functions.
+  shared = merge(local.shared, { architecture = try(regex("(arm64|x86_64)[.]zip$", var.operate.zip)[0], var.architecture) })
   statements = concat(
     [for it in var.dead_letter_queue[*] : { Effect = "Allow", Action = local.rights.operateDeadLetters, Resource = it.arn }],
     [for it in var.queue[*] : { Effect = "Allow", Action = local.rights.operateQueue, Resource = it.arn }],

@@ -212,7 +212,8 @@ variable "prune" {
 variable "operate" {
   description = <<-TEXT
     Postgres only. Set zip to the path of lambda-inbox-operate-arm64.zip or lambda-inbox-operate-x86_64.zip to deploy the function
-    through which inboxctl reaches a private database and the dead-letter queue. It is not deployed by default.
+    through which inboxctl reaches a private database and the dead-letter queue. It is not deployed by default. The function gets
+    the architecture in the zip's name, or the value of architecture if the name has none.
   TEXT
   type        = object({ zip = string, hash = optional(string) })
   default     = null

@@ -158,7 +158,7 @@ class Files(unittest.TestCase):
             calls[name] = {"source": f"./{name}", "alarm_topic_arn": "none"}
             calls[name] |= {"database": {"secret_arn": SECRET}} if store == "postgres" else {}
             # A Rust project reads its zips already for `validate`.
-            for binary in (name, "migrate", "prune"):
+            for binary in (name, "migrate", "prune", "operate"):
                 (folder / name / "target/lambda" / binary).mkdir(parents=True)
                 (folder / name / "target/lambda" / binary / "bootstrap.zip").touch()
         run(folder, tofu(), "fmt", "-check", "-diff", "-recursive")
@@ -244,6 +244,18 @@ class PlansOfOpenTofu(unittest.TestCase):
         planned = self.planned({"orders": STREAM | {"operate": {"zip": "code.zip"}}})
         (environment,) = planned["module.orders.module.operate[0].aws_lambda_function.function"]["environment"]
         self.assertEqual(environment["variables"]["LAMBDA_INBOX_PRUNE_CONSUMERS"], "orders")
+
+    def test_operate_gets_the_architecture_in_its_zips_name_or_else_that_of_the_module(self):
+        cases = {
+            "intel": ("vendor/lambda-inbox-operate-x86_64.zip", "arm64", "x86_64"),
+            "arm": ("vendor/lambda-inbox-operate-arm64.zip", "x86_64", "arm64"),
+            "own": ("arm64/bootstrap.zip", "x86_64", "x86_64"),
+        }
+        calls = {name: STREAM | {"operate": {"zip": path, "hash": "h"}, "architecture": given} for name, (path, given, _) in cases.items()}
+        planned = self.planned(calls)
+        for name, (_, given, expected) in cases.items():
+            found = [planned[f"module.{name}.module.{it}[0].aws_lambda_function.function"]["architectures"] for it in ("prune", "operate")]
+            self.assertEqual(found, [[given], [expected]], name)
 
     def test_values_may_be_unknown_or_sensitive(self):
         network = f'${{split(",", "{LATER}")}}'

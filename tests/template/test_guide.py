@@ -20,6 +20,10 @@ def first_cells(text: str) -> str:
     return "\n".join(re.findall(r"(?m)^\|[^|]*", text))
 
 
+def anchor_of(title: str) -> str:
+    return title.lower().replace(",", "").replace(" ", "-")
+
+
 class Guide(unittest.TestCase):
     def test_it_lists_exactly_the_doctors_codes(self):
         source = "".join(file.read_text() for file in (ROOT / "crates/inboxctl/src/doctor").rglob("*.rs"))
@@ -29,11 +33,24 @@ class Guide(unittest.TestCase):
     def test_each_alarm_leads_to_numbered_steps(self):
         text = page("operating.md")
         sections = [it.partition("\n") for it in re.split(r"(?m)^#+ ", text)]
-        steps = {title.lower().replace(",", "").replace(" ", "-"): body for title, _, body in sections}
+        steps = {anchor_of(title): body for title, _, body in sections}
         for alarm in LIST["alarms"] + LIST["brokerAlarms"]:
             with self.subTest(alarm["name"]):
                 (anchor,) = re.findall(rf"`{alarm['name']}Alarm`.*\(#(.*)\)", first_cells(text))
                 self.assertIn("\n2. ", steps[anchor])
+
+    def test_each_alarms_description_names_the_section_that_its_row_links_to(self):
+        """CDK, Terraform and generated projects take their descriptions from this list."""
+        text = page("operating.md")
+        headings = {anchor_of(title): title for title in re.findall(r"(?m)^#+ (.*)", text)}
+        descriptions = {it["name"]: it["description"] for it in LIST["alarms"]}
+        descriptions |= {it["name"]: it["properties"]["AlarmDescription"] for it in LIST["brokerAlarms"]}
+        for name, description in descriptions.items():
+            with self.subTest(name):
+                (anchor,) = re.findall(rf"`{name}Alarm`.*\(#(.*)\)", first_cells(text))
+                self.assertIn(f"""See "{headings[anchor]}" in lambda-inbox's docs/guide/operating.md.""", description)
+                # CloudWatch's limit.
+                self.assertLessEqual(len(description), 1024)
 
     def test_it_has_the_settings_of_each_alarm(self):
         row = (

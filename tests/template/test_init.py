@@ -10,12 +10,13 @@ import tempfile
 import unittest
 
 from against_the_list import differences
-from expanded import ROOT, refusals, resources
+from expanded import ROOT, outputs, refusals, resources
 from samcli.yamlhelper import yaml_parse
 from support import BROKER, CLUSTER, OUTGOING, of_type, variables
 from the_list import PARAMETERS, files, stack
 
 LANGUAGES = ("typescript", "python", "rust")
+OPERATE_RIGHTS = ["operateDeadLetters", "operateQueue"]
 GIVEN = {"AlarmTopicArn": "topic", "SourceArn": "arn:aws:kafka:eu-central-1:111122223333:cluster/shop/1", "DatabaseSecretArn": "secret"}
 
 
@@ -109,6 +110,47 @@ class Init(unittest.TestCase):
         for host in ("/", "/shop"):
             self.assertEqual("VIRTUAL_HOST" in str(deployed(self.projects["rabbitmq"], VirtualHost=host)["Mapping"]), host != "/")
 
+    def test_the_operate_function_is_off_by_default_and_gets_the_chosen_architecture(self):
+        for source in "sqs", "fifo":
+            folder = self.projects[source]
+            template = str(folder / "template.yaml")
+            # `sam deploy` needs the folder even if the condition is false.
+            self.assertTrue((folder / "operate/README.md").exists())
+            self.assertNotIn("OperateFunction", deployed(folder))
+            self.assertNotIn("Operate", str(outputs(GIVEN, template)))
+            for architecture in "arm64", "x86_64":
+                found = deployed(folder, Operate=architecture)
+                properties = found["OperateFunction"]["Properties"]
+                self.assertEqual((properties["Architectures"], properties["Runtime"]), ([architecture], "provided.al2023"))
+                self.assertEqual(differences(found, source, OPERATE_RIGHTS), [])
+            given = outputs(GIVEN | {"Operate": "arm64"}, template)
+            self.assertEqual(given["OperateFunctionName"], "OperateFunction")
+            self.assertEqual(given["VerifyCommand"], "inboxctl verify Consumer --prune Prune --function OperateFunction")
+
+    def test_a_rust_project_builds_its_own_operate_function_with_the_settings_of_its_prune(self):
+        folder = self.projects["kinesis"]
+        self.assertIn("run_operate()", (folder / "src/bin/operate.rs").read_text())
+        self.assertFalse((folder / "operate").exists())
+        found = deployed(folder)
+        self.assertLessEqual(variables(found, "OperateFunction").items(), variables(found, "Prune").items())
+        for name in "Architectures", "VpcConfig":
+            self.assertEqual(found["OperateFunction"]["Properties"][name], found["Prune"]["Properties"][name])
+
+    def test_the_outputs_name_what_the_runbooks_need(self):
+        given = GIVEN | {"SourceArn": "arn:aws:kinesis:eu-central-1:111122223333:stream/clicks"}
+        self.assertEqual(
+            outputs(given, str(self.projects["kinesis"] / "template.yaml")),
+            {
+                "ConsumerName": "kinesis",
+                "ConsumerFunctionName": "Consumer",
+                "MigrateFunctionName": "Migrate",
+                "PruneFunctionName": "Prune",
+                "OperateFunctionName": "OperateFunction",
+                "StreamName": "clicks",
+                "DiscardedRecordsBucket": "DiscardedRecords",
+            },
+        )
+
     def test_what_the_guide_adds_for_the_outbox_and_operate_has_the_list_too(self):
         folder = self.projects["sqs"]
         template = yaml_parse((folder / "template.yaml").read_text())
@@ -116,7 +158,7 @@ class Init(unittest.TestCase):
         for addition in re.findall(r"```yaml\n(.*?)```", pages, re.DOTALL):
             template = merged(template, yaml_parse(addition))
         (folder / "whole.json").write_text(json.dumps(template))
-        self.assertEqual(differences(deployed(folder, "whole.json"), "sqs", ["outbox", "operateDeadLetters", "operateQueue"]), [])
+        self.assertEqual(differences(deployed(folder, "whole.json", Operate="arm64"), "sqs", ["outbox", *OPERATE_RIGHTS]), [])
 
     def test_the_comparison_notices_what_is_changed(self):
         def policy(found):

@@ -6,7 +6,7 @@
 //! Consumers do none of this, because concurrent cold starts would compete to run the DDL, and
 //! pruning would fall behind under load.
 //!
-//! To build the first two in your own project, call [`run_migrate`] or [`run_prune`]. Use
+//! To build them in your own project, call [`run_migrate`], [`run_prune`] or `run_operate`. Use
 //! [`migrate_with`] if your tables need more than one repeatable script. All functions read their
 //! settings from the environment, as [`FunctionSettings`] describes.
 //!
@@ -67,6 +67,8 @@ pub use migrate::{MigrateAnswer, MigrateReport, OwnTables, migrate, migrate_with
 pub use operate::{OperateAnswer, operate};
 #[cfg(feature = "sqs")]
 pub use outbox::{OutboxAnswer, OutboxCommand, Relay, RelayAnswer, Resend};
+#[cfg(feature = "sqs")]
+pub use programs::run_operate;
 pub use programs::{run_migrate, run_prune};
 pub use prune::{PruneAnswer, prune};
 pub use queues::{DeadLetters, QueueError};

@@ -1,7 +1,9 @@
-//! Whole programs, so that a project's own `migrate` and `prune` are one line each.
+//! Whole programs, so that a project's own `migrate`, `prune` and `operate` are one line each.
 
 use crate::error::FunctionError;
 use crate::migrate::migrate_with;
+#[cfg(feature = "sqs")]
+use crate::operate::{OperateAnswer, operate};
 use crate::own_script::run_own_script;
 use crate::prune::prune;
 #[cfg(feature = "sqs")]
@@ -63,6 +65,37 @@ pub async fn run_prune() -> Result<(), Error> {
     let run = move |event| prune_with_metrics(event, emf);
     #[cfg(feature = "sqs")]
     let run = move |event| send_and_prune(event, run);
+    lambda_runtime::run(service_fn(run)).await
+}
+
+/// Runs a Lambda function that does what [`operate`](crate::operate()) does, and writes the outbox's metrics.
+///
+/// `lambda-inbox-operate` is this program. Pass the deployed function's name to `inboxctl` as `--function`.
+///
+/// ```no_run
+/// fn main() -> Result<(), lambda_inbox_functions::Error> {
+///     lambda_inbox_functions::run_operate()
+/// }
+/// ```
+///
+/// # Errors
+/// If Lambda's runtime cannot be reached. A command that fails is an error of its invocation.
+///
+/// # Panics
+/// If it is called inside a Tokio runtime, because it starts its own.
+#[cfg(feature = "sqs")]
+#[tokio::main(flavor = "current_thread")]
+pub async fn run_operate() -> Result<(), Error> {
+    install_log();
+    let emf = Emf::install()?;
+    let run = |event: LambdaEvent<Value>| async move {
+        let answer = operate(event).await;
+        // The gauges hold the values of the last run of the outbox, and would be repeated by any other command.
+        if let Ok(OperateAnswer::Relay(_)) = answer {
+            emf.write();
+        }
+        answer
+    };
     lambda_runtime::run(service_fn(run)).await
 }
 

@@ -128,6 +128,7 @@ class EachProgram(Case):
                 (["new", "--store", "dynamodb", "--source", "kinesis"], 2, "only SQS, not --source kinesis: give"),
                 (["2027"], 2, "give --name"),
                 (["--name", "prune"], 2, "not be migrate, prune or lambda-inbox"),
+                (["--name", "operate", "--language", "rust"], 2, "for its operate function: give --name"),
             ]:
                 with self.subTest(program=program, arguments=arguments):
                     self.assertIn(fix, self.init(program, folder, *arguments, code=code).stderr)

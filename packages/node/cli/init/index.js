@@ -70,6 +70,9 @@ function problemWith(choices) {
     return `the inbox on DynamoDB reads only SQS, not --source ${choices.source}: give --source sqs or fifo, or --store postgres`;
   }
   if (BROKERS.includes(choices.source) && choices.tool !== 'sam') return `only SAM's template reads ${choices.source}: give --tool sam`;
+  if (choices.name === 'operate' && choices.language === 'rust') {
+    return 'a Rust project reserves the name "operate" for its operate function: give --name another value';
+  }
   if (NAME.test(choices.name)) return undefined;
   const fix = 'give --name a value of up to 40 lower-case letters, digits and hyphens, such as payments';
   return `"${choices.name}" cannot be the consumer's name: ${fix}. It must begin with a letter, and not be migrate, prune or lambda-inbox`;

@@ -101,6 +101,10 @@ impl Init {
             let problem = format!("only SAM's template reads {}: give --tool sam", self.source);
             return Ok(Some(problem));
         }
+        if name == "operate" && self.language == "rust" {
+            let problem = "a Rust project reserves the name \"operate\" for its operate function: give --name another value";
+            return Ok(Some(problem.to_owned()));
+        }
         // The name must suit AWS, npm and cargo, and differ from the project's other functions.
         let is_good = Regex::new("^[a-z][a-z0-9]*(-[a-z0-9]+)*$")?.is_match(name)
             && name.len() <= 40

@@ -45,6 +45,8 @@ def init(arguments: argparse.Namespace) -> int:
         )
     if arguments.source in BROKERS and arguments.tool != "sam":
         arguments.refuse(f"only SAM's template reads {arguments.source}: give --tool sam")
+    if name == "operate" and arguments.language == "rust":
+        arguments.refuse('a Rust project reserves the name "operate" for its operate function: give --name another value')
     if not re.fullmatch(NAME, name):
         arguments.refuse(
             f'"{name}" cannot be the consumer\'s name: give --name a value of up to 40 lower-case letters, digits and hyphens, '
