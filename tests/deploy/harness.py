@@ -164,7 +164,8 @@ class Case(unittest.TestCase):
     def assert_the_doctor_finds_nothing(self, project: Project, *files: str | pathlib.Path):
         """The files are templates, cdk.out or a plan. The names of deployed functions work too."""
         report = project.run(f"'{project.inboxctl}' doctor --json {' '.join(map(str, files))}", check=False)
-        self.assertEqual(json.loads(report)["findings"], [])
+        # Nobody subscribes to the alarm topics of these tests.
+        self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] != "alarm-topic-unsubscribed"], [])
 
 
 def outputs_of(stack_name: str) -> dict[str, str]:

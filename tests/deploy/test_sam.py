@@ -40,8 +40,9 @@ class Sam(Case):
             self.assert_books_once_on_dynamodb(arn)
         functions = " ".join(value for name, value in outputs.items() if name.endswith("FunctionName"))
         report = project.run(f"'{project.inboxctl}' doctor --json {functions}", check=False)
-        # The emulator's CloudFormation ignores a table's TTL. `Templates` below checks it.
-        self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] != "dynamodb-ttl-off"], [])
+        # The emulator's CloudFormation ignores a table's TTL. `Templates` below checks it. Nobody subscribes to the alarm topic.
+        expected = "dynamodb-ttl-off", "alarm-topic-unsubscribed"
+        self.assertEqual([it for it in json.loads(report)["findings"] if it["code"] not in expected], [])
         if source in ("sqs", "fifo"):
             self.assert_is_verified(project, outputs["VerifyCommand"])
         return project

@@ -71,6 +71,16 @@ class DeniesDeadLetterQueues(http.server.BaseHTTPRequestHandler):
         self.wfile.write(answer)
 
 
+class DeniesEverything(http.server.BaseHTTPRequestHandler):
+    """Answers as SNS does if a permission is missing."""
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response_only(403)
+        self.end_headers()
+        self.wfile.write(b"<ErrorResponse><Error><Code>AuthorizationError</Code></Error></ErrorResponse>")
+
+
 class Verify(unittest.TestCase):
     maxDiff = None
 
@@ -121,6 +131,19 @@ class Verify(unittest.TestCase):
         self.addCleanup(self.functions.delete_event_source_mapping, UUID=mapping)
         return mapping
 
+    def alarm(self, name, metric, dimension, topic, **settings):
+        """The metric is a namespace and a name, and the dimension is a name and a value."""
+        rule = {"Statistic": "Sum", "Period": 60, "EvaluationPeriods": 1, "Threshold": 0, "ComparisonOperator": "GreaterThanThreshold"}
+        watched = {"Namespace": metric[0], "MetricName": metric[1], "Dimensions": [{"Name": dimension[0], "Value": dimension[1]}]}
+        self.cloudwatch.put_metric_alarm(AlarmName=f"{self.name}-{name}", AlarmActions=[topic], **watched, **rule, **settings)
+        self.addCleanup(self.cloudwatch.delete_alarms, AlarmNames=[f"{self.name}-{name}"])
+
+    def serve(self, handler):
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        return f"http://127.0.0.1:{server.server_port}"
+
     def inboxctl(self, *arguments, **variables):
         variables = os.environ | {"AWS_ACCESS_KEY_ID": self.account} | variables
         command = [Project.inboxctl, *arguments]
@@ -134,7 +157,8 @@ class Verify(unittest.TestCase):
         self.assertNotIn(self.account, ran.stdout)
         self.assertNotIn(self.database.password, ran.stdout + ran.stderr)
         self.assertEqual({what for (what,) in self.database.query("TABLE seen")}, set(seen))
-        self.checks = json.loads(ran.stdout)["checks"]
+        report = json.loads(ran.stdout)
+        self.checks, self.warnings = report["checks"], report["warnings"]
 
     def assert_is(self, status, *checks, saying="."):
         for check in checks:
@@ -315,10 +339,7 @@ class Verify(unittest.TestCase):
 
     def test_a_queue_that_may_not_be_read_is_not_verified(self):
         self.deploy()
-        proxy = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), DeniesDeadLetterQueues))
-        threading.Thread(target=proxy.serve_forever).start()
-        self.addCleanup(proxy.shutdown)
-        self.verify(3, AWS_ENDPOINT_URL_SQS=f"http://127.0.0.1:{proxy.server_port}")
+        self.verify(3, AWS_ENDPOINT_URL_SQS=self.serve(DeniesDeadLetterQueues))
         self.assert_is("passed", *PROBE_CHECKS)
         self.assert_is("not_checked", "dlq", saying="sqs:GetQueueUrl")
 
@@ -472,3 +493,50 @@ class Verify(unittest.TestCase):
             self.assert_is("not_checked", "alarm")
             history = self.cloudwatch.describe_alarm_history(AlarmName=self.name)["AlarmHistoryItems"]
             self.assertEqual(any("to ALARM" in it["HistorySummary"] for it in history), fires, history)
+
+    def test_alarms_that_can_reach_nobody_are_shown_last_and_change_no_exit_code(self):
+        self.deploy()
+        pager = aws("sns").create_topic(Name=f"{self.name}-pager")["TopicArn"]
+        # This key would be a warning of the doctor on the topic of an inbox alarm.
+        tickets = aws("sns").create_topic(Name=f"{self.name}-tickets", Attributes={"KmsMasterKeyId": "alias/aws/sns"})["TopicArn"]
+        others = aws("sns").create_topic(Name=f"{self.name}-others")["TopicArn"]
+        errors = ("AWS/Lambda", "Errors")
+        self.alarm("outage", ("lambda-inbox", "lambda_inbox.inbox.outages"), ("function_name", self.name), pager)
+        self.alarm(
+            "dlq", ("AWS/SQS", "ApproximateNumberOfMessagesVisible"), ("QueueName", f"dead-{self.name}"), pager, ActionsEnabled=False
+        )
+        self.alarm("errors", errors, ("FunctionName", self.name), tickets, ActionsEnabled=False)
+        self.alarm("others", errors, ("FunctionName", "another-team"), others, ActionsEnabled=False)
+        self.functions.update_function_configuration(
+            FunctionName=self.name, LoggingConfig={"LogFormat": "JSON", "ApplicationLogLevel": "WARN"}
+        )
+
+        self.verify(0, "--alarm")
+        self.assertEqual(
+            [it["seen"].partition(": ")[0].removeprefix(self.name) for it in self.warnings],
+            [
+                "-pager (alarm-topic-unsubscribed)",
+                "-tickets (alarm-topic-unsubscribed)",
+                "-dlq and 1 more (alarm-actions-disabled)",
+                " (metrics-dropped)",
+            ],
+        )
+        self.assertIn(f"--region eu-central-1 --alarm-names '{self.name}-dlq' '{self.name}-errors'", self.warnings[2]["fix"])
+        self.assertRegex(self.said, r"(?m)^WARNING .*\n(( .*|WARNING .*)\n)+\nVerified: .* Alarms may reach nobody.*\n\Z")
+        doctor = self.inboxctl("doctor", self.name, DATABASE_URL="")
+        self.assertEqual((doctor.returncode, doctor.stdout.splitlines()[-1]), (0, "4 notes."), doctor.stdout)
+
+        self.verify(0, "--accept", "metrics-dropped=we have other metrics", AWS_ENDPOINT_URL_SNS=self.serve(DeniesEverything))
+        self.assertEqual(len(self.warnings), 1, self.said)
+        self.assertEqual(self.checks[-1]["status"], "not_checked")
+        self.assertIn("allow sns:GetTopicAttributes", self.checks[-1]["seen"])
+
+        for topic in pager, tickets:
+            aws("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=f"{self.queue_arn}-inbox-of-the-team")
+        self.cloudwatch.enable_alarm_actions(AlarmNames=[f"{self.name}-dlq", f"{self.name}-errors"])
+        self.functions.update_function_configuration(
+            FunctionName=self.name, LoggingConfig={"LogFormat": "JSON", "ApplicationLogLevel": "INFO"}
+        )
+        self.verify(0)
+        self.assertEqual(self.warnings, [])
+        self.assertNotIn("reach nobody", self.said)

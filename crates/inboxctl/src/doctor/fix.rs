@@ -151,6 +151,18 @@ pub(crate) const TIME_TO_LIVE: Change = Change {
     cdk: "timeToLiveAttribute: 'expires_at'",
     terraform: "ttl {\n  attribute_name = \"expires_at\"\n  enabled        = true\n}",
 };
+pub(crate) const LOG_LEVEL: Change = Change {
+    account: "",
+    template: "LoggingConfig:\n  ApplicationLogLevel: {}",
+    cdk: "applicationLogLevelV2: lambda.ApplicationLogLevel.{}",
+    terraform: "logging_config {\n  application_log_level = \"{}\"\n}",
+};
+pub(crate) const ENABLE_ACTIONS: Change = Change {
+    account: "",
+    template: "ActionsEnabled: true",
+    cdk: "actionsEnabled: true",
+    terraform: "actions_enabled = true",
+};
 const VARIABLE: Change = Change {
     account: "",
     template: "Environment:\n  Variables:\n    {}",

@@ -61,6 +61,8 @@ pub(crate) struct Function {
     pub(crate) timeout: Option<Duration>,
     pub(crate) concurrency_reserved: Setting<u64>,
     pub(crate) environment: Environment,
+    /// Its `ApplicationLogLevel`, if that is set and known.
+    pub(crate) log_level: Option<String>,
     /// The program's name, if the template says it.
     pub(crate) binary: Option<String>,
     /// Whether its code returns `batchItemFailures`, if that code is in the template. It may still import code that does.
@@ -195,6 +197,8 @@ pub(crate) struct Alarm {
     pub(crate) queue: Option<String>,
     /// Whom it tells, by ARN. Only a live alarm has them.
     pub(crate) actions: Vec<String>,
+    /// Whether its actions are disabled. In an account, this is set only for alarms on the named functions and their queues.
+    pub(crate) is_muted: bool,
 }
 
 /// A function's environment variables that begin with `LAMBDA_INBOX_`. No others are kept, because they may hold passwords.

@@ -13,6 +13,10 @@ pub(crate) struct Topic {
     pub(crate) key_policy: Value,
     /// Each is JSON, or a string of JSON. A topic has one policy, but if a file sets several, any of them may win.
     pub(crate) policies: Vec<Value>,
+    /// Empty unless the topic is deployed.
+    pub(crate) arn: String,
+    /// The number of confirmed subscriptions. A file cannot show it, because people can subscribe elsewhere.
+    pub(crate) subscriptions: Option<u64>,
 }
 
 impl Topic {

@@ -86,7 +86,7 @@ impl Verify {
         let mut report = Report::new(common.json);
         let functions = [&self.consumer].into_iter().chain(&self.prune).cloned();
         let doctor = Doctor::of_deployed(functions.collect(), self.accept.clone());
-        settings::check(&mut report, &doctor, &target, common).await;
+        let notifications = settings::check(&mut report, &doctor, &target, common).await;
         report.add("dlq", dead_letters::check(&target).await);
 
         let consent = self.ask(&target);
@@ -124,6 +124,7 @@ impl Verify {
             false => Err(Problem::not_checked("Add --alarm to fire a test alarm.")),
         };
         report.add("alarm", alarm);
+        notifications.add_to(&mut report);
         report.finish()
     }
 

@@ -67,6 +67,8 @@ pub(super) fn agree(risk: &str, question: &str, is_yes_given: bool) -> Result<()
 enum Status {
     Passed,
     NotChecked,
+    /// Only for [`Report::warnings`], and never the status of a check.
+    Warning,
     Failed,
 }
 
@@ -82,6 +84,8 @@ struct Line {
 pub(super) struct Report {
     is_json: bool,
     lines: Vec<Line>,
+    /// These count neither as checks nor for the exit code.
+    warnings: Vec<Line>,
     /// Whether a check that did not run could hide lost messages, so that the result cannot be "Verified".
     pub(super) is_inconclusive: bool,
 }
@@ -91,6 +95,7 @@ impl Report {
         Self {
             is_json,
             lines: Vec::new(),
+            warnings: Vec::new(),
             is_inconclusive: false,
         }
     }
@@ -109,12 +114,27 @@ impl Report {
             seen,
             fix,
         };
+        self.print(&line);
+        self.lines.push(line);
+        status == Status::Passed
+    }
+
+    pub(super) fn warn_of_alarms(&mut self, seen: String, fix: String) {
+        let line = Line {
+            check: "alarm",
+            status: Status::Warning,
+            seen,
+            fix,
+        };
+        self.print(&line);
+        self.warnings.push(line);
+    }
+
+    fn print(&self, line: &Line) {
         match self.is_json {
             true => anstream::eprintln!("{}", line.text()),
             false => anstream::println!("{}", line.text()),
         }
-        self.lines.push(line);
-        status == Status::Passed
     }
 
     /// Reports the `checks` that have not run, and names the first prerequisite that did not pass.
@@ -161,10 +181,14 @@ impl Report {
         } else {
             (Status::NotChecked, "Not verified", FAILED)
         };
-        let summary = format!("\n{word}: {passed} passed, {failed} failed, {open} not checked.");
+        let mut summary =
+            format!("\n{word}: {passed} passed, {failed} failed, {open} not checked.");
+        if !self.warnings.is_empty() {
+            summary += " Alarms may reach nobody: see the warnings above.";
+        }
         if self.is_json {
             eprintln!("{summary}");
-            let report = json!({ "inboxctl": env!("CARGO_PKG_VERSION"), "status": status, "checks": self.lines });
+            let report = json!({ "inboxctl": env!("CARGO_PKG_VERSION"), "status": status, "checks": self.lines, "warnings": self.warnings });
             // An account's id can also be part of a name, or of an error's text. A UUID's end may look like one too.
             println!(
                 "{}",
@@ -193,6 +217,7 @@ impl Line {
             Status::Passed => ("passed", AnsiColor::Green),
             Status::Failed => ("FAILED", AnsiColor::Red),
             Status::NotChecked => ("not checked", AnsiColor::Yellow),
+            Status::Warning => ("WARNING", AnsiColor::Yellow),
         };
         let style = colour.on_default();
         let mut text = format!(

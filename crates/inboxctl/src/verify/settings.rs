@@ -6,17 +6,51 @@ use super::{inboxes, name, probe, retention};
 use crate::call::Common;
 use crate::doctor::Doctor;
 use crate::doctor::finding::{Finding, Severity};
+use crate::doctor::rules::notifications;
 
-pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target, common: &Common) {
+/// What the doctor says about alarms that can reach nobody. It is reported last, where people look.
+#[derive(Default)]
+pub(super) struct Notifications {
+    findings: Vec<Finding>,
+    not_checked: Vec<String>,
+}
+
+impl Notifications {
+    pub(super) fn add_to(self, report: &mut Report) {
+        for line in self.not_checked {
+            report.add("doctor", Err(Problem::NotChecked(line)));
+        }
+        for finding in self.findings {
+            report.warn_of_alarms(describe(&finding), finding.fix);
+        }
+    }
+}
+
+pub(super) async fn check(
+    report: &mut Report,
+    doctor: &Doctor,
+    target: &Target,
+    common: &Common,
+) -> Notifications {
     // This does not depend on the doctor's permissions, and cannot be accepted.
     report.add("mapping", target.reads_failures());
-    let (found, checked) = match doctor.report(common).await {
+    let (mut found, checked) = match doctor.report(common).await {
         Ok(done) => done,
         Err(error) => {
             report.add("doctor", Err(error.into()));
             report.is_inconclusive = true;
-            return;
+            return Notifications::default();
         }
+    };
+    let findings = found
+        .findings
+        .extract_if(.., |it| notifications::CODES.contains(&it.code));
+    let not_checked = found
+        .not_checked
+        .extract_if(.., |it| it.contains("the alarms"));
+    let notifications = Notifications {
+        findings: findings.collect(),
+        not_checked: not_checked.collect(),
     };
     // For example, if the dead-letter queue is gone, a message that keeps failing expires and is lost.
     report.is_inconclusive |= !found.unread_queues.is_empty() || !found.failed_requests.is_empty();
@@ -61,6 +95,7 @@ pub(super) async fn check(report: &mut Report, doctor: &Doctor, target: &Target,
         let why = "The database was not examined. Pass the lambda-inbox-operate function as --function, or run `inboxctl doctor` with DATABASE_URL.";
         report.add("doctor", Err(Problem::not_checked(why)));
     }
+    notifications
 }
 
 /// Notes do not fail the check. Nor does the warning about old tables that this release supports.

@@ -13,6 +13,7 @@ mod doubts;
 mod dynamodb;
 mod faults;
 mod folder;
+mod notifications;
 mod output;
 mod readers;
 mod redis;

@@ -1,4 +1,4 @@
-//! Alarms on these queues, and on the inbox's metrics.
+//! Alarms on these queues and functions, and on the inbox's metrics.
 
 use super::{Account, is_denied, is_missing};
 use crate::call::Error;
@@ -22,8 +22,10 @@ impl Account {
                 return Ok(());
             };
             for alarm in page.metric_alarms.unwrap_or_default() {
-                let alarm = self.alarm(alarm);
-                if ["AWS/SQS", "lambda-inbox"].contains(&alarm.namespace.as_str()) {
+                let is_disabled = alarm.actions_enabled == Some(false);
+                let mut alarm = self.alarm(alarm);
+                alarm.is_muted = is_disabled && self.watches(&alarm, &self.found.functions);
+                if ["AWS/SQS", "AWS/Lambda", "lambda-inbox"].contains(&alarm.namespace.as_str()) {
                     self.found.alarms.push(alarm);
                 }
             }

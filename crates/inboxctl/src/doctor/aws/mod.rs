@@ -9,7 +9,7 @@ mod topics;
 
 use super::deployment::Deployment;
 use super::key_table::KeyTable;
-use super::parts::{Environment, Function, Mapping};
+use super::parts::{Alarm, Environment, Function, Mapping};
 use super::setting::Setting;
 use crate::call::{Error, aws_config, region};
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
@@ -95,8 +95,9 @@ impl Account {
             self.found.functions.push(function);
         }
         self.alarms().await?;
-        self.watched_functions().await;
         self.alarm_topics().await;
+        // Last, because it adds functions that were not named.
+        self.watched_functions().await;
         Ok(())
     }
 
@@ -128,8 +129,12 @@ impl Account {
             .await;
         let reserved = self.allowed(reserved, "lambda:GetFunctionConcurrency", name)?;
         let reserved = reserved.map(|answer| number(answer.reserved_concurrent_executions));
+        let log_level = answer
+            .logging_config()
+            .and_then(|it| it.application_log_level());
         Ok(Function {
             name: plain,
+            log_level: log_level.map(ToString::to_string),
             timeout: answer
                 .timeout
                 .and_then(|it| it.try_into().ok())
@@ -138,6 +143,21 @@ impl Account {
             environment: self.environment(name, answer),
             ..Function::default()
         })
+    }
+
+    /// Whether an alarm watches one of these functions, or a queue that was found. The account may have alarms of other teams.
+    fn watches<'a>(
+        &'a self,
+        alarm: &Alarm,
+        functions: impl IntoIterator<Item = &'a Function>,
+    ) -> bool {
+        let queues = self.found.mappings.iter().map(|it| &it.queue);
+        let queues = queues
+            .flat_map(|it| [Some(it), it.dead_letters()])
+            .flatten();
+        let functions = functions.into_iter().map(|it| &it.name);
+        let mut names = queues.map(|it| &it.name).chain(functions);
+        names.any(|name| alarm.dimensions.values().any(|it| it == name))
     }
 
     /// Lambda replaces the variables with an error if it cannot decrypt them for the caller.

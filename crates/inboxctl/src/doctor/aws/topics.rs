@@ -2,6 +2,7 @@
 
 use super::Account;
 use crate::call::aws_config;
+use crate::doctor::parts::Alarm;
 use crate::doctor::topic::Topic;
 use aws_sdk_sns::error::ProvideErrorMetadata;
 use std::collections::BTreeSet;
@@ -9,9 +10,13 @@ use std::collections::BTreeSet;
 impl Account {
     pub(super) async fn alarm_topics(&mut self) {
         let sns = aws_sdk_sns::Client::new(&aws_config(self.region.clone(), "SNS"));
-        for arn in self.notified() {
+        // A finding about a key or a policy changes the exit code, so checking those of more topics would fail stacks that pass.
+        let of_consumers = self.notified_by(|it| {
+            it.namespace != "AWS/Lambda" && self.watches(it, self.found.readers())
+        });
+        for arn in self.notified_by(|it| self.watches(it, &self.found.functions)) {
             let name = arn.rsplit(':').next().unwrap_or_default().to_owned();
-            let mut attributes = match sns.get_topic_attributes().topic_arn(arn).send().await {
+            let mut attributes = match sns.get_topic_attributes().topic_arn(&arn).send().await {
                 Ok(answer) => answer.attributes.unwrap_or_default(),
                 Err(error) => {
                     let code = error.code().unwrap_or("no answer");
@@ -19,28 +24,24 @@ impl Account {
                     continue;
                 }
             };
-            let topic = Topic {
-                key: attributes
-                    .remove("KmsMasterKeyId")
-                    .filter(|it| !it.is_empty()),
-                policies: vec![attributes.remove("Policy").into()],
-                name: name.clone(),
+            let confirmed = attributes.get("SubscriptionsConfirmed");
+            let mut topic = Topic {
+                name,
+                subscriptions: confirmed.and_then(|it| it.parse().ok()),
                 ..Topic::default()
             };
-            self.found.alarm_topics.push(topic);
+            if of_consumers.contains(&arn) {
+                topic.key = attributes
+                    .remove("KmsMasterKeyId")
+                    .filter(|it| !it.is_empty());
+                topic.policies = vec![attributes.remove("Policy").into()];
+            }
+            self.found.alarm_topics.push(Topic { arn, ..topic });
         }
     }
 
-    /// The account may have alarms of other teams, whose topics we leave out.
-    fn notified(&self) -> BTreeSet<String> {
-        let queues = self.found.mappings.iter().map(|it| &it.queue);
-        let queues = queues
-            .flat_map(|it| [Some(it), it.dead_letters()])
-            .flatten();
-        let functions = self.found.readers().map(|it| &it.name);
-        let ours: BTreeSet<_> = queues.map(|it| &it.name).chain(functions).collect();
-        let alarms = self.found.alarms.iter();
-        let alarms = alarms.filter(|it| it.dimensions.values().any(|it| ours.contains(it)));
+    fn notified_by(&self, is_wanted: impl Fn(&Alarm) -> bool) -> BTreeSet<String> {
+        let alarms = self.found.alarms.iter().filter(|it| is_wanted(it));
         let actions = alarms.flat_map(|it| it.actions.clone());
         actions.filter(|it| it.contains(":sns:")).collect()
     }

@@ -157,12 +157,15 @@ impl<'a> Template<'a> {
         };
         // Code that defines no function takes its handler from a layer, which we do not see.
         let is_seen = has("def function =>") || has(SIGNS_OF_A_LIST);
+        let known_text = |value: &Value| text(value).filter(|it| origin(it).is_none());
+        let log_level = it.read(&["LoggingConfig", "ApplicationLogLevel"], known_text);
         Function {
             id: Some(format!("{} {id}", self.index)),
             name: shown(&self.name(id, "FunctionName")),
             timeout: it.seconds("Timeout", TIMEOUT_DEFAULT),
             concurrency_reserved: it.number(&["ReservedConcurrentExecutions"]),
             environment: it.environment(),
+            log_level: log_level.value().cloned(),
             binary: text(&self.root["Resources"][id]["Metadata"]["BuildProperties"]["Binary"]),
             lists_failures: is_seen.then(|| has(SIGNS_OF_A_LIST)),
             cache: it.cache(),
@@ -200,6 +203,7 @@ impl<'a> Template<'a> {
                 metric,
                 dimensions: dimensions.iter().filter_map(dimension).collect(),
                 actions: Vec::new(),
+                is_muted: alarm.flag("ActionsEnabled", true) == Some(false),
                 place: alarm.place,
                 written: alarm.written,
             }

@@ -28,6 +28,7 @@ impl<'a> Template<'a> {
                 policies: policies.collect(),
                 name: topic.subject,
                 written: topic.written,
+                ..Topic::default()
             })
         });
         topics.collect()

@@ -6,6 +6,7 @@ mod connections;
 mod dead_letters;
 pub(crate) mod dynamodb;
 mod keys;
+pub(crate) mod notifications;
 mod readers;
 mod receives;
 pub(crate) mod redis;
@@ -76,6 +77,7 @@ pub(crate) fn check(all: &[Deployment]) -> Report {
         findings.extend(deployment.unknown_events.iter().map(unknown_event));
         findings.extend(alarms::silent(deployment, &dead));
         findings.extend(deployment.alarm_topics.iter().flat_map(topics::closed));
+        findings.extend(notifications::check(deployment, all));
         report
             .not_checked
             .extend(deployment.alarm_topics.iter().flat_map(topics::unknown));

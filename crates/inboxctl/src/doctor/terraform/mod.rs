@@ -41,9 +41,7 @@ pub(super) fn deployment(file: &Arc<File>) -> Deployment {
         .map(mapping)
         .collect();
     let streams = all(MAPPING).filter_map(streams::mapping).collect();
-    let alarms = all("aws_cloudwatch_metric_alarm")
-        .filter_map(alarm)
-        .collect();
+    let alarms = all("aws_cloudwatch_metric_alarm").map(alarm).collect();
     let databases = all("aws_db_instance").chain(all("aws_rds_cluster"));
     let databases = databases.filter_map(database).collect();
     topics::note_others(&plan);
@@ -205,6 +203,7 @@ fn function(it: Resource<'_>) -> Function {
         name: it.label(),
         timeout: it.seconds("timeout", TIMEOUT_DEFAULT),
         concurrency_reserved,
+        log_level: text(&it.values["logging_config"][0]["application_log_level"]),
         cache: environment.names_redis().then(|| caches::of(it)).flatten(),
         key_table: environment
             .names_dynamodb()
@@ -293,8 +292,8 @@ fn is_in_doubt(queue: Resource<'_>) -> bool {
     all(POLICY).any(may_belong) || all(POLICY).chain(all(QUEUE)).any(may_lead_here)
 }
 
-/// `None` if its dimensions are not known yet. Then they are missing, or have missing parts.
-fn alarm(alarm: Resource<'_>) -> Option<Alarm> {
+/// If its dimensions are not known yet, the result has no metric either, so that no rule takes them for missing.
+fn alarm(alarm: Resource<'_>) -> Alarm {
     let word = |name| alarm.text(name).unwrap_or_default().to_owned();
     let dimensions = alarm.read("dimensions", |value| value.as_object().cloned());
     let [namespace, metric] = ["namespace", "metric_name"]
@@ -305,20 +304,25 @@ fn alarm(alarm: Resource<'_>) -> Option<Alarm> {
     if may_be_silent(namespace, metric) && (has_gaps || namespace.and(metric).is_none()) {
         alarm.unknown(if has_gaps { "dimensions" } else { "the metric" });
     }
-    if dimensions.value().is_some_and(Map::is_empty) {
-        return None;
-    }
-    let dimensions = dimensions.or(Map::new())?.into_iter();
-    let known = dimensions.filter_map(|(name, value)| Some((name, text(&value)?)));
-    Some(Alarm {
+    let without_metric = Alarm {
         place: alarm.place(),
         written: alarm.written(),
-        name: word("alarm_name"),
+        name: alarm.text("alarm_name").unwrap_or(alarm.address).to_owned(),
+        is_muted: flag(&alarm.values["actions_enabled"]) == Some(false),
+        ..Alarm::default()
+    };
+    let dimensions = match dimensions {
+        Setting::Is(dimensions) if !dimensions.is_empty() => dimensions.into_iter(),
+        Setting::Unset => Map::new().into_iter(),
+        Setting::Is(_) | Setting::Unknown => return without_metric,
+    };
+    let known = dimensions.filter_map(|(name, value)| Some((name, text(&value)?)));
+    Alarm {
         namespace: word("namespace"),
         metric: word("metric_name"),
         dimensions: known.collect(),
-        ..Alarm::default()
-    })
+        ..without_metric
+    }
 }
 
 fn database(resource: Resource<'_>) -> Option<Database> {

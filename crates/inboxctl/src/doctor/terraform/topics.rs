@@ -36,6 +36,7 @@ pub(super) fn of_alarms<'a>(plan: &'a Plan<'a>) -> Vec<Topic> {
             }),
             key_policy: key_of(topic, KEY_ID).map(key_policy).unwrap_or_default(),
             policies: Vec::from_iter(has_policy.then(|| policy.clone())),
+            ..Topic::default()
         })
     });
     topics.collect()

@@ -1,0 +1,97 @@
+//! Alarms that can reach nobody. These findings are only notes, so that they change no exit code.
+
+use super::{Finding, Severity, watched_function};
+use crate::doctor::deployment::Deployment;
+use crate::doctor::fix::{ENABLE_ACTIONS, LOG_LEVEL};
+use crate::doctor::parts::{Alarm, Function};
+use crate::doctor::place::Place;
+use crate::doctor::topic::Topic;
+
+const NO_SUBSCRIPTION: &str = "alarm-topic-unsubscribed";
+const MUTED: &str = "alarm-actions-disabled";
+const METRICS_DROPPED: &str = "metrics-dropped";
+pub(crate) const CODES: [&str; 3] = [NO_SUBSCRIPTION, MUTED, METRICS_DROPPED];
+
+pub(super) fn check(deployment: &Deployment, all: &[Deployment]) -> Vec<Finding> {
+    let muted = Vec::from_iter(deployment.alarms.iter().filter(|it| it.is_muted));
+    // One command enables all deployed alarms, whereas each alarm in a file has its own line.
+    let muted = muted.chunk_by(|alarm, _| matches!(alarm.place, Place::Account(_)));
+    let functions = deployment
+        .functions
+        .iter()
+        .filter(|it| needs_metrics(it, all));
+    let topics = deployment.alarm_topics.iter();
+    topics
+        .filter_map(no_subscription)
+        .chain(muted.filter_map(actions_disabled))
+        .chain(functions.filter_map(metrics_dropped))
+        .collect()
+}
+
+fn no_subscription(topic: &Topic) -> Option<Finding> {
+    let arn = &topic.arn;
+    let region = arn.split(':').nth(3)?;
+    (topic.subscriptions? == 0).then(|| Finding {
+        severity: Severity::Note,
+        code: NO_SUBSCRIPTION,
+        subject: topic.name.clone(),
+        spot: topic.written.at(""),
+        seen: "The alarms' topic has no confirmed subscription.".to_owned(),
+        why: "Nobody receives its notifications.".to_owned(),
+        fix: format!(
+            "aws sns subscribe --region {region} --topic-arn {arn} --protocol email --notification-endpoint ADDRESS\n\
+             # Then open the link in the confirmation email."
+        ),
+    })
+}
+
+fn actions_disabled(alarms: &[&Alarm]) -> Option<Finding> {
+    let (first, others) = alarms.split_first()?;
+    let fix = if let Place::Account(command) = &first.place {
+        let region = command
+            .split(' ')
+            .skip_while(|it| *it != "--region")
+            .nth(1)?;
+        let names = Vec::from_iter(alarms.iter().map(|it| format!("'{}'", it.name))).join(" ");
+        format!("aws cloudwatch enable-alarm-actions --region {region} --alarm-names {names}")
+    } else {
+        first.place.set(&ENABLE_ACTIONS, "")
+    };
+    Some(Finding {
+        severity: Severity::Note,
+        code: MUTED,
+        subject: match others.len() {
+            0 => first.name.clone(),
+            count => format!("{} and {count} more", first.name),
+        },
+        spot: first.written.at("ActionsEnabled"),
+        seen: "The alarm's actions are disabled.".to_owned(),
+        why: "It notifies nobody when it fires.".to_owned(),
+        fix,
+    })
+}
+
+/// Whether it is a consumer or a prune, or an alarm watches one of its inbox metrics.
+fn needs_metrics(function: &Function, all: &[Deployment]) -> bool {
+    let mut readers = all.iter().flat_map(Deployment::readers);
+    let mut alarms = all.iter().flat_map(|it| &it.alarms);
+    function.is_prune()
+        || (function.has_inbox() && readers.any(|it| it.name == function.name))
+        || alarms.any(|it| watched_function(it) == Some(&function.name))
+}
+
+/// The metrics are log lines without a level, to which Lambda assigns INFO.
+///
+/// Source: AWS Lambda Developer Guide, "Log-level filtering".
+fn metrics_dropped(function: &Function) -> Option<Finding> {
+    let level = function.log_level.as_deref()?;
+    ["WARN", "ERROR", "FATAL"].contains(&level).then(|| Finding {
+        severity: Severity::Note,
+        code: METRICS_DROPPED,
+        subject: function.name.clone(),
+        spot: function.written.at("LoggingConfig/ApplicationLogLevel"),
+        seen: format!("The function's application log level is {level}."),
+        why: "Lambda drops the log lines that carry the inbox's metrics, so their alarms receive no data.".to_owned(),
+        fix: function.place.set(&LOG_LEVEL, "INFO"),
+    })
+}
