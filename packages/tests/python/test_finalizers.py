@@ -4,6 +4,8 @@ import asyncio
 import gc
 import json
 from functools import partial
+from types import SimpleNamespace
+from unittest import mock
 
 import psycopg
 import psycopg2
@@ -47,15 +49,38 @@ def in_a_cycle(rows):
     raise ValueError("a line is invalid")
 
 
-def in_an_old_cycle(rows):
-    reader = Reader(rows)
-    gc.collect()
-    raise ValueError(type(reader).__name__)
+def in_a_closure(rows):
+    sum(int(next(rows)) for _ in range(2))
+
+
+def in_the_object_of_an_error(rows):
+    next(rows)
+    return SimpleNamespace(rows=rows).misspelt
+
+
+def in_collected_errors(rows):
+    errors = []
+    try:
+        in_a_variable(rows)
+    except ValueError as error:
+        errors.append(error)
+    raise LookupError(errors)
 
 
 def in_a_stopped_handler(rows):
     next(rows)
     still_clock.sleep(60)
+
+
+FAILURES = (
+    in_a_variable,
+    in_an_earlier_error,
+    in_a_cycle,
+    in_a_closure,
+    in_the_object_of_an_error,
+    in_collected_errors,
+    in_a_stopped_handler,
+)
 
 
 class Finalizers(Existing):
@@ -83,9 +108,24 @@ class Finalizers(Existing):
         self.addCleanup(django.close)
         clients = [(db, False) for db in (self.connecting(), partial(psycopg2.connect, self.database.url), django)]
         for db, joins in *clients, *((db, True) for db in self.clients()):
-            for fail in in_a_variable, in_an_earlier_error, in_a_cycle, in_an_old_cycle, in_a_stopped_handler:
+            for fail in FAILURES:
                 with self.subTest(fail.__name__, db=db):
                     self.assert_only_b_is_stored(create_inbox("payments", db, join=joins, strict=True).handler(handler))
+
+    def test_the_garbage_collector_cannot_write_through_an_earlier_tx(self):
+        def handler(message, tx):
+            if message.body == "a":
+                reader = Reader(lines(lambda id: run(tx, put(id))))
+                # Only a full collection finds the reader from now on.
+                gc.collect()
+                raise ValueError(type(reader).__name__)
+            with mock.patch("sys.unraisablehook") as report:
+                gc.collect()
+            self.assertIn("transaction has ended", str(report.call_args.args[0].exc_value))
+            run(tx, put("b"))
+
+        for connect in self.connecting(), partial(psycopg2.connect, self.database.url):
+            self.assert_only_b_is_stored(create_inbox("payments", connect, strict=True).handler(handler))
 
     def test_a_server_side_cursor_is_not_closed_in_a_later_message(self):
         def export(tx):

@@ -103,6 +103,25 @@ class Errors(Existing):
                     else:
                         self.assert_stored(seen, "a")
 
+    def test_a_lock_timeout_while_a_named_cursor_fetches_cannot_be_caught(self):
+        def handler(message):
+            save(db, "a")
+            with suppress(Exception), taken(db) as connection:
+                run(connection, f"SET LOCAL {setting} = '20ms'")
+                cursor = connection.cursor(name="shelves")
+                cursor.execute("SELECT * FROM shelf FOR UPDATE")
+                read(cursor)
+
+        self.database.connection.execute(shelf("x"))
+        with psycopg.connect(self.database.url) as other:
+            other.execute("SELECT * FROM shelf FOR UPDATE")
+            for db in self.engines(connect_args={"options": "-c lock_timeout=30ms"}):
+                for read in list, lambda cursor: cursor.fetchall():
+                    setting = "shop.patience"
+                    self.assert_failed(self.handle(db, handler, join=True), "lock timeout; with join")
+                    setting = "lock_timeout"
+                    self.assert_stored(self.handle(db, handler, join=True), "a")
+
     def test_the_orms_cannot_catch_a_lock_timeout_either(self):
         def with_django(message):
             write(put("a"))

@@ -31,6 +31,8 @@ from lambda_inbox._core.ground.loop import run_on_loop  # isort: skip
 # Each pool has two connections. An invocation of this length gives its handler half a second.
 SHORT = 1.5
 
+OPEN_TRANSACTIONS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'"
+
 
 class Alarm(Exception):
     pass
@@ -135,6 +137,13 @@ class Pools(Existing):
         """A pool may need a moment to connect again."""
         wait_until(lambda: self.is_processed(function, 1, seconds=3), "a handler has both connections")
 
+    def raise_at_alarm(self):
+        def give_up(*_):
+            raise Alarm
+
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, give_up))
+        self.addCleanup(signal.alarm, 0)
+
     def test_after_an_outage(self):
         nobody_listens = self.enter(socket.socket())
         nobody_listens.bind(("127.0.0.1", 0))
@@ -156,15 +165,10 @@ class Pools(Existing):
                     self.assert_full(function)
 
     def test_after_the_functions_own_alarm_has_raised(self):
-        def give_up(*_):
-            raise Alarm
-
         # A thread that ends slowly, as on a busy CPU, gives the alarm time to fire between two messages.
         usual_join = threading.Thread.join
         self.enter(mock.patch.object(threading.Thread, "join", lambda *arguments: (time.sleep(0.005), usual_join(*arguments))[1]))
-        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, give_up))
-        self.addCleanup(signal.alarm, 0)
-        open_transactions = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'"
+        self.raise_at_alarm()
         for name, function, _ in self.functions():
             with self.subTest(name):
                 self.assert_full(function)
@@ -172,8 +176,27 @@ class Pools(Existing):
                     signal.setitimer(signal.ITIMER_REAL, 0.2)
                     function({"Records": [record("[0, 0.4]"), record("[0, 0]")]}, None)
                     time.sleep(60)
-                wait_until(lambda: not self.database.one(open_transactions), "the end of all transactions")
+                wait_until(lambda: not self.database.one(OPEN_TRANSACTIONS), "the end of all transactions")
                 self.assert_full(function)
+
+    def test_after_the_functions_own_alarm_has_raised_out_of_exactly_once(self):
+        async def query(sql):
+            pools[:] = pools or [await asyncpg.create_pool(self.database.url, min_size=1, max_size=1)]
+            return await pools[0].fetchval(sql)
+
+        @exactly_once("payments", query)
+        async def handler(record, claim):
+            started.append(record["body"])
+            async with pools[0].acquire() as connection, connection.transaction():
+                await claim(connection.fetchval)
+                signal.setitimer(signal.ITIMER_REAL, 0.2)
+                await asyncio.sleep(60)
+
+        pools, started = [], []
+        self.raise_at_alarm()
+        self.assertRaises(Alarm, handler, {"Records": [record("a"), record("b")]}, None)
+        wait_until(lambda: not self.database.one(OPEN_TRANSACTIONS), "the end of all transactions")
+        self.assertEqual((pools[0].get_idle_size(), started), (1, ["a"]))
 
     @contextmanager
     def other_pool(self, **options):

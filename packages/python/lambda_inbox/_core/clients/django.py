@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from typing import Any
 
@@ -45,8 +45,7 @@ class Django(Client):
         try:
             if hasattr(connection, "close_if_health_check_failed"):
                 connection.close_if_health_check_failed()
-            with _guarded_checkout(connection):
-                connection.ensure_connection()
+            connection.ensure_connection()
         except BaseException:
             # If it is stopped while it sets a new connection up, Django keeps that one without autocommit.
             _close(connection)
@@ -95,15 +94,6 @@ async def discard_unfinished() -> None:
             is_idle = it.autocommit and driver.autocommit and not driver.info.transaction_status
             if not is_idle or it.in_atomic_block or it.needs_rollback or it.run_on_commit:
                 _close(it)
-
-
-def _guarded_checkout(connection: Any) -> AbstractContextManager[None]:
-    """With the option `pool`, Django connects by taking a connection from a psycopg pool."""
-    if connection.connection is not None or not (pool := getattr(connection, "pool", None)):
-        return nullcontext()
-    from .psycopg import take_connection
-
-    return replaced(pool, getconn=partial(take_connection, pool, pool.getconn))
 
 
 def _close(connection: Any) -> None:

@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 from ..ground.errors import BoundaryViolation
 from ..ground.place import place_of_caller
-from ..ground.threads import current_scope
+from ..ground.threads import current_scope, is_collecting
 
 # Sends the proof and the COMMIT. It takes whether hooks run afterwards, because the next claim must not go with it then.
 Commit = Callable[[bool], Awaitable[None]]
@@ -84,7 +84,7 @@ class Loan:
 
     def current(self) -> Loan:
         """The loan that serves the caller. After this loan has ended, that can be the loan of a later handler on the same connection."""
-        return (self.is_over and self._loan_of_caller()) or self
+        return (self.is_over and not is_collecting() and self._loan_of_caller()) or self
 
     def serves_hook(self) -> bool:
         """Whether the caller is an after-commit hook of this loan's message."""

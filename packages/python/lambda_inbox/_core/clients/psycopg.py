@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -41,8 +40,7 @@ class PsycopgPool(Client):
                 "the pool was opened on another event loop, so it cannot replace a connection: make it with open=False, and let the "
                 "inbox open it"
             )
-        connection = await self._pool.getconn() if self.is_async else take_connection(self._pool, self._pool.getconn)
-        link = PsycopgLink(connection, lambda it, _: self._pool.putconn(it))
+        link = PsycopgLink(await _value(self._take()), lambda it, _: self._pool.putconn(it))
         link.reset_sql = None if self._pool._reset else ""
         return link
 
@@ -54,16 +52,16 @@ class PsycopgPool(Client):
                 for it in list(self._pool._pool):
                     close_now(it)
 
+    def _take(self) -> Any:
+        if self.is_async:
+            return self._pool.getconn()
+        # If a stop landed in the pool's book-keeping, the pool would lack a connection for ever.
+        with postponed() as seconds:
+            return self._pool.getconn(seconds and min(seconds, self._pool.timeout))
+
     def _workers_loop(self) -> Any:
         """An open pool for asyncio connects in tasks of its own."""
         return self._pool._workers[0].get_loop() if self.is_async and self._pool._workers else None
-
-
-def take_connection(pool: Any, getconn: Callable[[float | None], Any]) -> Any:
-    """The inbox's own checkout from a synchronous pool. It ends with a connection or with the pool's timeout error, and not with a stop,
-    which could land before the caller has stored the connection."""
-    with postponed() as seconds:
-        return getconn(seconds and min(seconds, pool.timeout))
 
 
 class PsycopgLink(PlainLink):

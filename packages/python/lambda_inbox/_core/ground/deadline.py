@@ -29,7 +29,7 @@ class Deadline:
         self._began, self._is_async, self._cleanup = clock.now(), is_async, cleanup
         self.until = self._began + max(seconds, LEAST)
         self.stops: list[Stopped] = []
-        self._is_cancelled = False
+        self.is_cancelled = False
 
     @property
     def has_stopped(self) -> bool:
@@ -50,7 +50,7 @@ class Deadline:
         except BaseException as error:
             if isinstance(error, Stopped):
                 self.stops.append(error)
-            if not self.stops or self._is_cancelled:
+            if not self.stops or self.is_cancelled:
                 raise
             # The frames show where it hung.
             raise self._late().with_traceback(error.__traceback__) from None
@@ -73,9 +73,7 @@ class Deadline:
             while not task.done() and (left := self.until - clock.now()) > 0:
                 await clock.wait_for_tasks([task], left)
         except asyncio.CancelledError:
-            # Our caller's own cancellation must not pass for a timeout, or the batch would continue.
-            self._is_cancelled = True
-            raise
+            self.is_cancelled = True
         finally:
             if task.cancel():
                 self.stops.append(Stopped())
@@ -83,6 +81,9 @@ class Deadline:
                 task.add_done_callback(lambda it: it.cancelled() or it.exception())
         if not task.done():
             await clock.wait_for_tasks([task], self._cleanup)
+        # Our caller's own cancellation must not pass for a timeout, or the batch would continue.
+        if self.is_cancelled:
+            raise asyncio.CancelledError
         return task.result() if task.done() else None
 
 

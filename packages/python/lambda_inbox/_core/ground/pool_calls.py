@@ -21,5 +21,6 @@ def prepare_pool_for_stop(frames: Iterable[FrameType]) -> bool:
         # The pool's own query may never get an answer. If it fails, the pool replaces the connection.
         shut_socket(query.f_locals.get("conn"))
         return False
-    # A NullConnectionPool connects in the caller's thread, and counts the connection only afterwards.
-    return "_connect" in calls or not calls.keys() & {"_getconn_unchecked", "putconn"}
+    # A NullConnectionPool counts a connection only once it is open, and any pool sleeps without one after a failed check.
+    may_block = "_connect" in calls or any(frame.f_locals.get("attempt") for frame in calls.values())
+    return may_block or not calls.keys() & {"getconn", "putconn"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
@@ -24,14 +24,6 @@ def reaches(values: Iterable[Any], handles: list[Any]) -> bool:
     return any(
         id(handle) in found or any(type(value) is type(handle) and value == handle for value in found.values()) for handle in handles
     )
-
-
-def frames_of(task: Any) -> Iterator[FrameType]:
-    """The frames of the coroutines that a task is awaiting, from the outermost."""
-    coroutine = task.get_coro()
-    while frame := getattr(coroutine, "cr_frame", None):
-        yield frame
-        coroutine = coroutine.cr_await
 
 
 def _parts(value: Any, shared: tuple[type, ...]) -> Iterable[Any]:

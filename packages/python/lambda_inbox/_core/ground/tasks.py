@@ -13,11 +13,10 @@ from . import clock
 from .deadline import GRACE
 from .errors import BoundaryViolation
 from .patches import patch_task_factory, patch_unawaited_coroutines
-from .references import frames_of, reaches
-from .threads import WAIT
+from .references import reaches
+from .threads import WAIT, is_collecting
 
 _current: ContextVar[Begun | None] = ContextVar("begun", default=None)
-_is_collecting = False
 
 
 class Begun:
@@ -51,7 +50,7 @@ class Begun:
         return [task for task in self._tasks if not task.done()]
 
     def has_task_with(self, value: Any) -> bool:
-        return any(_holds(frames_of(task), [value]) for task in self.running())
+        return any(_holds(_frames(task), [value]) for task in self.running())
 
     async def finish(self) -> None:
         """Waits for the tasks, and raises if the handler's work is incomplete. A task without the transaction may run on."""
@@ -91,7 +90,7 @@ class Begun:
     def _holders(self) -> list[Any]:
         # asyncpg cancels a query in a task of its own, which must go on.
         tasks = (it for it in self.running() if getattr(it.get_coro(), "__qualname__", "") != "Connection._cancel")
-        return [task for task in tasks if _holds(frames_of(task), self._handles)]
+        return [task for task in tasks if _holds(_frames(task), self._handles)]
 
 
 def note_publication(stored: Any) -> None:
@@ -103,6 +102,13 @@ def _noting() -> Begun | None:
     """A background task keeps the context of the handler that has started it."""
     begun = _current.get()
     return begun if begun and begun._is_noting else None
+
+
+def _frames(task: Any) -> Iterator[FrameType]:
+    coroutine = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame
+        coroutine = coroutine.cr_await
 
 
 def _holds(frames: Iterable[FrameType], handles: list[Any]) -> bool:
@@ -120,19 +126,14 @@ class _Factory:
         return task
 
 
-def _note_collection(phase: str, _: object) -> None:
-    global _is_collecting
-    _is_collecting = phase == "start"
-
-
 def _wrap_warning(warn: Any) -> Any:
     def note_dropped(coroutine: Any) -> None:
         # The garbage collector frees the coroutines of any handler, whichever is running.
-        if not _is_collecting and (begun := _noting()):
+        if not is_collecting() and (begun := _noting()):
             begun._dropped.append(coroutine.__qualname__)
         warn(coroutine)
 
     return note_dropped
 
 
-patch_unawaited_coroutines(_wrap_warning, _note_collection)
+patch_unawaited_coroutines(_wrap_warning)

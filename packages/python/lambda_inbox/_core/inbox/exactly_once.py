@@ -106,9 +106,12 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
                 return response
             import asyncio
 
+            from ..ground.loop import run_to_the_end
+
             # The same one each time, because connections belong to a loop.
             loop = loop or asyncio.new_event_loop()
-            return loop.run_until_complete(answer)
+            response = run_to_the_end(answer, loop)
+            return response
 
         return function
 

@@ -8,13 +8,14 @@ from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
 from ..batch.invocation import RESERVE, Invocation, Next, end_process
+from ..batch.report import _frames
 from ..batch.turns import SUSPECT
 from ..clients.standby import uncancelled
 from ..ground import clock
 from ..ground.deadline import GRACE, Deadline, called_after, time_to_clean_up
 from ..ground.driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
 from ..ground.errors import Duplicate, first_line, name_the_fix, sqlstate
-from ..ground.finalizers import Finalizer
+from ..ground.finalizers import finalize
 from ..ground.sql import WHICH_DATABASE
 from ..key.key import idempotency_key
 from ..outcome.actions import STAYS_OPEN
@@ -174,28 +175,31 @@ class HandlerWorker:
         cancels = message.item and "psycopg2" in sys.modules and not invocation.is_async
         try:
             with called_after(deadline.until - clock.now(), claim._cancel_query) if cancels else nullcontext():
-                await deadline.run(self._call(message, claim, deadline))
+                await deadline.run(self._call(message, claim))
         except BaseException as error:
             # A person's Ctrl-C, or an exit.
-            if type(error) in (KeyboardInterrupt, SystemExit):
+            if type(error) in (KeyboardInterrupt, SystemExit) or deadline.is_cancelled:
                 raise
             attempt.error, attempt.was_stopped = error, clock.now() >= deadline.until or deadline.has_stopped
         if attempt.was_stopped:
             await self._wait_for(claim._tasks, message)
         return attempt
 
-    async def _call(self, message: Message, claim: Claim, deadline: Deadline) -> None:
+    async def _call(self, message: Message, claim: Claim) -> None:
         claim._note_task()
-        finalizer = Finalizer(self._invocation.is_async)
         try:
             with self._invocation.around_handler(message.record["messageId"]):
                 work = self._shared.handler(message.record, claim)
                 if self._invocation.is_async:
                     await work
         except BaseException as error:
-            if deadline.has_stopped or not isinstance(error, Duplicate):
-                await finalizer.finalize([error])
-            raise
+            if type(error) in (KeyboardInterrupt, SystemExit, GeneratorExit, Duplicate):
+                raise
+            failure, claim._attempt.frames = error, _frames(error)
+        else:
+            return
+        await finalize([failure], self._invocation.is_async)
+        raise failure
 
     async def _wait_for(self, tasks: list[Any], message: Message) -> None:
         """Waits for a stopped handler that goes on. The next handler might share its connection, and end its transaction."""

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..batch.invocation import RESERVE, Invocation, Next
-from ..batch.report import _text
+from ..batch.report import _frames, _text
 from ..clients.base import Client, Link, PlainLink
 from ..clients.loan import Loan
 from ..clients.watch import watch
@@ -30,7 +30,7 @@ from ..ground.errors import (
     real_error,
     sqlstate,
 )
-from ..ground.finalizers import Finalizer
+from ..ground.finalizers import finalize
 from ..ground.threads import WAIT
 from ..key.key import is_plain
 from ..outcome.actions import Action, action_of
@@ -193,16 +193,18 @@ class Transaction:
 
     async def _handle_or_finalize(self, link: Link, run: Run, deadline: Deadline) -> None:
         """If the message fails, the handler's objects are finalized while its transaction is open, so their writes are rolled back."""
-        finalizer, failure = Finalizer(self._handling.is_async), None
+        failure = None
         try:
             await self._handle(link, run, deadline)
         except BaseException as error:
-            failure = error
-            raise
-        finally:
-            if failure is not None or deadline.has_stopped:
-                with run.loan.guarded():
-                    await finalizer.finalize([failure, run.loan.violation, *deadline.stops])
+            if type(error) in (KeyboardInterrupt, SystemExit, GeneratorExit):
+                raise
+            failure, self.attempt.frames = error, _frames(error)
+        if failure is not None or deadline.has_stopped:
+            with run.loan.guarded():
+                await finalize([failure, run.loan.violation, *deadline.stops], self._handling.is_async)
+        if failure is not None:
+            raise failure
 
     async def _handle(self, link: Link, run: Run, deadline: Deadline) -> None:
         loan = run.loan

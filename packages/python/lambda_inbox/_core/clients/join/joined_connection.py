@@ -202,7 +202,7 @@ class JoinedConnection:
                         self._note(statement, segment)
                     outer.stack.hide(segment, [change.name for change in changes if change.is_local and change.name])
                 try:
-                    with self._recovering(segment, plain_sets):
+                    with self._recovering(transaction, plain_sets):
                         yield
                     transaction.plain_sets += plain_sets
                 finally:
@@ -212,6 +212,13 @@ class JoinedConnection:
                         had_missed_commit = self._has_missed_commit
                         self.end(commits=True)
                         self._has_missed_commit = had_missed_commit
+
+    def is_caused_by_joining(self, error: BaseException, plain_sets: Sequence[SettingChange] = ()) -> bool:
+        """Whether a statement has met a conflict, or a lock timeout that the application has not set itself."""
+        if not is_lock_timeout(error) or not (transaction := self.outer.open.get(self)):
+            return sqlstate(error) in CONFLICTS or is_lock_timeout(error)
+        is_local = "lock_timeout" in (transaction.segments[-1].hidden if transaction.segments else transaction.local_settings)
+        return not is_local and not self.outer.settings.sets_lock_timeout(self, transaction.plain_sets, plain_sets)
 
     def _can_only_read(self) -> bool:
         """After a violation, each statement of the handler's thread raises it. Other threads may still read, because they may be filling
@@ -236,10 +243,10 @@ class JoinedConnection:
             return
         with outer.busy():
             with outer.step():
-                segment = outer.stack.enter(transaction)
+                outer.stack.enter(transaction)
             # The check covers all pending rows, and those of `tx` or of another open transaction may still be incomplete.
             if not outer.has_incomplete_rows and not any(other.has_written for other in outer.open.values() if other is not transaction):
-                with self._recovering(segment):
+                with self._recovering(transaction):
                     outer.stack.send(CHECK_CONSTRAINTS)
 
     def _undo(self, transaction: InnerTransaction, kept: int) -> None:
@@ -247,18 +254,17 @@ class JoinedConnection:
             self.outer.stack.undo(transaction, kept)
 
     @contextmanager
-    def _recovering(self, segment: Segment, plain_sets: Sequence[SettingChange] = ()) -> Iterator[None]:
+    def _recovering(self, transaction: InnerTransaction, plain_sets: Sequence[SettingChange] = ()) -> Iterator[None]:
         """If the statement fails, undoes its transaction at once, so that the other connections can continue."""
-        outer, transaction = self.outer, segment.transaction
+        outer = self.outer
         try:
             yield
         except (Exception, GeneratorExit) as error:
             state = sqlstate(error)
             if state in REFUSALS:
                 outer.loan.fail(BoundaryViolation(REFUSALS[state]))
-            has_own_timeout = "lock_timeout" in segment.hidden or outer.settings.sets_lock_timeout(self, transaction.plain_sets, plain_sets)
             # 25P02 follows an error that we have missed.
-            if state in (*CONFLICTS, "25P02") or outer.driver.closed or (is_lock_timeout(error) and not has_own_timeout):
+            if self.is_caused_by_joining(error, plain_sets) or state == "25P02" or outer.driver.closed:
                 outer.loan.violation = outer.loan.violation or error
             elif outer.driver.info.transaction_status == IN_ERROR:
                 transaction.has_failed = True

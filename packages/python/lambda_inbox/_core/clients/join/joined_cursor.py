@@ -15,18 +15,20 @@ from ...ground.statement import split_statements, sql_of_call, statements_of, te
 from ..psycopg2 import QUERIES
 from .joined_connection import JoinedConnection
 
+FETCHES = ("fetchone", "fetchmany", "fetchall", "scroll", "__next__")
+
 # The connection proxy of each cursor.
 _proxies: WeakKeyDictionary[Any, Any] = WeakKeyDictionary()
 
 
 def join_cursor(cursor: Any, proxy: Any) -> None:
     real = unwrapped(cursor)
-    real.__class__ = _cursor_class(real.__class__)
+    real.__class__ = _cursor_class(real.__class__, is_named=bool(getattr(real, "name", None)))
     _proxies[real] = proxy
 
 
 @lru_cache(32)
-def _cursor_class(kind: Any) -> Any:
+def _cursor_class(kind: Any, is_named: bool) -> Any:
     def query(method: str) -> Any:
         def run(cursor: Any, *arguments: Any, **options: Any) -> Any:
             if _proxies[cursor]._joined.outer.loan.serves_hook():
@@ -40,6 +42,19 @@ def _cursor_class(kind: Any) -> Any:
                 with joined.running(sql):
                     return getattr(kind, method)(cursor, *arguments, **options)
             return None if joined.outer.is_psycopg2 else cursor
+
+        return run
+
+    def fetch(method: str) -> Any:
+        """A named cursor runs its query, and waits for its row locks, only when the rows are fetched."""
+
+        def run(cursor: Any, *arguments: Any, **options: Any) -> Any:
+            try:
+                return getattr(kind, method)(cursor, *arguments, **options)
+            except Exception as error:
+                if (joined := _proxies[cursor]._joined).is_caused_by_joining(error):
+                    joined.outer.loan.violation = joined.outer.loan.violation or error
+                raise
 
         return run
 
@@ -57,6 +72,7 @@ def _cursor_class(kind: Any) -> Any:
         yield from rows
 
     methods = {"copy": copy, "stream": stream, "connection": property(_proxies.get), **{name: query(name) for name in QUERIES}}
+    methods |= {name: fetch(name) for name in FETCHES if is_named}
     return type(kind.__name__, (kind,), {"__slots__": (), **{name: method for name, method in methods.items() if hasattr(kind, name)}})
 
 
