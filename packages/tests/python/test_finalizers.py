@@ -3,9 +3,10 @@
 import asyncio
 import gc
 import json
+import traceback
+from dataclasses import dataclass
 from functools import partial
 from types import SimpleNamespace
-from unittest import mock
 
 import psycopg
 import psycopg2
@@ -14,7 +15,7 @@ from python.existing import Existing, create_inbox, put, run, save
 from python.short_clients import Django
 from support import record
 
-from lambda_inbox import exactly_once  # isort: skip
+from lambda_inbox import Permanent, exactly_once  # isort: skip
 
 
 class Reader:
@@ -112,20 +113,25 @@ class Finalizers(Existing):
                 with self.subTest(fail.__name__, db=db):
                     self.assert_only_b_is_stored(create_inbox("payments", db, join=joins, strict=True).handler(handler))
 
-    def test_the_garbage_collector_cannot_write_through_an_earlier_tx(self):
-        def handler(message, tx):
-            if message.body == "a":
-                reader = Reader(lines(lambda id: run(tx, put(id))))
-                # Only a full collection finds the reader from now on.
-                gc.collect()
-                raise ValueError(type(reader).__name__)
-            with mock.patch("sys.unraisablehook") as report:
-                gc.collect()
-            self.assertIn("transaction has ended", str(report.call_args.args[0].exc_value))
-            run(tx, put("b"))
+    def test_the_error_keeps_its_lines_and_its_outcome(self):
+        @dataclass(frozen=True)
+        class Rejected(Exception):
+            line: int
 
-        for connect in self.connecting(), partial(psycopg2.connect, self.database.url):
-            self.assert_only_b_is_stored(create_inbox("payments", connect, strict=True).handler(handler))
+        def handler(message, tx):
+            try:
+                in_a_variable(lines(id))
+            except ValueError as error:
+                kept.append(error)
+            raise Permanent("the file is invalid") from Rejected(7)
+
+        def reraise(message, tx):
+            raise kept[0]
+
+        kept = []
+        self.assertEqual(self.handle(self.connecting(), handler).outcomes, ["poison"])
+        self.assertEqual(self.handle(self.connecting(), reraise).outcomes, ["failed"])
+        self.assertRegex("".join(traceback.format_exception(kept[0])), "in handler\n.*\n.* in in_a_variable\n +raise ValueError")
 
     def test_a_server_side_cursor_is_not_closed_in_a_later_message(self):
         def export(tx):
@@ -161,16 +167,21 @@ class Finalizers(Existing):
                 await tx.execute(put("bookmark"))
                 ended.append(True)
 
+        async def read(tx):
+            rows = pages(tx)
+            await anext(rows)
+            raise ValueError("a page is invalid")
+
         async def handler(message, tx):
             if message.body == "a":
-                rows = pages(tx)
-                await anext(rows)
-                raise ValueError("a page is invalid")
+                await start(read(tx))
             self.assertEqual(ended, [True])
             await tx.execute(put("b"))
 
-        ended = []
-        self.assert_only_b_is_stored(create_inbox("payments", partial(psycopg.AsyncConnection.connect, self.database.url)).handler(handler))
+        inbox = create_inbox("payments", partial(psycopg.AsyncConnection.connect, self.database.url))
+        for start in lambda work: work, asyncio.gather:
+            ended = []
+            self.assert_only_b_is_stored(inbox.handler(handler))
 
     def test_a_background_task_that_has_passed_its_error_on_keeps_running(self):
         async def serve(requests):

@@ -4,7 +4,7 @@
 
 const { builtin, requireFromHere } = require('../ground/builtin');
 const { isUnknownAuthority } = require('../ground/errors');
-const { asksForProof, readUrl } = require('./url');
+const { requiresServerVerification, readUrl } = require('./url');
 const { fromUrl } = require('./variables');
 
 /** @import { Login } from './secret.js' */
@@ -73,7 +73,7 @@ async function connect(given) {
  */
 function withOurTls(read) {
   const { parameters } = read;
-  if (asksForProof(read)) parameters.set('sslmode', 'verify-full');
+  if (requiresServerVerification(read)) parameters.set('sslmode', 'verify-full');
   const { connectionString, host, tlsFor } = fromUrl(read);
   const [mode, file] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
   // The driver has tried TLS, so we never go on without it.

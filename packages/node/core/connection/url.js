@@ -65,8 +65,8 @@ function without(url, names) {
  * Whether the URL asks the server to prove its identity, by a parameter that pg ignores.
  * @type {(read: Url) => boolean}
  */
-function asksForProof({ parameters }) {
+function requiresServerVerification({ parameters }) {
   return parameters.get('channel_binding') === 'require' || parameters.get('sslaccept') === 'strict';
 }
 
-module.exports = { asksForProof, readUrl, unquoted, without };
+module.exports = { requiresServerVerification, readUrl, unquoted, without };

@@ -4,7 +4,7 @@
 
 const { variable, whole } = require('../settings');
 const { tlsOf } = require('./tls');
-const { asksForProof, readUrl, without } = require('./url');
+const { requiresServerVerification, readUrl, without } = require('./url');
 
 /** @import { TlsFor } from './tls.js' */
 /** @import { Url } from './url.js' */
@@ -34,7 +34,7 @@ const TLS_OF_THE_DRIVER = ['ssl', 'sslcert', 'sslkey', 'uselibpqcompat'];
 function databaseSettings(driver) {
   const [url, part] = [process.env.DATABASE_URL?.trim(), PARTS.find(variable)];
   if (url && part) throw new Error(`DATABASE_URL and LAMBDA_INBOX_${part} are both set; unset one of them`);
-  if (url) return fromUrl(driver === 'pg' ? withProofByCertificate(readUrl(url)) : readUrl(url));
+  if (url) return fromUrl(driver === 'pg' ? withCertificateVerification(readUrl(url)) : readUrl(url));
   if (part) return fromParts();
   throw new Error(
     'DATABASE_URL is not set; it looks like postgres://user:password@host:5432/database. Alternatively, set LAMBDA_INBOX_DB_HOST ' +
@@ -46,12 +46,12 @@ function databaseSettings(driver) {
  * With pg, the certificate is the server's only proof. The mode goes into the URL, because pg may read it there: see TLS_OF_THE_DRIVER.
  * @type {(read: Url) => Url}
  */
-function withProofByCertificate(read) {
+function withCertificateVerification(read) {
   const mode = read.parameters.get('sslmode') ?? '';
   // verify-ca accepts any certificate of the public authorities, but with an authority of the user's own it is proof enough.
   const hasOwnAuthority = read.parameters.has('sslrootcert') || variable('DB_CA');
   const isWeak = /^(prefer|require|no-verify)?$/i.test(mode) || (/^verify-ca$/i.test(mode) && !hasOwnAuthority);
-  if (!asksForProof(read) || !isWeak || variable('DB_TLS')) return read;
+  if (!requiresServerVerification(read) || !isWeak || variable('DB_TLS')) return read;
   return readUrl(`${without(read.url, ['sslmode'])}&sslmode=verify-full`);
 }
 

@@ -21,7 +21,7 @@ class LockTimeout {
   /** The number of changes at each savepoint that the code has created. @type {Map<string, number>} */
   #savepoints = new Map();
   /** Whether the code has chosen the timeout of the running query. */
-  #isOwn = false;
+  #isSetByApplication = false;
 
   /** Call it before a query is sent. @type {(owner: object | undefined, statements: Statement[], values?: unknown[]) => void} */
   note(owner, statements, values) {
@@ -34,7 +34,7 @@ class LockTimeout {
       this.#changes.push(...changes.map((change) => ({ ...change, owner })));
       const last = this.#changes.findLast((change) => !change.owner || change.owner === owner);
       // A RESET at the end of a query comes after the statement that has waited.
-      if (!changes.at(-1)?.isReset || statements.length === 1) this.#isOwn = Boolean(last && !last.isReset);
+      if (!changes.at(-1)?.isReset || statements.length === 1) this.#isSetByApplication = Boolean(last && !last.isReset);
     }
   }
 
@@ -58,7 +58,7 @@ class LockTimeout {
   failureOf(error) {
     // NOWAIT has the same SQLSTATE, but only a timeout is raised by the server's handler for interrupts.
     const isTimeout = error?.code === '55P03' && (error.routine ?? error.sourceFunction) === 'ProcessInterrupts';
-    return isTimeout && !this.#isOwn ? new Error(FIX, { cause: error }) : undefined;
+    return isTimeout && !this.#isSetByApplication ? new Error(FIX, { cause: error }) : undefined;
   }
 }
 

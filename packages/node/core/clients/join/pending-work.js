@@ -25,7 +25,7 @@ const POLL_MS = 2;
 const TIMER_WARNING_MS = 20;
 
 const TIMER_WAIT =
-  'the inbox has waited for a timer that the handler left running, in case it sends a query, but none came. To avoid the wait, ' +
+  'the inbox waited for a timer that the handler left running, but the timer sent no query. To avoid the wait, ' +
   'clear the timer, call its unref(), or start it in inbox.outside()';
 
 /** The work of the running handler. Only one joined handler runs at a time. @type {PendingWork | undefined} */

@@ -145,7 +145,7 @@ class SavepointStack {
     } catch (error) {
       if (hasState(error, /^57014$/) && !this.isOver) this.run.failure ??= new Error(CANCELLED);
       if (hasState(error, CONFLICTS)) this.run.failure ??= error;
-      if (!this.isOver) this.run.failure = this.lockTimeout.failureOf(error);
+      if (!this.isOver) this.run.failure ??= this.lockTimeout.failureOf(error);
       const fix = FIXES[sqlstate(error) ?? ''];
       if (fix && !this.isOver) this.run.fail(`a statement cannot run in the message's transaction (${reason(error, 0)}): ${fix}`);
       throw error;

@@ -49,8 +49,7 @@ def report(invocation: Invocation, messages: list[Message]) -> Judged:
 def _explain(invocation: Invocation, message: Message, verdict: Verdict) -> None:
     id, reason = message.record["messageId"], verdict.reason
     if verdict.has_frames and message.state.error is not None:
-        frames = message.state.attempt and message.state.attempt.frames
-        reason = f"{reason}\n{frames or _frames(message.state.error)}".rstrip()
+        reason = f"{reason}\n{_frames(message.state.error)}".rstrip()
     fields = {"message_id": id}
     if invocation.settings.logs_text:
         level, text = _sentence(message, verdict._replace(reason=reason))

@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 from ..ground.errors import BoundaryViolation
 from ..ground.place import place_of_caller
-from ..ground.threads import current_scope, is_collecting
+from ..ground.threads import current_scope
 
 # Sends the proof and the COMMIT. It takes whether hooks run afterwards, because the next claim must not go with it then.
 Commit = Callable[[bool], Awaitable[None]]
@@ -19,8 +19,7 @@ HOOK_QUERY = (
 )
 
 EARLIER_TX = (
-    "a query was refused, because a job on a long-lived thread has used an earlier message's tx or cursor, so it may be that message's "
-    "work: pass the current tx to the job"
+    "a job on a long-lived thread used an earlier message's tx or cursor, so its query was rejected: pass the current tx to the job"
 )
 
 
@@ -84,7 +83,7 @@ class Loan:
 
     def current(self) -> Loan:
         """The loan that serves the caller. After this loan has ended, that can be the loan of a later handler on the same connection."""
-        return (self.is_over and not is_collecting() and self._loan_of_caller()) or self
+        return (self.is_over and self._loan_of_caller()) or self
 
     def serves_hook(self) -> bool:
         """Whether the caller is an after-commit hook of this loan's message."""
@@ -126,7 +125,7 @@ class Loan:
         return lambda: end_transaction() if self.serves_hook() else self.refuse()
 
     def _refuse_late_use(self) -> NoReturn:
-        # The running handler has submitted this job, so its message may lack the write, and nobody may ever read the job's error.
+        # If the running handler submitted this job, its message may lack the write, and nobody may ever read the job's error.
         run: Any = current_scope()
         if run and not run.is_over and run.driver is self.driver and not run.includes_caller() and run.loan is not self:
             run.object_to(EARLIER_TX, place_of_caller())

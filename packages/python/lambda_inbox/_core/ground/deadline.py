@@ -108,7 +108,7 @@ def postponed() -> Iterator[float | None]:
 
 
 @contextmanager
-def own_alarm_suspended() -> Iterator[None]:
+def application_alarm_suspended() -> Iterator[None]:
     """Suspends the process's own timer. Its signal handler may raise, which must not happen while we hold a connection."""
     began = clock.now()
     seconds, interval = clock.get_alarm() if _can_signal() else (0, 0)
@@ -179,7 +179,7 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
             stops.append(Stopped(f"it was stopped after {seconds:.1f} s"))
             raise stops[-1]
 
-    with own_alarm_suspended():
+    with application_alarm_suspended():
         own_handler = signal.signal(signal.SIGALRM, stop)
         clock.set_alarm(seconds, GRACE if repeats_in else 0)
         try:

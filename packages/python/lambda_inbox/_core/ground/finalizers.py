@@ -4,26 +4,44 @@ would keep those objects alive, and their cleanup would run in the transaction o
 from __future__ import annotations
 
 import gc
+import traceback
+from collections.abc import Iterator
+from types import FunctionType, TracebackType
 
 from . import clock
 from .deadline import GRACE
 
 
 async def finalize(errors: list[BaseException | None], is_async: bool) -> None:
-    """Drops the tracebacks of the errors, which frees the handler's variables. Call it outside of the `except` block that caught them."""
+    """Frees the variables that the errors' tracebacks refer to. Call it outside of the `except` block that caught them."""
     for error in _related(errors):
-        error.__traceback__ = None
+        error.with_traceback(_without_variables(error.__traceback__))
         if isinstance(error, AttributeError):
-            error.obj = None  # type: ignore[attr-defined]
+            object.__setattr__(error, "obj", None)
     # This frees recent reference cycles. A full collection would take too long in a large process.
     gc.collect(1)
     if is_async:
         import asyncio
 
-        # asyncio closes each asynchronous generator in a task, which it creates in the loop's next iteration.
+        # One iteration of the loop frees the future that has raised, and the next creates the tasks that close asynchronous generators.
+        await asyncio.sleep(0)
         await asyncio.sleep(0)
         if closing := [task for task in asyncio.all_tasks() if type(task.get_coro()).__name__ == "async_generator_athrow"]:
             await clock.wait_for_tasks(closing, GRACE)
+
+
+def _without_variables(original: TracebackType | None) -> TracebackType | None:
+    """A traceback with the same files, functions and lines. `frame.clear()` would miss closures, and close generators that are in use."""
+    copy = None
+    for frame, line in reversed(list(traceback.walk_tb(original))):
+        code = _empty.__code__.replace(co_filename=frame.f_code.co_filename, co_name=frame.f_code.co_name)
+        copy = TracebackType(copy, FunctionType(code, frame.f_globals)().gi_frame, -1, line or 0)
+    return copy
+
+
+def _empty() -> Iterator[None]:
+    """The frame of a generator that has not started refers to no variables and to no caller."""
+    yield
 
 
 def _related(errors: list[BaseException | None]) -> list[BaseException]:
@@ -34,6 +52,6 @@ def _related(errors: list[BaseException | None]) -> list[BaseException]:
         if isinstance(error := unread.pop(), BaseException) and id(error) not in found:
             found[id(error)] = error
             unread += [error.__cause__, error.__context__]
-            for argument in error.args:
+            for argument in error.args if isinstance(error.args, tuple) else ():
                 unread += argument if isinstance(argument, (list, tuple)) else [argument]
     return list(found.values())

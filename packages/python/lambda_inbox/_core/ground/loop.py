@@ -19,7 +19,7 @@ def run_on_loop(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop 
         with _lock:
             if not loop and not _loops:
                 _loops.append(asyncio.new_event_loop())
-            return run_to_the_end(work, loop or _loops[0])
+            return run_and_clean_up(work, loop or _loops[0])
     if running is loop or running in _loops:
         work.close()
         raise RuntimeError("the client's event loop is running: write `await handler.run_async(event, context)`")
@@ -30,7 +30,7 @@ def run_on_loop(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop 
         return thread.submit(copy_context().run, run_on_loop, work, loop).result()
 
 
-def run_to_the_end(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop) -> Any:
+def run_and_clean_up(work: Coroutine[Any, Any, Any], loop: asyncio.AbstractEventLoop) -> Any:
     task = loop.create_task(work)
     try:
         return loop.run_until_complete(task)

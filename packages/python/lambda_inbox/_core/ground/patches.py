@@ -25,13 +25,10 @@ def patch_task_factory(loop: Any, factory: Wrap) -> None:
     loop.set_task_factory(factory(loop.get_task_factory()))
 
 
-def patch_collector(on_collection: Callable[[str, Any], None]) -> None:
-    gc.callbacks.append(on_collection)
-
-
-def patch_unawaited_coroutines(warn: Wrap) -> None:
+def patch_unawaited_coroutines(warn: Wrap, on_collection: Callable[[str, Any], None]) -> None:
     """CPython calls this function of `warnings` when it frees a coroutine that was never awaited, whatever the filters are."""
     vars(warnings)["_warn_unawaited_coroutine"] = warn(vars(warnings).get("_warn_unawaited_coroutine"))
+    gc.callbacks.append(on_collection)
 
 
 def patch_pool(pool: Any, getconn: Wrap, putconn: Wrap) -> None:

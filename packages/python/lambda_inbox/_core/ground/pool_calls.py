@@ -11,7 +11,7 @@ from .driver import shut_socket
 
 
 def prepare_pool_for_stop(frames: Iterable[FrameType]) -> bool:
-    """Returns whether the code with these frames can be stopped now. If not, its call of the pool is about to end."""
+    """Withdraws a pending request for a connection, or interrupts the pool's own query. Returns False if the stop must wait a moment."""
     calls = {frame.f_code.co_name: frame for frame in frames if str(frame.f_globals.get("__name__")).startswith("psycopg_pool.")}
     if wait := calls.get("wait"):
         # Otherwise the waiter would stay in the pool's queue and be given the next connection. `ConnectionPool.wait` has no waiter.

@@ -14,9 +14,10 @@ from .deadline import GRACE
 from .errors import BoundaryViolation
 from .patches import patch_task_factory, patch_unawaited_coroutines
 from .references import reaches
-from .threads import WAIT, is_collecting
+from .threads import WAIT
 
 _current: ContextVar[Begun | None] = ContextVar("begun", default=None)
+_is_collecting = False
 
 
 class Begun:
@@ -48,6 +49,10 @@ class Begun:
 
     def running(self) -> list[Any]:
         return [task for task in self._tasks if not task.done()]
+
+    def forget_finished_tasks(self) -> None:
+        """A failed task has its own reference to its error's traceback."""
+        self._tasks = dict.fromkeys(self.running())
 
     def has_task_with(self, value: Any) -> bool:
         return any(_holds(_frames(task), [value]) for task in self.running())
@@ -126,14 +131,19 @@ class _Factory:
         return task
 
 
+def _note_collection(phase: str, _: object) -> None:
+    global _is_collecting
+    _is_collecting = phase == "start"
+
+
 def _wrap_warning(warn: Any) -> Any:
     def note_dropped(coroutine: Any) -> None:
         # The garbage collector frees the coroutines of any handler, whichever is running.
-        if not is_collecting() and (begun := _noting()):
+        if not _is_collecting and (begun := _noting()):
             begun._dropped.append(coroutine.__qualname__)
         warn(coroutine)
 
     return note_dropped
 
 
-patch_unawaited_coroutines(_wrap_warning)
+patch_unawaited_coroutines(_wrap_warning, _note_collection)

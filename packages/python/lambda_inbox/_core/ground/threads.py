@@ -15,16 +15,13 @@ from types import FunctionType
 from typing import Any
 
 from . import clock
-from .patches import patch_collector, patch_threads
+from .patches import patch_threads
 from .references import reaches
 
 # How long we wait for the threads and tasks of a handler that has returned, in seconds. A library's background task costs this once.
 WAIT = 0.5
 
 _current: ContextVar[Scope | None] = ContextVar("scope")
-
-# The thread on which the garbage collector is running, if any.
-_collecting_thread: int | None = None
 
 
 class Scope:
@@ -93,11 +90,6 @@ def current_scope() -> Scope | None:
     return _current.get(getattr(threading.current_thread(), "_inbox_scope", None))
 
 
-def is_collecting() -> bool:
-    """Whether the caller is a finalizer that the garbage collector runs. Its object may be from any earlier handler."""
-    return _collecting_thread == threading.get_ident()
-
-
 @contextmanager
 def within(scope: Scope | None) -> Iterator[None]:
     token = _current.set(scope)
@@ -120,12 +112,6 @@ def _runs(work: Any) -> bool:
 @cache
 def _follow_threads() -> None:
     patch_threads(start=_wrap_start, submit=_wrap_submit)
-    patch_collector(_note_collection)
-
-
-def _note_collection(phase: str, _: object) -> None:
-    global _collecting_thread
-    _collecting_thread = threading.get_ident() if phase == "start" else None
 
 
 def _wrap_start(usual_start: Any) -> Any:

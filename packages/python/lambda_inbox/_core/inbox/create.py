@@ -16,7 +16,7 @@ from ..clients.base import is_asynchronous
 from ..clients.watch import watch_from_the_start
 from ..clients.watch.run import current_run
 from ..ground import clock
-from ..ground.deadline import own_alarm_suspended
+from ..ground.deadline import application_alarm_suspended
 from ..ground.driver import _finish
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.function import function_of, is_async_def
@@ -172,8 +172,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
         async def run_async(event: Any, context: Any = None) -> Any:
             # An asynchronous handler is not stopped by our signal, so it may rely on the process's own.
-            own_alarm = nullcontext() if is_async else own_alarm_suspended()
-            with _joined if self._settings.joins else nullcontext(), own_alarm, within(None):
+            alarm = nullcontext() if is_async else application_alarm_suspended()
+            with _joined if self._settings.joins else nullcontext(), alarm, within(None):
                 return await answer(event, context)
 
         async def answer(event: Any, context: Any) -> Any:

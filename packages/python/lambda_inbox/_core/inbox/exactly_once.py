@@ -106,11 +106,11 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
                 return response
             import asyncio
 
-            from ..ground.loop import run_to_the_end
+            from ..ground.loop import run_and_clean_up
 
             # The same one each time, because connections belong to a loop.
             loop = loop or asyncio.new_event_loop()
-            response = run_to_the_end(answer, loop)
+            response = run_and_clean_up(answer, loop)
             return response
 
         return function

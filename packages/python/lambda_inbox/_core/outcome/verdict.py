@@ -20,7 +20,7 @@ BUSY = "another delivery of the same message is in progress, or another transact
 BEHIND = "it waits behind an earlier record of its group, and runs after it"
 KEEPS_ENDING = "its batch keeps crashing the process, and its broker would soon discard it"
 NO_TIME = "too little time was left to start it"
-GROUP_BLOCKED = "an earlier message of its group did not finish, and order is kept"
+GROUP_BLOCKED = "an earlier message of its group did not finish, so it waits to preserve the order"
 
 UNGUARDED = (
     "the handler has ended the transaction itself, and yet its key is stored. If the inbox's trigger is off, ONLY A PART OF ITS WORK "

@@ -8,7 +8,6 @@ from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
 from ..batch.invocation import RESERVE, Invocation, Next, end_process
-from ..batch.report import _frames
 from ..batch.turns import SUSPECT
 from ..clients.standby import uncancelled
 from ..ground import clock
@@ -195,7 +194,7 @@ class HandlerWorker:
         except BaseException as error:
             if type(error) in (KeyboardInterrupt, SystemExit, GeneratorExit, Duplicate):
                 raise
-            failure, claim._attempt.frames = error, _frames(error)
+            failure = error
         else:
             return
         await finalize([failure], self._invocation.is_async)

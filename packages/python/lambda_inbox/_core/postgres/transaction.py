@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..batch.invocation import RESERVE, Invocation, Next
-from ..batch.report import _frames, _text
+from ..batch.report import _text
 from ..clients.base import Client, Link, PlainLink
 from ..clients.loan import Loan
 from ..clients.watch import watch
@@ -199,9 +199,11 @@ class Transaction:
         except BaseException as error:
             if type(error) in (KeyboardInterrupt, SystemExit, GeneratorExit):
                 raise
-            failure, self.attempt.frames = error, _frames(error)
+            failure = error
         if failure is not None or deadline.has_stopped:
             with run.loan.guarded():
+                if self._begun:
+                    self._begun.forget_finished_tasks()
                 await finalize([failure, run.loan.violation, *deadline.stops], self._handling.is_async)
         if failure is not None:
             raise failure

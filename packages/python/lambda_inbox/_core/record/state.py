@@ -37,8 +37,6 @@ class Attempt:
     obstacle: Obstacle | None = None
     # It explains the obstacle, or names the fix for the error.
     reason = ""
-    # The handler's stack trace, because its error no longer has a traceback.
-    frames = ""
     was_stopped = False
     # Whether no other message would get a claim either, so that its worker starts no more.
     is_outage = False

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import lru_cache
+from itertools import chain
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -73,6 +74,9 @@ def _cursor_class(kind: Any, is_named: bool) -> Any:
 
     methods = {"copy": copy, "stream": stream, "connection": property(_proxies.get), **{name: query(name) for name in QUERIES}}
     methods |= {name: fetch(name) for name in FETCHES if is_named}
+    if is_named and not hasattr(kind, "__next__"):
+        # Before psycopg 3.3, iteration calls none of those methods.
+        methods["__iter__"] = lambda cursor: chain.from_iterable(iter(lambda: cursor.fetchmany(cursor.itersize), []))
     return type(kind.__name__, (kind,), {"__slots__": (), **{name: method for name, method in methods.items() if hasattr(kind, name)}})
 
 

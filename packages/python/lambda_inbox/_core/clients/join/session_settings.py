@@ -32,8 +32,6 @@ CROSSED = "a plain SET on one of the handler's connections would reach another, 
 class SessionSettings:
     # False if the message's failure may have kept the application from resetting a setting, which must not reach the next message.
     must_restore = True
-    # The joined connection that has last set lock_timeout. Without `join`, no other would have that timeout before its release.
-    _timeout_setter: Any = None
 
     def __init__(self, link: PlainLink, stack: SavepointStack):
         self._link = link
@@ -41,6 +39,8 @@ class SessionSettings:
         # For each joined connection, the plain SETs that would be in effect on it without `join`.
         self._expected: WeakKeyDictionary[object, dict[str, SettingChange]] = WeakKeyDictionary()
         self._committed: dict[str, SettingChange] = {}
+        # The joined connections that have set lock_timeout. Without `join`, no other would have that timeout before their release.
+        self._timeout_setters: set[Any] = set()
         # The initial values, if the pool opens a new connection for each checkout. A callback of the application may have set them.
         self._initial: dict[str, str | None] = {}
 
@@ -76,7 +76,7 @@ class SessionSettings:
             if change.is_reset or re.search(CLEARED, change.sql):
                 self._committed = _after(change._replace(is_reset=True), self._committed)
             if change.name == "lock_timeout":
-                self._timeout_setter = connection
+                self._timeout_setters.add(connection)
             if not re.fullmatch(HARMLESS, change.name):
                 self._stack.session = _after(change, self._stack.session)
                 self._expected[connection] = _after(change, self._expected[connection])
@@ -97,8 +97,8 @@ class SessionSettings:
 
     def sets_lock_timeout(self, connection: object, earlier: list[SettingChange], running: Sequence[SettingChange]) -> bool:
         """Whether a plain SET of this message has chosen the timeout of the running query. `earlier` are those of its transaction."""
-        setter = self._timeout_setter
-        committed = self._committed.values() if setter and (setter is connection or setter.is_released) else ()
+        inherits = any(setter is connection or setter.is_released for setter in self._timeout_setters)
+        committed = self._committed.values() if inherits else ()
         # A RESET in the running query may come after the statement that has waited.
         sets = (change for change in running if not change.is_reset)
         changes = [change for change in (*committed, *earlier, *sets) if change.name in ("lock_timeout", "all")]
