@@ -6,7 +6,7 @@ import json
 import subprocess
 
 from harness import ROOT, Case, aws, consumer_of, outputs_of
-from project import Project, scratch
+from project import Project, repository, scratch
 
 
 @functools.cache
@@ -64,6 +64,7 @@ class Cdk(Case):
         self.assertIn("Set alarmTopicArn in cdk.json", project.run("! npx cdk synth --context alarmTopicArn= 2>&1"))
         silent = project.run("npx cdk synth --strict --context alarmTopicArn=none")
         self.assertEqual(("AWS::CloudWatch::Alarm" in silent, "AlarmActions" in silent), (True, False))
+        self.assertEqual(outputs_of(project.name)["DiscardedRecordsBucket"], self.find(project, "InboxDiscarded", "AWS::S3::Bucket"))
 
     def test_typescript_with_the_store_dynamodb(self):
         self.works("sqs", "packages", "dynamodb")
@@ -86,3 +87,18 @@ class Cdk(Case):
                 self.fill_in(project)
                 project.run(f"mkdir -p dist target/lambda/{project.folder.name} && npx cdk synth --build true --quiet --strict")
                 self.assert_synthesised_well(project, source)
+
+    def test_operate_zip_adds_the_function_with_the_architecture_in_its_name(self):
+        project = Project("typescript", "git", self.addCleanup)
+        project.run(f"node '{ROOT}/packages/node/cli/main.js' init --tool cdk --language rust --from '{repository()}' && npm install")
+        self.fill_in(project)
+        project.run(f"mkdir -p target/lambda/{project.name} && touch lambda-inbox-operate-x86_64.zip")
+
+        def synthesized(options: str) -> dict:
+            return json.loads(project.run(f"npx cdk synth --build true --json --strict {options}"))
+
+        self.assertNotIn("Operate", str(synthesized("")))
+        template = synthesized("--context operateZip=lambda-inbox-operate-x86_64.zip")
+        function = template["Outputs"]["OperateFunctionName"]["Value"]
+        self.assertEqual(template["Resources"][function["Ref"]]["Properties"]["Architectures"], ["x86_64"])
+        self.assertEqual(template["Outputs"]["VerifyCommand"]["Value"]["Fn::Join"][1][-2:], [" --function ", function])

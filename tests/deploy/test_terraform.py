@@ -13,6 +13,7 @@ import threading
 import unittest
 
 from harness import ROOT, Case, Project, aws
+from project import IS_ARM, TARGET
 
 FILES = ROOT / "tests/deploy/terraform"
 MODULE = ROOT / "deploy/terraform"
@@ -102,6 +103,16 @@ class Deployments(Case):
         if source == "sqs":
             self.assert_is_verified(project, project.run("terraform output -raw verify_command"))
 
+    def assert_operate_zip_adds_the_function(self, project: Project):
+        self.assertNotIn("--function", project.run("terraform output -raw verify_command"))
+        self.assertIn("Set operate_zip to the path", project.run("! terraform plan -var operate_zip=bootstrap.zip 2>&1"))
+        name = f"lambda-inbox-operate-{'arm64' if IS_ARM else 'x86_64'}.zip"
+        project.run(f"strip -o bootstrap '{TARGET}/debug/lambda-inbox-operate' && python3 -m zipfile -c {name} bootstrap")
+        project.run(f"""echo 'operate_zip = "{name}"' >>terraform.tfvars && terraform apply""")
+        self.assertIn(f" --function {project.name}-operate", project.run("terraform output -raw verify_command"))
+        status = f"""eval "$(terraform output -raw on_call)"; '{project.inboxctl}' status --function "$OperateFunctionName\""""
+        self.assertIn(project.name, project.run(status))
+
     def destroy(self, project: Project) -> list[str]:
         """Runs the command in the project's README, and returns what is left."""
         (destroy,) = (line for line in (project.folder / "README.md").read_text().splitlines() if line.startswith("terraform destroy"))
@@ -113,6 +124,8 @@ class Deployments(Case):
         self.assert_it_works(project, "sqs")
         names = project.run('eval "$(terraform output -raw on_call)"; echo "$PruneFunctionName ${DeadLetterQueueUrl##*/}"')
         self.assertEqual(names.split(), [f"{project.name}-prune", f"{project.name}-dead-letters"])
+
+        self.assert_operate_zip_adds_the_function(project)
 
         def consumer_code():
             return aws("lambda").get_function_configuration(FunctionName=project.name)["CodeSha256"]

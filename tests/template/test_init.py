@@ -151,6 +151,26 @@ class Init(unittest.TestCase):
             },
         )
 
+    def test_each_variable_of_the_runbooks_is_an_output_with_each_language_and_tool(self):
+        pages = [ROOT / "docs/guide/operating.md", *ROOT.glob("docs/runbooks/*.md")]
+        used = set(re.findall(r"\$\{?((?:[A-Z][a-z]+){2,})\b", "".join(page.read_text() for page in pages)))
+        self.assertIn("OperateFunctionName", used)
+        declarations = {
+            "sam": ("template.yaml", r"(?m)^  (\w+):\n(?:    .*\n)*?    Value:"),
+            "cdk": ("app.ts", r"CfnOutput\(stack, '(\w+)'"),
+            "terraform": ("main.tf", r'"(?:export )?(\w+)='),
+        }
+        for language, (tool, (file, pattern)) in itertools.product(LANGUAGES, declarations.items()):
+            declared = set()
+            for option in "--source=sqs", "--source=kinesis", "--store=dynamodb":
+                folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+                options = ["--name", "shop", "--tool", tool, "--language", language, option, "--from", ROOT]
+                subprocess.run(
+                    ["node", ROOT / "packages/node/cli/main.js", "init", folder, *options], check=True, stdout=subprocess.DEVNULL
+                )
+                declared |= set(re.findall(pattern, (folder / file).read_text()))
+            self.assertEqual(used - declared, set(), (language, tool))
+
     def test_what_the_guide_adds_for_the_outbox_and_operate_has_the_list_too(self):
         folder = self.projects["sqs"]
         template = yaml_parse((folder / "template.yaml").read_text())
