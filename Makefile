@@ -74,7 +74,7 @@ test-install: ## The quickstart and each install line, outside of the checkout, 
 	@scripts/with-postgres python3 -B -m unittest discover --start-directory tests/install $(ARGS)
 
 test-deploy: ## New projects from `init`, deployed to MiniStack with SAM, CDK and Terraform (needs npm and micromamba; ARGS="-k python")
-	@cargo build --quiet --workspace --all-features --example with_postgres --bin inboxctl --bin payments --bin lambda-inbox-prune
+	@cargo build --quiet --workspace --all-features --example with_postgres --bin inboxctl --bin payments --bin lambda-inbox-prune --bin lambda-inbox-operate
 	@scripts/with-postgres "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/test-deploy $(ARGS)
 
 dist: ## All that a user installs, with checksums, in target/dist (needs npm; ARGS=packages needs no Rust; ARGS=--help tells more)

@@ -1,0 +1,211 @@
+"""Follows docs/guide/operating.md on a generated stack, as an on-call engineer who has AWS credentials but no route to the database.
+
+The commands come from the page. Only the test itself connects to the database, to cause a fault and to count the effects.
+"""
+
+import json
+import re
+import socket
+import subprocess
+import textwrap
+
+from harness import ROOT, Case, aws, is_empty, outputs_of, payment
+from project import IS_ARM, TARGET, Project
+from reader import Reader
+
+PAGE = (ROOT / "docs/guide/operating.md").read_text()
+SECTIONS = dict(it.split("\n", 1) for it in re.split(r"(?m)^#+ ", PAGE)[1:])
+# A block of bash, or code in a sentence.
+COMMAND = re.compile(r"(?s)```bash\n(.*?)```|```.*?```|`(.*?)`")
+# MiniStack has no `?a ?b` in its filter patterns, so this applies a pattern's terms with grep. For SQS, version 1 of the AWS CLI
+# ignores AWS_ENDPOINT_URL.
+AWS_FOR_THE_EMULATOR = r"""
+aws() {
+  local arguments=() terms=.
+  while (($#)); do
+    if [[ $1 == --filter-pattern ]]; then
+      terms=$(xargs -n 1 <<<"$2" | sed 's/^?//')
+      shift 2
+    else
+      arguments+=("$1")
+      shift
+    fi
+  done
+  if [[ $terms == . ]]; then
+    command aws --endpoint-url "$AWS_ENDPOINT_URL" "${arguments[@]}"
+  else
+    command aws --endpoint-url "$AWS_ENDPOINT_URL" "${arguments[@]}" | grep -F "$terms"
+  fi
+}
+"""
+
+
+class Engineer:
+    """Has a shell that is set up as the page says, and nothing that tells where the database is."""
+
+    def __init__(self, project: Project):
+        self.project, self.shell = project, Reader(project, {})
+        self.shell.type(AWS_FOR_THE_EMULATOR)
+        self.run("Set up your shell", "describe-stacks", {"payments": project.name})
+        self.run("Set up your shell", "via=")
+
+    def section_of(self, alarm: str) -> str:
+        """The heading that the deployed alarm's description names."""
+        alarms = aws("cloudwatch").get_paginator("describe_alarms").paginate().search("MetricAlarms")
+        (found,) = (it for it in alarms if it["AlarmName"].startswith(self.project.name) and f"-{alarm}-" in it["AlarmName"])
+        (heading,) = re.findall(r'See "([^"]+)" in lambda-inbox.s docs/guide/operating\.md', found["AlarmDescription"])
+        return heading
+
+    def run(self, section: str, words: str, changes: dict[str, str] | None = None) -> str:
+        """Types the section's only command that contains `words`. Returns its standard output."""
+        commands = {textwrap.dedent(block or span) for block, span in COMMAND.findall(SECTIONS[section])}
+        found = [it for it in commands if words in it]
+        assert len(found) == 1, f'"{section}" has {len(found)} commands with `{words}`'
+        command = found[0]
+        for said, typed in (changes or {}).items():
+            assert said in command, f"`{command}` has no `{said}`"
+            command = command.replace(said, typed)
+        return self.shell.type(command)
+
+
+class Operate(Case):
+    def test_python_without_the_operate_function_and_then_with_it(self):
+        project = self.generate("python")
+        self.deploy(project)
+        self.assertNotIn("OperateFunctionName", self.outputs)
+        self.a_payment_is_redriven(self.engineer(project), "p-2", earlier="p-1")
+
+        # This is what the documented command builds, but without the wait for a release build.
+        project.run(f"strip -o operate/bootstrap '{TARGET}/debug/lambda-inbox-operate'")
+        self.deploy(project, Operate="arm64" if IS_ARM else "x86_64")
+        self.follows_the_steps(project)
+
+    def test_rust(self):
+        project = self.generate("rust")
+        self.deploy(project)
+        self.follows_the_steps(project)
+
+    def follows_the_steps(self, project: Project):
+        self.cut_off_from_sqs(self.outputs["OperateFunctionName"])
+        engineer = self.engineer(project)
+        self.a_payment_is_redriven(engineer, "p-4", earlier="p-3")
+        self.the_outbox_is_sent(engineer)
+        self.the_prunes_schedule_is_checked(engineer)
+
+    def a_payment_is_redriven(self, engineer: Engineer, key: str, earlier: str):
+        query, consumer = engineer.project.database.query, self.outputs["ConsumerFunctionName"]
+        can_explain = "OperateFunctionName" in self.outputs
+        message_id = self.fill_the_dlq(engineer.project, key, earlier)
+
+        section = engineer.section_of("DeadLettersAlarm")
+        self.assertIn('"ApproximateNumberOfMessages": "2"', engineer.run(section, 'waiting "$DeadLetterQueueUrl"'))
+        self.assertRegex(engineer.run("Find the cause", "logs "), f"{key}.*accounts_are_frozen|accounts_are_frozen.*{key}")
+        if can_explain:
+            explained = engineer.run("Find the cause", "inboxctl explain", {"order-7": key})
+            self.assertIn(f"The inbox has no key {key}.", explained)
+            self.assertIn(f"the message {message_id} mentions it", explained)
+
+        engineer.run("Pause and resume", "--no-enabled")
+        self.wait_for(consumer, "The pause", lambda: engineer.run("Pause and resume", "--query State") == "Disabled\n")
+        query("ALTER TABLE payment DROP CONSTRAINT accounts_are_frozen")
+        engineer.run("Pause and resume", " --enabled")
+        self.assertIn(" 0 failed", engineer.run("Pause and resume", "inboxctl verify", {"verify": "verify --yes"}))
+
+        preview = engineer.run(section, "--from")
+        self.assertIn("2 would be redriven", preview)
+        self.assertIn(f"\tfailed\t{key}\n", preview)
+        self.assertEqual(query("SELECT FROM payment WHERE id = %s", key), [])
+        engineer.run(section, "--from", {"--dry-run": "--yes"})
+        self.wait_for(consumer, "The processing of the redriven messages", lambda: is_empty(self.arn("QueueUrl")))
+        self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
+        self.assertEqual(query("SELECT id FROM payment WHERE id IN (%s, %s) ORDER BY id", earlier, key), [(earlier,), (key,)])
+        if can_explain:
+            explained = engineer.run("Find the cause", "inboxctl explain", {"order-7": key})
+            self.assertIn(f"was processed by {engineer.project.name}", explained)
+
+    def fill_the_dlq(self, project: Project, key: str, earlier: str) -> str:
+        """The DLQ gets a payment that the database rejects, and a copy of one that was processed. Returns the first one's MessageId."""
+        sqs, queue, consumer = aws("sqs"), self.outputs["QueueUrl"], self.outputs["ConsumerFunctionName"]
+        sqs.send_message(QueueUrl=queue, MessageBody=payment(earlier))
+        self.wait_for(consumer, "The earlier payment", lambda: is_empty(self.arn("QueueUrl")))
+        project.database.query("ALTER TABLE payment ADD CONSTRAINT accounts_are_frozen CHECK (false) NOT VALID")
+
+        # With the deployed settings, the retries would take an hour.
+        deployed = sqs.get_queue_attributes(QueueUrl=queue, AttributeNames=["VisibilityTimeout", "RedrivePolicy"])["Attributes"]
+        policy = json.loads(deployed["RedrivePolicy"]) | {"maxReceiveCount": 2}
+        sqs.set_queue_attributes(QueueUrl=queue, Attributes={"VisibilityTimeout": "1", "RedrivePolicy": json.dumps(policy)})
+        message_id = sqs.send_message(QueueUrl=queue, MessageBody=payment(key))["MessageId"]
+        self.wait_for(consumer, "The move to the DLQ", lambda: not is_empty(self.arn("DeadLetterQueueUrl")))
+        sqs.set_queue_attributes(QueueUrl=queue, Attributes=deployed)
+        sqs.send_message(QueueUrl=self.outputs["DeadLetterQueueUrl"], MessageBody=payment(earlier))
+        return message_id
+
+    def the_outbox_is_sent(self, engineer: Engineer):
+        """The message has failed once, because its queue did not exist yet."""
+        name, prune = f"{engineer.project.name}-receipts", self.outputs["PruneFunctionName"]
+        destination = f"{self.arn('QueueUrl').rpartition(':')[0]}:{name}"
+        self.set_variable(prune, "LAMBDA_INBOX_PUBLISH_TO", destination)
+        engineer.project.database.query("SELECT lambda_inbox.publish(%s, 'paid')", destination)
+        self.invoke(prune, {"relay": {}})
+
+        section = engineer.section_of("OutboxAlarm")
+        self.assertRegex(engineer.run(section, "inboxctl outbox $via"), f"{name}: .*(QueueDoesNotExist|NonExistentQueue)")
+        self.assertIn("Outbox: 1 to send", engineer.run(section, "inboxctl status"))
+        receipts = aws("sqs").create_queue(QueueName=name)["QueueUrl"]
+        engineer.run(section, "--retry-all")
+        self.assertNotIn("Outbox", engineer.run(section, "inboxctl status"))
+        self.assertEqual([it["Body"] for it in aws("sqs").receive_message(QueueUrl=receipts, MaxNumberOfMessages=10)["Messages"]], ["paid"])
+
+    def the_prunes_schedule_is_checked(self, engineer: Engineer):
+        section = engineer.section_of("PruneNotFinishedAlarm")
+        self.assertIn('"finished": true', engineer.run(section, "aws lambda invoke"))
+        rule, _, state = engineer.run(section, "describe-rule").partition("\t")
+        self.assertEqual(state, "rate(1 hour)\tENABLED\n")
+        aws("events").disable_rule(Name=rule)
+        self.assertIn("DISABLED", engineer.run(section, "describe-rule"))
+        engineer.run(section, "enable-rule", {"RULE": rule})
+        self.assertIn("ENABLED", engineer.run(section, "describe-rule"))
+
+    def generate(self, language: str) -> Project:
+        project = Project(language, "git", self.addCleanup)
+        project.init("sam", "sqs")
+        project.fit_to_the_emulator()
+        for tool in "aws", "sam":
+            subprocess.run([ROOT / "scripts/tool", tool, "--version"], check=True, stdout=subprocess.DEVNULL)
+            project.add_to_path(TARGET / "tools" / tool / "bin" / tool)
+        if language == "rust":
+            install_cargo_lambda, *_ = project.next
+            project.run(install_cargo_lambda)
+        else:
+            project.add_to_path(project.inboxctl)
+        return project
+
+    def deploy(self, project: Project, **parameters: str):
+        database, template = project.database, project.folder / "template.yaml"
+        template.write_text(template.read_text().replace('"5432"', f'"{database.port}"'))
+        parameters |= {"DatabaseHost": database.host, "DatabaseName": database.name, "DatabaseSecretArn": database.secret_arn}
+        parameters["AlarmTopicArn"] = aws("sns").create_topic(Name=project.name)["TopicArn"]
+        answers = "--no-confirm-changeset --parameter-overrides " + " ".join(f"{name}={value}" for name, value in parameters.items())
+        project.run(project.next[2].replace("--guided", answers).replace(" --release", ""), SAM_CLI_POLL_DELAY="0.3")
+        self.outputs = outputs_of(project.name)
+
+    def engineer(self, project: Project) -> Engineer:
+        engineer = Engineer(project)
+        environment = engineer.shell.type("env")
+        self.assertNotRegex(environment, r"(?m)^(DATABASE_URL|LAMBDA_INBOX_|PG)")
+        self.assertNotRegex(environment, rf"[:=]{project.database.port}\b")
+        return engineer
+
+    def cut_off_from_sqs(self, function: str):
+        """A generated VPC has no route to SQS. Here, the function's SQS endpoint is a port that refuses connections."""
+        closed = socket.socket()
+        self.addCleanup(closed.close)
+        closed.bind(("127.0.0.1", 0))
+        self.set_variable(function, "AWS_ENDPOINT_URL_SQS", f"http://127.0.0.1:{closed.getsockname()[1]}")
+
+    def set_variable(self, function: str, name: str, value: str):
+        variables = aws("lambda").get_function_configuration(FunctionName=function)["Environment"]["Variables"]
+        aws("lambda").update_function_configuration(FunctionName=function, Environment={"Variables": variables | {name: value}})
+
+    def arn(self, output: str) -> str:
+        return aws("sqs").get_queue_attributes(QueueUrl=self.outputs[output], AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
