@@ -335,6 +335,7 @@ fn unsent(database: &DatabaseFacts) -> Option<Finding> {
             .to_owned(),
         fix: "inboxctl outbox   # shows what was rejected, and why\n\
               inboxctl relay    # sends the rest now\n\
+              # If the database is private, follow \"Messages in the outbox\" in docs/guide/operating.md instead.\n\
               # To fix it permanently, list the destination in PublishTo (SAM), publishTo (CDK) or publish_to (Terraform).\n\
               # See \"Who sends?\" in docs/guide/outbox.md."
             .to_owned(),
