@@ -32,7 +32,7 @@ class LockTimeout {
       // RESET ALL has no name.
       const changes = settingChanges(statement, values).filter(({ name, isReset }) => (name ? name === 'lock_timeout' : isReset));
       this.#changes.push(...changes.map((change) => ({ ...change, owner })));
-      const last = this.#changes.findLast((change) => !change.owner || change.owner === owner);
+      const last = this.#changes.filter((change) => !change.owner || change.owner === owner).at(-1);
       // A RESET at the end of a query comes after the statement that has waited.
       if (!changes.at(-1)?.isReset || statements.length === 1) this.#isSetByApplication = Boolean(last && !last.isReset);
     }
