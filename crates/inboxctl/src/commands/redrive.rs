@@ -18,7 +18,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub(crate) const HELP: &str = "Redriven messages carry their original MessageId, so nothing is processed twice. Messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
+pub(crate) const HELP: &str = "Redriven messages carry their original MessageId, so nothing is processed twice. With a database, messages that were already processed are deleted. A message stays in the DLQ if it is older than the key retention, because its key may have been deleted. The command uses the retention that the prune function recorded in the database, or LAMBDA_INBOX_RETENTION if there is none.
 
 If you cannot reach the database, pass --key other and the key retention as --keys-kept. Processed messages are then redriven too, and the consumer skips them. This is safe only if the consumer takes its key from the body or an attribute.
 
@@ -86,8 +86,8 @@ pub(crate) async fn run(
     });
     if let Some(kept) = input.keys_kept.map(duration::show) {
         eprintln!(
-            "This redrive relies on the consumer to skip the messages that it has processed in the last {kept}.\n\
-             It is {SAFE_ONLY_IF}."
+            "The consumer will skip messages that it has already processed, as long as their keys are kept ({kept}).\n\
+             This redrive is {SAFE_ONLY_IF}."
         );
     }
     if !command.dry_run && !confirm(common, &input, is_done.as_deref(), yes).await? {
@@ -124,7 +124,8 @@ fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
     let reason = "because the database knows the actual key retention";
     if common.function.is_some() {
         Some(format!(
-            "--keys-kept cannot be used with --function, {reason}: remove one of them"
+            "--keys-kept cannot be used with --function, {reason}: remove --function to redrive from this machine, \
+             or remove --keys-kept if the function can reach SQS"
         ))
     } else if has_database() {
         Some(format!(
@@ -133,7 +134,7 @@ fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
         ))
     } else if input.command.key != Some(KeyKind::Other) {
         Some(format!(
-            "--keys-kept requires --key other. It is {SAFE_ONLY_IF}; otherwise set {DATABASE_URL} or pass --function instead"
+            "--keys-kept requires --key other, which is {SAFE_ONLY_IF}; otherwise set {DATABASE_URL} or pass --function instead"
         ))
     } else {
         None

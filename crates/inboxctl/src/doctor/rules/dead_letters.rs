@@ -142,6 +142,7 @@ pub(super) fn waiting(mapping: &Mapping) -> Option<Finding> {
         ),
         fix: format!(
             "inboxctl redrive --dry-run --consumer NAME --from {} --to {}   # after you have fixed the cause\n\
+             # If the database is private, follow \"Messages in the DLQ\" in docs/guide/operating.md instead.\n\
              # Without lambda-inbox: aws sqs start-message-move-task --source-arn {0}",
             dead.arn.as_deref().unwrap_or(&dead.name),
             mapping.queue.arn.as_deref().unwrap_or(&mapping.queue.name)

@@ -65,8 +65,8 @@ fn actions_disabled(alarms: &[&Alarm]) -> Option<Finding> {
             count => format!("{} and {count} more", first.name),
         },
         spot: first.written.at("ActionsEnabled"),
-        seen: "The alarm's actions are disabled.".to_owned(),
-        why: "It notifies nobody when it fires.".to_owned(),
+        seen: "Alarm actions are disabled.".to_owned(),
+        why: "An alarm without actions notifies nobody when it fires.".to_owned(),
         fix,
     })
 }
