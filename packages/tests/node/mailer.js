@@ -9,6 +9,9 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { onceOnRedis, Permanent } = require('lambda-inbox');
 const clock = require('./still-clock');
 
+// The tests read the log from standard error.
+console.info = console.error;
+
 let url, SENT, client, consume;
 
 /** The handlers that wait for the test. */
