@@ -120,6 +120,12 @@ class Verify(unittest.TestCase):
         self.functions.get_waiter("function_active").wait(FunctionName=name, WaiterConfig={"Delay": 0.1, "MaxAttempts": 600})
         return name
 
+    def set_log_level(self, level):
+        """Waits for the update, because `verify` sends no probe to a function that is being changed."""
+        logging = {"LogFormat": "JSON", "ApplicationLogLevel": level}
+        self.functions.update_function_configuration(FunctionName=self.name, LoggingConfig=logging)
+        self.functions.get_waiter("function_updated").wait(FunctionName=self.name, WaiterConfig={"Delay": 0.1, "MaxAttempts": 600})
+
     def prune_of(self, consumer, handler="prune"):
         variables = {"PRUNE_CONSUMERS": consumer, "RETENTION": "28d", "SOURCE_RETENTION": "18d"}
         return self.function(f"{self.name}-{consumer}", handler, {f"LAMBDA_INBOX_{name}": it for name, it in variables.items()})
@@ -507,9 +513,7 @@ class Verify(unittest.TestCase):
         )
         self.alarm("errors", errors, ("FunctionName", self.name), tickets, ActionsEnabled=False)
         self.alarm("others", errors, ("FunctionName", "another-team"), others, ActionsEnabled=False)
-        self.functions.update_function_configuration(
-            FunctionName=self.name, LoggingConfig={"LogFormat": "JSON", "ApplicationLogLevel": "WARN"}
-        )
+        self.set_log_level("WARN")
 
         self.verify(0, "--alarm")
         self.assertEqual(
@@ -534,9 +538,7 @@ class Verify(unittest.TestCase):
         for topic in pager, tickets:
             aws("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=f"{self.queue_arn}-inbox-of-the-team")
         self.cloudwatch.enable_alarm_actions(AlarmNames=[f"{self.name}-dlq", f"{self.name}-errors"])
-        self.functions.update_function_configuration(
-            FunctionName=self.name, LoggingConfig={"LogFormat": "JSON", "ApplicationLogLevel": "INFO"}
-        )
+        self.set_log_level("INFO")
         self.verify(0)
         self.assertEqual(self.warnings, [])
         self.assertNotIn("reach nobody", self.said)
