@@ -44,10 +44,10 @@ pub(super) async fn check(
     };
     let findings = found
         .findings
-        .extract_if(.., |it| notifications::CODES.contains(&it.code));
+        .extract_if(.., |finding| notifications::CODES.contains(&finding.code));
     let not_checked = found
         .not_checked
-        .extract_if(.., |it| it.contains("the alarms"));
+        .extract_if(.., |line| line.contains("the alarms"));
     let notifications = Notifications {
         findings: findings.collect(),
         not_checked: not_checked.collect(),

@@ -131,7 +131,7 @@ impl Account {
         let reserved = reserved.map(|answer| number(answer.reserved_concurrent_executions));
         let log_level = answer
             .logging_config()
-            .and_then(|it| it.application_log_level());
+            .and_then(|logging| logging.application_log_level());
         Ok(Function {
             name: plain,
             log_level: log_level.map(ToString::to_string),
@@ -151,13 +151,13 @@ impl Account {
         alarm: &Alarm,
         functions: impl IntoIterator<Item = &'a Function>,
     ) -> bool {
-        let queues = self.found.mappings.iter().map(|it| &it.queue);
+        let queues = self.found.mappings.iter().map(|mapping| &mapping.queue);
         let queues = queues
-            .flat_map(|it| [Some(it), it.dead_letters()])
+            .flat_map(|queue| [Some(queue), queue.dead_letters()])
             .flatten();
-        let functions = functions.into_iter().map(|it| &it.name);
-        let mut names = queues.map(|it| &it.name).chain(functions);
-        names.any(|name| alarm.dimensions.values().any(|it| it == name))
+        let functions = functions.into_iter().map(|function| &function.name);
+        let mut names = queues.map(|queue| &queue.name).chain(functions);
+        names.any(|name| alarm.dimensions.values().any(|value| value == name))
     }
 
     /// Lambda replaces the variables with an error if it cannot decrypt them for the caller.

@@ -11,10 +11,10 @@ impl Account {
     pub(super) async fn alarm_topics(&mut self) {
         let sns = aws_sdk_sns::Client::new(&aws_config(self.region.clone(), "SNS"));
         // A finding about a key or a policy changes the exit code, so checking those of more topics would fail stacks that pass.
-        let of_consumers = self.notified_by(|it| {
-            it.namespace != "AWS/Lambda" && self.watches(it, self.found.readers())
+        let of_consumers = self.notified_by(|alarm| {
+            alarm.namespace != "AWS/Lambda" && self.watches(alarm, self.found.readers())
         });
-        for arn in self.notified_by(|it| self.watches(it, &self.found.functions)) {
+        for arn in self.notified_by(|alarm| self.watches(alarm, &self.found.functions)) {
             let name = arn.rsplit(':').next().unwrap_or_default().to_owned();
             let mut attributes = match sns.get_topic_attributes().topic_arn(&arn).send().await {
                 Ok(answer) => answer.attributes.unwrap_or_default(),
@@ -27,13 +27,13 @@ impl Account {
             let confirmed = attributes.get("SubscriptionsConfirmed");
             let mut topic = Topic {
                 name,
-                subscriptions: confirmed.and_then(|it| it.parse().ok()),
+                subscriptions: confirmed.and_then(|count| count.parse().ok()),
                 ..Topic::default()
             };
             if of_consumers.contains(&arn) {
                 topic.key = attributes
                     .remove("KmsMasterKeyId")
-                    .filter(|it| !it.is_empty());
+                    .filter(|key| !key.is_empty());
                 topic.policies = vec![attributes.remove("Policy").into()];
             }
             self.found.alarm_topics.push(Topic { arn, ..topic });
@@ -41,7 +41,7 @@ impl Account {
     }
 
     fn notified_by(&self, is_wanted: impl Fn(&Alarm) -> bool) -> BTreeSet<String> {
-        let alarms = self.found.alarms.iter().filter(|it| is_wanted(it));
+        let alarms = self.found.alarms.iter().filter(|alarm| is_wanted(alarm));
         let actions = alarms.flat_map(|it| it.actions.clone());
         actions.filter(|it| it.contains(":sns:")).collect()
     }

@@ -157,7 +157,7 @@ impl<'a> Template<'a> {
         };
         // Code that defines no function takes its handler from a layer, which we do not see.
         let is_seen = has("def function =>") || has(SIGNS_OF_A_LIST);
-        let known_text = |value: &Value| text(value).filter(|it| origin(it).is_none());
+        let known_text = |value: &Value| text(value).filter(|level| origin(level).is_none());
         let log_level = it.read(&["LoggingConfig", "ApplicationLogLevel"], known_text);
         Function {
             id: Some(format!("{} {id}", self.index)),

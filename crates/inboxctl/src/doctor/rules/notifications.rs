@@ -13,13 +13,13 @@ const METRICS_DROPPED: &str = "metrics-dropped";
 pub(crate) const CODES: [&str; 3] = [NO_SUBSCRIPTION, MUTED, METRICS_DROPPED];
 
 pub(super) fn check(deployment: &Deployment, all: &[Deployment]) -> Vec<Finding> {
-    let muted = Vec::from_iter(deployment.alarms.iter().filter(|it| it.is_muted));
+    let muted = Vec::from_iter(deployment.alarms.iter().filter(|alarm| alarm.is_muted));
     // One command enables all deployed alarms, whereas each alarm in a file has its own line.
     let muted = muted.chunk_by(|alarm, _| matches!(alarm.place, Place::Account(_)));
     let functions = deployment
         .functions
         .iter()
-        .filter(|it| needs_metrics(it, all));
+        .filter(|function| needs_metrics(function, all));
     let topics = deployment.alarm_topics.iter();
     topics
         .filter_map(no_subscription)
@@ -50,9 +50,10 @@ fn actions_disabled(alarms: &[&Alarm]) -> Option<Finding> {
     let fix = if let Place::Account(command) = &first.place {
         let region = command
             .split(' ')
-            .skip_while(|it| *it != "--region")
+            .skip_while(|word| *word != "--region")
             .nth(1)?;
-        let names = Vec::from_iter(alarms.iter().map(|it| format!("'{}'", it.name))).join(" ");
+        let names =
+            Vec::from_iter(alarms.iter().map(|alarm| format!("'{}'", alarm.name))).join(" ");
         format!("aws cloudwatch enable-alarm-actions --region {region} --alarm-names {names}")
     } else {
         first.place.set(&ENABLE_ACTIONS, "")
@@ -74,10 +75,10 @@ fn actions_disabled(alarms: &[&Alarm]) -> Option<Finding> {
 /// Whether it is a consumer or a prune, or an alarm watches one of its inbox metrics.
 fn needs_metrics(function: &Function, all: &[Deployment]) -> bool {
     let mut readers = all.iter().flat_map(Deployment::readers);
-    let mut alarms = all.iter().flat_map(|it| &it.alarms);
+    let mut alarms = all.iter().flat_map(|deployment| &deployment.alarms);
     function.is_prune()
-        || (function.has_inbox() && readers.any(|it| it.name == function.name))
-        || alarms.any(|it| watched_function(it) == Some(&function.name))
+        || (function.has_inbox() && readers.any(|reader| reader.name == function.name))
+        || alarms.any(|alarm| watched_function(alarm) == Some(&function.name))
 }
 
 /// The metrics are log lines without a level, to which Lambda assigns INFO.
