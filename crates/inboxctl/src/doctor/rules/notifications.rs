@@ -52,8 +52,7 @@ fn actions_disabled(alarms: &[&Alarm]) -> Option<Finding> {
             .split(' ')
             .skip_while(|word| *word != "--region")
             .nth(1)?;
-        let names =
-            Vec::from_iter(alarms.iter().map(|alarm| format!("'{}'", alarm.name))).join(" ");
+        let names = Vec::from_iter(alarms.iter().map(|alarm| shell_word(&alarm.name))).join(" ");
         format!("aws cloudwatch enable-alarm-actions --region {region} --alarm-names {names}")
     } else {
         first.place.set(&ENABLE_ACTIONS, "")
@@ -70,6 +69,11 @@ fn actions_disabled(alarms: &[&Alarm]) -> Option<Finding> {
         why: "An alarm without actions notifies nobody when it fires.".to_owned(),
         fix,
     })
+}
+
+/// Quotes an alarm's name for the shell, because it may contain spaces and apostrophes.
+fn shell_word(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// Whether it is a consumer or a prune, or an alarm watches one of its inbox metrics.
@@ -95,4 +99,18 @@ fn metrics_dropped(function: &Function) -> Option<Finding> {
         why: "Lambda drops the log lines that carry the inbox's metrics, so their alarms receive no data.".to_owned(),
         fix: function.place.set(&LOG_LEVEL, "INFO"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shell_word;
+    use std::process::Command;
+
+    #[test]
+    fn the_shell_reads_an_alarms_name_as_one_unchanged_word() {
+        let name = "Ann's $HOME queue";
+        let script = format!("printf '[%s]' {}", shell_word(name));
+        let output = Command::new("sh").args(["-c", &script]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("[{name}]"));
+    }
 }
