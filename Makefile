@@ -86,7 +86,7 @@ dist: ## All that a user installs, with checksums, in target/dist (needs npm; AR
 localstack: ## The examples on a LocalStack of your own, until Ctrl-C (no Docker; LOCALSTACK_PORT=4566 chooses the port)
 	@env -u DATABASE_URL scripts/with-postgres scripts/dev/localstack up
 
-deploy: ## The template's two stacks, into your AWS account; never tried on AWS itself (ARGS="SourceQueue=fifo"; see deploy/README.md)
+deploy: ## The template's two stacks, into your AWS account; never tried on AWS itself (ARGS="SourceQueue=fifo"; see docs/reference/deployment.md)
 	@scripts/deploy $(ARGS)
 
 package: ## Release builds as zips for `sam deploy`, checked against the template (ARGS="--arch arm64")

@@ -1,6 +1,6 @@
 # A consumer with its inbox in Postgres: functions, roles, alarms, dashboard, and a new queue or the source that you have.
 #
-#   make deploy        see deploy/README.md
+#   make deploy        see docs/reference/deployment.md
 #
 # For a project of your own, `init --tool sam` writes a much shorter template; see docs/guide/deploy-with-sam.md. After you change an
 # alarm, a permission or a default here, run `make generate`.
@@ -56,10 +56,10 @@ Parameters:
       )(,keys=[1-9][0-9]*d)?)$"
     Description: >-
       Enter standard or fifo to create a queue. To use an existing queue, enter its ARN and the ARN of its dead-letter queue, separated
-      by a comma. For Kinesis, DynamoDB, Kafka and Amazon MQ, see deploy/README.md, "Another source".
+      by a comma. For Kinesis, DynamoDB, Kafka and Amazon MQ, see docs/reference/deployment.md, "Another source".
     ConstraintDescription: >-
       must be standard, fifo, or the ARNs of one or two queues, separated by a comma without a space; or another source with its options
-      in the order shown in deploy/README.md, "Another source", such as STREAM_ARN,retention=7d or
+      in the order shown in docs/reference/deployment.md, "Another source", such as STREAM_ARN,retention=7d or
       CLUSTER_ARN,topic=payments,retention=14d; self-managed Kafka also needs secret or network
   FunctionTimeout:
     Type: String
@@ -98,7 +98,7 @@ Parameters:
       The maximum number of pollers in Lambda's provisioned mode, or 0 for the default mode. MaximumConcurrency does not apply in
       provisioned mode. For SQS, each poller runs up to ten invocations, and you always pay for at least two pollers. For Kafka, the
       maximum is 2000, each poller runs up to five invocations, and you always pay for at least one event poller unit. To disable
-      provisioned mode later, see deploy/README.md.
+      provisioned mode later, see docs/reference/deployment.md.
     ConstraintDescription: must be 0, or from 2 to 10000; for Kafka, 2000 at most
   Architecture:
     Type: String

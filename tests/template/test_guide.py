@@ -58,7 +58,7 @@ class Guide(unittest.TestCase):
             r"{datapointsToAlarm} of {evaluationPeriods} . {period} s \| `{treatMissingData}`"
         )
         signs = {"GreaterThanThreshold": ">", "LessThanThreshold": "<"}
-        table = (ROOT / "deploy/alarms.md").read_text()
+        table = (ROOT / "docs/reference/alarms.md").read_text()
         wrong = [it for it in LIST["alarms"] if not re.search(row.format(**it, sign=signs[it["comparison"]]), table)]
         self.assertEqual(wrong, [])
 

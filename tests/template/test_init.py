@@ -174,7 +174,7 @@ class Init(unittest.TestCase):
     def test_what_the_guide_adds_for_the_outbox_and_operate_has_the_list_too(self):
         folder = self.projects["sqs"]
         template = yaml_parse((folder / "template.yaml").read_text())
-        pages = "".join((ROOT / page).read_text() for page in ("docs/guide/deploy-with-sam.md", "deploy/README.md"))
+        pages = "".join((ROOT / page).read_text() for page in ("docs/guide/deploy-with-sam.md", "docs/reference/deployment.md"))
         for addition in re.findall(r"```yaml\n(.*?)```", pages, re.DOTALL):
             template = merged(template, yaml_parse(addition))
         (folder / "whole.json").write_text(json.dumps(template))

@@ -353,7 +353,7 @@ class Deploying(unittest.TestCase):
             name for name, it in source()["Parameters"].items() if it.get("NoEcho") and it.get("Default") == ""
         ]
         self.assertEqual(unanswerable, ["DatabaseUrl"])
-        for path in ("template.yaml", "README.md", "docs/guide/deploying.md", "deploy/README.md"):
+        for path in ("template.yaml", "README.md", "docs/guide/deploying.md", "docs/reference/deployment.md"):
             self.assertEqual(re.findall(r"sam deploy[^\n`]*--guided", (ROOT / path).read_text()), [], path)
 
     def test_a_deployment_needs_no_arguments(self):
@@ -372,7 +372,7 @@ class Deploying(unittest.TestCase):
 
     def test_another_templates_folder_has_no_configuration(self):
         """SAM looks for it beside the template, also where --config-file is relative."""
-        guide = (ROOT / "deploy/README.md").read_text()
+        guide = (ROOT / "docs/reference/deployment.md").read_text()
         commands = re.findall(r"sam deploy[^\n`]*--template[^\n`]*", guide)
         self.assertTrue(commands)
         for command in commands:

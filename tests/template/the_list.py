@@ -288,7 +288,7 @@ def capitalised(name):
 def files():
     """The text of each generated file, by its path."""
     content = {
-        "about": "`make generate` writes this file from template.yaml. deploy/README.md explains it.",
+        "about": "`make generate` writes this file from template.yaml. docs/reference/deployment.md explains it.",
         "defaults": defaults(),
         "rights": rights(),
         "alarms": alarms(),
@@ -297,7 +297,7 @@ def files():
     copies = {ROOT / folder / "alarms-and-rights.json": json.dumps(content, indent=2) + "\n" for folder in COPIES}
     return copies | {
         ROOT / "crates/inboxctl/init/sam/alarms.yaml.in": sam_alarms(content["alarms"], content["brokerAlarms"]),
-        ROOT / "deploy/alarms.md": alarms_page(content["alarms"], content["brokerAlarms"]),
+        ROOT / "docs/reference/alarms.md": alarms_page(content["alarms"], content["brokerAlarms"]),
     }
 
 

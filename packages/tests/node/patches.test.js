@@ -18,7 +18,7 @@ const SOURCE = readdirSync(CORE, { recursive: true })
   .filter((file) => file.endsWith('.js'))
   .map((file) => readFileSync(join(CORE, file), 'utf8'))
   .join();
-const TABLE = readFileSync(join(ROOT, 'packages/clients.md'), 'utf8').split('## What the package patches')[1].split('\n#')[0];
+const TABLE = readFileSync(join(ROOT, 'docs/reference/clients.md'), 'utf8').split('## What the package patches')[1].split('\n#')[0];
 const ROWS = TABLE.split('\n').filter((row) => row.startsWith('| Node'));
 
 /** The rows of the table that apply to each client. */

@@ -21,7 +21,7 @@ from support.clients import included
 from support.commands import PATHS
 from support.waiting import wait_until
 
-TABLE = (ROOT / "packages/clients.md").read_text().split("## What the package patches")[1].split("\n#")[0]
+TABLE = (ROOT / "docs/reference/clients.md").read_text().split("## What the package patches")[1].split("\n#")[0]
 LISTED = "".join(row for row in TABLE.splitlines() if row.startswith("| Python"))
 
 CLIENTS = ["psycopg", "async psycopg", "asyncpg", "psycopg2", "sqlalchemy on psycopg2", "async sqlalchemy on asyncpg", "django"]

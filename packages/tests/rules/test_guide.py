@@ -19,7 +19,7 @@ ROWS = {
 
 def features(column):
     """A column of the table, by the text of each row's link."""
-    page = (ROOT / "docs/guide/features.md").read_text().partition("## By source")[0]
+    page = (ROOT / "docs/reference/features.md").read_text().partition("## By source")[0]
     head, *rows = (line.split(" | ") for line in re.findall(r"(?m)^\| (.*) \|$", page))
     return {link[1]: row[head.index(column)] for row in rows if (link := re.match(r"\[(.*?)\]", row[0]))}
 
@@ -50,9 +50,9 @@ class Guide(unittest.TestCase):
 
     def test_each_export_of_the_packages_is_named(self):
         exports = {*exports_of_node(), *exports_of_python()}
-        named = set(re.findall(r"`(\w+)`", (ROOT / "docs/guide/api.md").read_text()))
+        named = set(re.findall(r"`(\w+)`", (ROOT / "docs/reference/api.md").read_text()))
         self.assertLessEqual({"createInbox", "create_inbox"}, exports)
-        self.assertEqual(exports - named, set(), "name them in docs/guide/api.md")
+        self.assertEqual(exports - named, set(), "name them in docs/reference/api.md")
 
 
 if __name__ == "__main__":
@@ -61,7 +61,7 @@ if __name__ == "__main__":
 
 class TestedVersions(unittest.TestCase):
     def test_the_table_has_the_versions_that_the_tests_install(self):
-        table = (ROOT / "packages/clients.md").read_text("utf-8").split("## Tested versions")[1].split("\n#")[0]
+        table = (ROOT / "docs/reference/clients.md").read_text("utf-8").split("## Tested versions")[1].split("\n#")[0]
         installed = json.loads((ROOT / "packages/tests/node/package.json").read_text())["dependencies"]
         requirements = (ROOT / "packages/tests/python/requirements.txt").read_text()
         installed |= re.findall(r"(?m)^(\w+)(?:-binary|\[binary\])?==(.*)$", requirements)

@@ -39,7 +39,7 @@ fn the_guide_shows_the_table() {
         format!("| **{title}** | | |\n{rows}")
     });
     let table = String::from_iter(sections);
-    let path = root().join("docs/guide/configuration.md");
+    let path = root().join("docs/reference/configuration.md");
     let guide = fs::read_to_string(&path).unwrap();
     let (before, rest) = guide.split_once(BEGIN).expect(BEGIN);
     let (_, after) = rest.split_once(END).expect(END);
@@ -49,7 +49,7 @@ fn the_guide_shows_the_table() {
     }
     assert!(
         guide == fresh,
-        "docs/guide/configuration.md is stale: run `make generate`"
+        "docs/reference/configuration.md is stale: run `make generate`"
     );
 }
 

@@ -1,7 +1,7 @@
 //! The scheduling rules: which message runs next, whether it may start, and for how long.
 //!
 //! A handler's **turn** is how long it may run before it is stopped to let other messages run.
-//! `tests/conformance/time.md` describes the rules, and `tests/conformance/time` has the test
+//! `docs/reference/time.md` describes the rules, and `tests/conformance/time` has the test
 //! cases.
 //!
 //! This file never reads the clock. A test compiles it on its own, so it must not import anything
@@ -158,7 +158,7 @@ impl Snapshot {
 }
 
 /// Returns whether a batch starts fewer messages and lets each run longer, instead of sharing the
-/// time among all of them. `tests/conformance/time.md` calls this "patient mode".
+/// time among all of them. `docs/reference/time.md` calls this "patient mode".
 ///
 /// For SQS, this mode applies if stopping a handler does not roll back its work, as on Redis. It
 /// also applies if the highest receive count is [overdue](is_overdue), because a slow message might

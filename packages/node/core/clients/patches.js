@@ -1,6 +1,6 @@
 'use strict';
 
-// Installs every change to the user's clients that outlasts a message. "What the package patches" in packages/clients.md lists
+// Installs every change to the user's clients that outlasts a message. "What the package patches" in docs/reference/clients.md lists
 // them for users, and a test fails for a patch that the list lacks. Each function installs its patch once, however often it is called.
 
 const { wrap } = require('./wrap');

@@ -1,5 +1,5 @@
 """Installs every change to Python or to the user's clients that outlasts a message. "What the package patches" in
-packages/clients.md lists them for users, and a test fails for a patch that the list lacks.
+docs/reference/clients.md lists them for users, and a test fails for a patch that the list lacks.
 
 A `Wrap` takes the original function and returns its replacement. The replacements live with the code that needs them."""
 
