@@ -2,7 +2,7 @@
 
 // A function uses one of the three forms, so each is loaded when it is called. index.d.ts describes them.
 
-const { BulkError } = require('./core/postgres/bulk/error');
+const { BulkError } = require('./core/bulk/error');
 const { Permanent } = require('./core/source/item');
 const { RetryAfter } = require('./core/pause/retry');
 

@@ -84,11 +84,11 @@ class Batch {
     const { consumer, settings, log, ends } = this.invocation;
     warnOfNil(consumer, messages, log);
     await this.findDuplicates(messages);
-    if (event.lambdaInbox === 'look-up') return require('../core/batch/verify').answerVerify(this.invocation, messages);
+    if (event.lambdaInbox === 'look-up') return require('../core/verify/response').answerVerify(this.invocation, messages);
     hold(messages, log);
     await new Lanes(this.invocation, messages).run();
     const judged = report(this.invocation, messages);
-    if (event.lambdaInbox === 'probe') return require('../core/batch/verify').answerVerify(this.invocation, messages);
+    if (event.lambdaInbox === 'probe') return require('../core/verify/response').answerVerify(this.invocation, messages);
     await pauseFailed(settings, log, judged, ends);
     if (this.denial) {
       const outage = this.outage(this.denial);

@@ -9,7 +9,7 @@ const { test } = require('node:test');
 const { isDeepStrictEqual } = require('node:util');
 const { idempotencyKey } = require('../../node/core/key/key');
 const { read, readingOf } = require('../../node/core/record/messages');
-const { rowId } = require('../../node/core/postgres/parking/table');
+const { rowId } = require('../../node/core/streams/parking/table');
 
 const FOLDER = join(__dirname, '../../../tests/conformance');
 const load = (name) => JSON.parse(readFileSync(join(FOLDER, name), 'utf8'));

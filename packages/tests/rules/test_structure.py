@@ -63,4 +63,4 @@ class Owners(unittest.TestCase):
 
     def test_only_parking_writes_what_its_table_knows(self):
         writers = files_with(r"(?<!this)\.parking (\?\?)?= |\b(parking|parking_?[oO]f\(\w+\))\.\w+ = ")
-        self.assertEqual({it.rpartition("/")[0] for it in writers}, {"postgres/parking"})
+        self.assertEqual({it.rpartition("/")[0] for it in writers}, {"streams/parking"})

@@ -15,7 +15,7 @@ const { ifInboxCommits } = require('../outcome/verdict');
 const { ownNames } = require('../postgres/checks');
 const { Engine } = require('../postgres/engine');
 const { endProcess, settle } = require('../postgres/look-up');
-const { Streak } = require('../postgres/skip-look-up');
+const { Streak } = require('../postgres/look-up-policy');
 const { workerOf } = require('../postgres/transaction');
 const { triggerCheck } = require('../postgres/trigger');
 const { messageOf } = require('../record/inbox-message');
@@ -94,7 +94,7 @@ function createInbox(consumer, db, options = {}) {
 
     bulkHandler(handle) {
       if (!isHandler(handle)) throw new TypeError('inbox.bulkHandler takes a function: async (messages, tx) => { ... }');
-      const { runSet } = require('../postgres/bulk/handler');
+      const { runSet } = require('../bulk/handler');
       return functionOf((standIn, tx, invocation) => runSet(invocation, standIn, options, (messages) => handle(messages, tx)), {
         isBulk: true,
       });

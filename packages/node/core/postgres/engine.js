@@ -18,13 +18,13 @@ const { findDuplicates, insist } = require('./look-up');
 /** @import { Watch } from '../batch/lanes.js' */
 /** @import { Message } from '../record/messages.js' */
 
-/** @typedef {InstanceType<typeof import('./parking/table.js').Parking>} Parking */
+/** @typedef {InstanceType<typeof import('../streams/parking/table.js').Parking>} Parking */
 
 /**
  * The steps that not every function has.
  * @typedef {object} Extras
  * @property {() => Promise<string | void>} [prepare] Runs before the first question about a key. It may return the result of `accessSql`.
- * @property {InstanceType<typeof import('./skip-look-up.js').Streak>} [streak]
+ * @property {InstanceType<typeof import('./look-up-policy.js').Streak>} [streak]
  * @property {boolean} [canClaimAhead] Whether the workers have `claimAhead`, and the handler takes single messages.
  * @property {boolean} [isBulk] Whether the handler takes many messages at once.
  * @property {() => Promise<void>} [send] Sends what the handlers have published.
@@ -61,7 +61,7 @@ class Engine {
     if (isWhole || messages.some(({ key }) => key)) this.#access = (await prepare?.()) ?? undefined;
     if (event.lambdaInbox === 'look-up') {
       await findDuplicates(invocation, messages);
-      return require('../batch/verify').answerVerify(invocation, messages);
+      return require('../verify/response').answerVerify(invocation, messages);
     }
     const areProbablyNew = streak?.beginBatch(messages, canClaimAhead);
     // Only SQS takes single messages back.
@@ -72,7 +72,7 @@ class Engine {
     await this.#runHandlers(messages, { claimsAhead: areProbablyNew && canClaimAhead });
     const judged = await this.#report(messages);
     if (event.lambdaInbox === 'probe') {
-      return require('../batch/verify').answerVerify(invocation, messages, await warningsNow(invocation, messages));
+      return require('../verify/response').answerVerify(invocation, messages, await warningsNow(invocation, messages));
     }
     checkOutage(invocation, messages);
     streak?.endBatch(messages);
@@ -87,8 +87,8 @@ class Engine {
    * @param {Message[]} messages
    */
   async #answerWhole(event, messages) {
-    const parking = new (require('./parking/table').Parking)(this.invocation);
-    const starts = new (require('./parking/crashes').Starts)(parking);
+    const parking = new (require('../streams/parking/table').Parking)(this.invocation);
+    const starts = new (require('../streams/parking/crashes').Starts)(parking);
 
     const areDue = await parking.lookUp(messages);
     await this.#skipKnown(messages);
@@ -100,7 +100,7 @@ class Engine {
     checkOutage(this.invocation, messages);
     checkWhole(this.invocation, messages);
     const response = responseOf(judged);
-    const sources = areDue ? await require('./parking/sources').sourcesToRun(parking, event, messages) : [];
+    const sources = areDue ? await require('../streams/parking/sources').sourcesToRun(parking, event, messages) : [];
     for (const source of sources) await this.#runDue(parking, source);
     return response;
   }
@@ -130,13 +130,13 @@ class Engine {
   async #skipKnown(messages, areProbablyNew = false) {
     const { invocation } = this;
     warnOfNil(invocation.consumer, messages, invocation.log);
-    await (this.extras.isBulk ? require('./bulk/look-up').skipKnown : findDuplicates)(invocation, messages, areProbablyNew);
+    await (this.extras.isBulk ? require('../bulk/look-up').skipKnown : findDuplicates)(invocation, messages, areProbablyNew);
     await checkDeployment(invocation, messages, this.#access);
   }
 
   /** @type {(messages: Message[], options: { parking?: Parking, watch?: Watch, claimsAhead?: boolean }) => Promise<void>} */
   #runHandlers(messages, options) {
-    const Loop = this.extras.isBulk ? require('./bulk/sets').Sets : Lanes;
+    const Loop = this.extras.isBulk ? require('../bulk/sets').Sets : Lanes;
     return new Loop(this.invocation, messages, options).run();
   }
 

@@ -34,7 +34,7 @@ const { isBeforeClaim } = require('./state');
  */
 
 /**
- * What the table of parked records knows of a record that is not from SQS. Only postgres/parking/ writes it.
+ * What the table of parked records knows of a record that is not from SQS. Only streams/parking/ writes it.
  * @typedef {object} ParkingState
  * @property {string} [row] The id of its row, unless nothing tells it from another record with the same body.
  * @property {boolean} [hadRow] Whether that row was there before this batch.

@@ -29,7 +29,7 @@ from ..postgres.checks import own_names
 from ..postgres.engine import Engine
 from ..postgres.lease import Lease, answer_time
 from ..postgres.look_up import settle
-from ..postgres.skip_look_up import Streak
+from ..postgres.look_up_policy import Streak
 from ..postgres.transaction import Handling
 from ..postgres.trigger import Trigger
 from ..postgres.worker import TransactionWorker
@@ -142,7 +142,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         raises, the list is split in half and retried, down to single messages. Raise `BulkError` with `(message, error)` pairs to identify
         the failed messages directly. Lists run one at a time, regardless of `concurrency`.
         """
-        from ..postgres.bulk.handler import run_set
+        from ..bulk.handler import run_set
 
         call = self._with_tx(handler, is_bulk=True)
         return self._function(handler, partial(run_set, call, partial(decode, schema=self._schema, json=self._is_json)), is_bulk=True)

@@ -9,7 +9,7 @@ from ..batch.lanes import Lanes, Watch
 from ..batch.report import report, warn_of_nil
 from ..batch.response import respond
 from ..batch.turns import hold
-from ..batch.verify import answer_verify, question_of
+from ..verify.response import answer_verify, question_of
 from ..ground.errors import printable
 from ..outcome.outcomes import Judged
 from ..record.messages import Message, read_event
@@ -17,8 +17,8 @@ from .checks import check_deployment, warnings_now
 from .look_up import count_outage, find_duplicates, insist
 
 if TYPE_CHECKING:
-    from .parking.table import Parking
-    from .skip_look_up import Streak
+    from ..streams.parking.table import Parking
+    from .look_up_policy import Streak
 
 
 class Incomplete(Exception):
@@ -71,9 +71,9 @@ class Engine:
     async def _answer_whole(self, event: object, messages: list[Message]) -> dict[str, Any]:
         """The other sources take no single record back, so this raises unless each has committed or is parked. An empty list of
         failures means success to every mapping, with or without ReportBatchItemFailures."""
-        from .parking.crashes import Starts
-        from .parking.sources import sources_to_run
-        from .parking.table import Parking
+        from ..streams.parking.crashes import Starts
+        from ..streams.parking.sources import sources_to_run
+        from ..streams.parking.table import Parking
 
         parking = Parking(self._invocation)
         starts = Starts(parking)
@@ -110,7 +110,7 @@ class Engine:
         invocation = self._invocation
         warn_of_nil(invocation.consumer, messages, invocation.log)
         if self._is_bulk:
-            from .bulk.look_up import skip_known
+            from ..bulk.look_up import skip_known
 
             await skip_known(invocation, messages, are_probably_new)
         else:
@@ -122,7 +122,7 @@ class Engine:
         self, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None, claims_ahead: bool = False
     ) -> None:
         if self._is_bulk:
-            from .bulk.sets import Sets
+            from ..bulk.sets import Sets
 
             await Sets(self._invocation, messages, parking, watch).run()
         else:

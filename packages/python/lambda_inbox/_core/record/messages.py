@@ -19,7 +19,7 @@ from .state import State
 
 
 class ParkingState:
-    """What the table of parked records knows of a record that is not from SQS. Only postgres/parking/ writes it."""
+    """What the table of parked records knows of a record that is not from SQS. Only streams/parking/ writes it."""
 
     # How often it has started before and has not ended.
     starts = 0

@@ -6,9 +6,9 @@ import json
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 
-from ...ground.sql import _literal, _schema
-from ...key.key import is_storable
-from ...record.messages import Message
+from ..ground.sql import _literal, _schema
+from ..key.key import is_storable
+from ..record.messages import Message
 
 
 def claim_of(consumer: str, members: Sequence[Message], wait_max_ms: int) -> Callable[[float, int], str]:

@@ -2,10 +2,10 @@
 
 // Which messages share a transaction. tests/conformance/sets has the cases.
 
-const { isSuspect, receivesOf } = require('../../record/messages');
-const { lanesOf, mostReceives } = require('../../batch/turns');
+const { isSuspect, receivesOf } = require('../record/messages');
+const { lanesOf, mostReceives } = require('../batch/turns');
 
-/** @import { Message } from '../../record/messages.js' */
+/** @import { Message } from '../record/messages.js' */
 
 /** Sets get this many times smaller with each receive. */
 const SMALLER = 4;

@@ -5,22 +5,22 @@
 // A set goes through the usual transaction as one message, its stand-in. A message that ends up alone is left to the lanes, with all that
 // must wait for it. So only the lanes decide about a single message's time, and about parking.
 
-const { Lanes } = require('../../batch/lanes');
-const { RESERVE_MS, isOpen, receivesOf } = require('../../record/messages');
-const { State, hasTriedToCommit, hindered, isPastClaim } = require('../../record/state');
-const { isBusy } = require('../../outcome/verdict');
-const { clock } = require('../../ground/clock');
-const { reason } = require('../../ground/errors');
-const { TURNS_MAX, mostReceives } = require('../../batch/turns');
+const { Lanes } = require('../batch/lanes');
+const { RESERVE_MS, isOpen, receivesOf } = require('../record/messages');
+const { State, hasTriedToCommit, hindered, isPastClaim } = require('../record/state');
+const { isBusy } = require('../outcome/verdict');
+const { clock } = require('../ground/clock');
+const { reason } = require('../ground/errors');
+const { TURNS_MAX, mostReceives } = require('../batch/turns');
 const { SomeFailed } = require('./handler');
 const { hasAPlainKey, lookUp } = require('./look-up');
 const { setsOf, tiesOf, wavesOf } = require('./plan');
 const { claimOf } = require('./sql');
 
-/** @import { PostgresInvocation } from '../../batch/invocation.js' */
-/** @import { Watch } from '../../batch/lanes.js' */
-/** @import { Message } from '../../record/messages.js' */
-/** @import { Attempt } from '../../record/state.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Watch } from '../batch/lanes.js' */
+/** @import { Message } from '../record/messages.js' */
+/** @import { Attempt } from '../record/state.js' */
 
 /**
  * @typedef {object} Part
@@ -51,7 +51,7 @@ class Sets {
   /**
    * @param {PostgresInvocation} invocation
    * @param {Message[]} messages
-   * @param {{ parking?: InstanceType<typeof import('../parking/table.js').Parking>, watch?: Watch }} options
+   * @param {{ parking?: InstanceType<typeof import('../streams/parking/table.js').Parking>, watch?: Watch }} options
    */
   constructor(invocation, messages, { parking, watch }) {
     this.invocation = invocation;

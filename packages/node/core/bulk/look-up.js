@@ -2,14 +2,14 @@
 
 // Asks the inbox which messages of a set have committed.
 
-const { isPlain } = require('../../key/key');
-const { isOpen } = require('../../record/messages');
-const { findDuplicates, insist } = require('../look-up');
-const { noteMismatch } = require('../../batch/invocation');
+const { isPlain } = require('../key/key');
+const { isOpen } = require('../record/messages');
+const { findDuplicates, insist } = require('../postgres/look-up');
+const { noteMismatch } = require('../batch/invocation');
 const { lookUpSql } = require('./sql');
 
-/** @import { PostgresInvocation } from '../../batch/invocation.js' */
-/** @import { Message } from '../../record/messages.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Message } from '../record/messages.js' */
 
 /**
  * Finds the messages that have committed before this batch. If all are probably new, their claim does that.

@@ -4,7 +4,7 @@
 
 const { printable } = require('../../ground/errors');
 const { literal, schema } = require('../../ground/sql');
-const { insist } = require('../look-up');
+const { insist } = require('../../postgres/look-up');
 
 /**
  * The sources whose stored and due records run now: those of the batch, or the one that a person wants. Undefined stands for all.

@@ -2,14 +2,14 @@
 
 // What a bulk handler gets, and how it names a message: as one that has failed, or as the cause of a publication.
 
-const { decode } = require('../../source/body');
-const { messageOf, origins } = require('../../record/inbox-message');
+const { decode } = require('../source/body');
+const { messageOf, origins } = require('../record/inbox-message');
 const { BulkError } = require('./error');
 const { setValues } = require('./sql');
 
-/** @import { InboxMessage } from '../../../index.js' */
-/** @import { Invocation } from '../../batch/invocation.js' */
-/** @import { Message } from '../../record/messages.js' */
+/** @import { InboxMessage } from '../../index.js' */
+/** @import { Invocation } from '../batch/invocation.js' */
+/** @import { Message } from '../record/messages.js' */
 
 /** These members of a set have failed, and the others may still succeed. */
 class SomeFailed extends Error {

@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from ...batch.invocation import Invocation
-from ...ground.errors import real_error
-from ...key.key import system_attribute
-from ...record.inbox_message import InboxMessage, _LazyMessage, message_for, origin_of
-from ...record.messages import Message
+from ..batch.invocation import Invocation
+from ..ground.errors import real_error
+from ..key.key import system_attribute
+from ..record.inbox_message import InboxMessage, _LazyMessage, message_for, origin_of
+from ..record.messages import Message
 from .sql import set_values
 
 

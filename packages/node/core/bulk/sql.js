@@ -2,11 +2,11 @@
 
 // The queries about a set of messages. migrations/0018_sets.sql has the functions.
 
-const { isStorable } = require('../../key/key');
-const { literal, schema } = require('../../ground/sql');
+const { isStorable } = require('../key/key');
+const { literal, schema } = require('../ground/sql');
 
-/** @import { Key } from '../../key/key.js' */
-/** @import { Message } from '../../record/messages.js' */
+/** @import { Key } from '../key/key.js' */
+/** @import { Message } from '../record/messages.js' */
 
 /**
  * The `claimSql` of a message that stands for this set.

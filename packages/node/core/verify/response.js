@@ -3,12 +3,12 @@
 // Answers the direct invocations of `inboxctl verify`. tests/conformance/README.md has their form.
 
 const { judgeBatch } = require('../outcome/verdict');
-const { withoutStack } = require('./report');
-const { responseOf } = require('./response');
+const { withoutStack } = require('../batch/report');
+const { responseOf } = require('../batch/response');
 
 /**
  * The answer is also printed, because a wrapper may replace the response.
- * @param {import('./invocation.js').Invocation} invocation
+ * @param {import('../batch/invocation.js').Invocation} invocation
  * @param {import('../record/messages.js').Message[]} messages
  * @param {object} [warnings] The database's warnings about the deployment, if it was asked.
  */

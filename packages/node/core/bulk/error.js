@@ -6,7 +6,7 @@
 class BulkError extends Error {
   name = 'BulkError';
 
-  /** @param {Iterable<readonly [import('../../../index.js').InboxMessage<unknown>, unknown]>} failed */
+  /** @param {Iterable<readonly [import('../../index.js').InboxMessage<unknown>, unknown]>} failed */
   constructor(failed) {
     super('the handler named no message of its set as failed');
     const pairs = failed?.[Symbol.iterator] && [...failed];

@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 
-from ...batch.turns import SUSPECT, in_order
-from ...record.messages import Message
+from ..batch.turns import SUSPECT, in_order
+from ..record.messages import Message
 
 # Sets get this many times smaller with each receive.
 SMALLER = 4

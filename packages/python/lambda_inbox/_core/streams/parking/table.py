@@ -19,7 +19,7 @@ from ...outcome.verdict import judge, why_behind
 from ...record.messages import Message, ParkingState, read_item
 from ...settings import _switch, _variable
 from ...source.item import Item, record_of
-from ..look_up import insist
+from ...postgres.look_up import insist
 from .crashes import STARTS_MAX, start_row
 from .note import blame_of, expiring, is_expiring, is_given_up_soon, parking_of, weigh_stop
 

@@ -10,7 +10,7 @@ from ...batch.invocation import Invocation
 from ...ground.errors import printable
 from ...ground.sql import _literal, _schema
 from ...record.messages import Message
-from ..look_up import insist
+from ...postgres.look_up import insist
 
 
 async def sources_to_run(invocation: Invocation, event: Any, messages: list[Message], knows_sources: bool) -> Iterable[str | None]:

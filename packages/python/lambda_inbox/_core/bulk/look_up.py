@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ...batch.invocation import Invocation, note_mismatch
-from ...key.key import is_plain
-from ...record.messages import Message
-from ...record.released_keys import former_keys
-from ..look_up import find_duplicates, insist
+from ..batch.invocation import Invocation, note_mismatch
+from ..key.key import is_plain
+from ..record.messages import Message
+from ..record.released_keys import former_keys
+from ..postgres.look_up import find_duplicates, insist
 from .sql import look_up_sql
 
 

@@ -8,7 +8,7 @@ from typing import Any
 from ..outcome.verdict import judge
 from ..record.messages import Message
 from ..source.middleware import as_sent
-from .invocation import Invocation
+from ..batch.invocation import Invocation
 
 
 def question_of(event: object) -> object:

@@ -1,0 +1,1 @@
+"""Processes the events of Kinesis, DynamoDB Streams, Kafka and Amazon MQ."""

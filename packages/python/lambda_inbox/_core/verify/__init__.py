@@ -1,0 +1,1 @@
+"""Handles the direct invocations of `inboxctl verify`."""
