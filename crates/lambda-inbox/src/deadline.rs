@@ -82,8 +82,9 @@ impl Deadline {
             tracing::warn!(
                 time = ?total,
                 reserve = ?timing.reserve,
-                "the function's timeout is shorter than the time reserved for one message: raise \
-                 the timeout, or lower LAMBDA_INBOX_RESERVE_MS; half of the time is reserved now"
+                "the function's timeout is shorter than the time reserved for one message, so \
+                 half of the timeout is reserved instead; raise the timeout, or lower \
+                 LAMBDA_INBOX_RESERVE_MS"
             );
             timing.reserve = (total / 2).max(timing.settle_margin);
         }
@@ -139,13 +140,13 @@ impl Deadline {
     /// stopped after N s, ...".
     pub(crate) fn stop_reason(&self) -> &'static str {
         match self.end {
-            None => "its time limit (LAMBDA_INBOX_TIME_LIMIT_S)",
+            None => "because it reached its time limit (LAMBDA_INBOX_TIME_LIMIT_S)",
             Some(_) if self.handler_until() <= Instant::now() => {
-                "because Lambda's deadline came near"
+                "because Lambda's deadline was approaching"
             }
             Some(_) => {
-                "because other messages of the batch waited for their turn; it will be retried \
-                  unless it has reached maxReceiveCount"
+                "because other messages in the batch were waiting; the message will be retried \
+                 unless it has reached maxReceiveCount"
             }
         }
     }

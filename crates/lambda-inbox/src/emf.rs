@@ -197,7 +197,7 @@ where
 
 /// Returned if the process already has a metrics recorder.
 #[derive(thiserror::Error)]
-#[error("the process has a metrics recorder already; leave one of the two out")]
+#[error("the process already has a metrics recorder; install only one")]
 #[non_exhaustive]
 pub struct EmfError;
 

@@ -15,8 +15,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 pub enum InboxError {
     /// The event is not from SQS or another supported event source.
     #[error(
-        "consumer {consumer} expects an SQS event, or one of Kinesis, DynamoDB streams, Kafka or Amazon MQ, from an event \
-         source mapping"
+        "consumer {consumer} expects an SQS event, or a Kinesis, DynamoDB Streams, Kafka or \
+         Amazon MQ event, from an event source mapping"
     )]
     Event {
         /// The consumer.
@@ -26,9 +26,9 @@ pub enum InboxError {
     },
     /// The database could not be used, and nothing is known to have committed.
     #[error(
-        "consumer {consumer}: the inbox's database cannot be used and nothing is known to have committed; \
-         the whole batch will be redelivered, which uses up one receive of each message: during a long outage, disable the event source \
-         mapping"
+        "consumer {consumer}: the inbox's database cannot be used, so the whole batch will be \
+         redelivered (this uses up one receive per message, so disable the event source mapping \
+         during a long outage)"
     )]
     Outage {
         /// The consumer.
@@ -38,8 +38,8 @@ pub enum InboxError {
     },
     /// A bulk handler received messages from a FIFO queue, whose order it cannot preserve.
     #[error(
-        "consumer {consumer}: this handler processes whole batches, which cannot keep the order of a \
-         FIFO queue; use a handler of single messages"
+        "consumer {consumer}: a bulk handler cannot preserve the order of a FIFO queue; use a \
+         single-message handler"
     )]
     Fifo {
         /// The consumer.
@@ -58,8 +58,9 @@ pub enum InboxError {
     },
     /// Some records were not processed, and their event source can only retry the whole batch.
     #[error(
-        "consumer {consumer}: {count} record(s) are not done, so the whole batch comes again; the others will be skipped as \
-         duplicates, and one that goes on failing will be parked; the first is {message_id}: {reason}"
+        "consumer {consumer}: {count} record(s) are not done, so the whole batch comes again \
+         (finished records will be skipped as duplicates, and records that keep failing will be \
+         parked); the first is {message_id}: {reason}"
     )]
     #[non_exhaustive]
     Incomplete {
@@ -75,7 +76,8 @@ pub enum InboxError {
     /// The function was invoked to reprocess parked records, but the event's `source` is malformed,
     /// or is missing although several sources have records waiting.
     #[error(
-        "consumer {consumer}: nothing has run, because the event names none of the sources whose records wait: {}; name one, as in \
+        "consumer {consumer}: nothing was processed, because the event does not specify one of \
+         the sources whose records wait: {}; specify one, as in \
          {{\"lambdaInbox\": \"parked\", \"source\": \"SOURCE\"}}",
         sources.join(", ")
     )]
@@ -150,13 +152,14 @@ pub enum EventError {
     },
     /// The event source mapping uses a tumbling window, which is not supported.
     #[error(
-        "the event is of a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0"
+        "the event source mapping uses a tumbling window, which the inbox does not support; set \
+         TumblingWindowInSeconds to 0"
     )]
     Window,
     /// The time-ordered layout requires a timestamp set by AWS, which this source does not provide.
     #[error(
-        "the time-ordered layout does not support Kafka, RabbitMQ or ActiveMQ, because their times are the producers'; set \
-         LAMBDA_INBOX_LAYOUT to keyed"
+        "the time-ordered layout does not support Kafka, RabbitMQ or ActiveMQ, because their \
+         timestamps are set by the producer; set LAMBDA_INBOX_LAYOUT to keyed"
     )]
     Layout,
     /// The event is from a stream or a broker, which the Redis inbox does not support.

@@ -144,7 +144,7 @@ impl Verdict {
     pub(crate) fn ignored() -> Self {
         Self::new(
             Outcome::Ignored,
-            "a probe or S3's test message: there is nothing to do",
+            "this is a probe or S3's test message, so there is nothing to process",
         )
     }
 
@@ -164,22 +164,25 @@ impl Verdict {
 
     /// Returns the verdict for a record that must not overtake an unfinished record in its group.
     pub(crate) fn group_blocked() -> Self {
-        Self::not_started("an earlier message of its group did not finish, and order is kept")
+        Self::not_started(
+            "an earlier message of its group did not finish, so this message waits to preserve \
+             the order",
+        )
     }
 
     /// Returns the verdict for a record that is held back until its next delivery. Its handler
     /// might crash the process before the duplicates in its batch have been acknowledged.
     pub(crate) fn postponed() -> Self {
         Self::not_started(
-            "it is delivered again, so that finished messages of its batch are acknowledged first; \
-             an earlier invocation has probably timed out or crashed",
+            "the message is postponed to its next delivery, so that finished messages in the \
+             batch are acknowledged first; an earlier invocation probably timed out or crashed",
         )
     }
 
     pub(crate) fn too_late_to_start() -> Self {
         Self::not_started(
-            "too little time was left to start it, so it is delivered again \
-             (see LAMBDA_INBOX_RESERVE_MS)",
+            "too little time was left to start it, so the message will be redelivered (see \
+             LAMBDA_INBOX_RESERVE_MS)",
         )
     }
 

@@ -69,14 +69,14 @@ pub(crate) async fn set_retry_delays(batch: &Batch) {
     let reason = match timeout_at(until, work).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
-        Err(_) if until < latest => "the function's time was up".to_owned(),
+        Err(_) if until < latest => "the function ran out of time".to_owned(),
         Err(_) => SQS_UNREACHABLE.to_owned(),
     };
     tracing::warn!(
         consumer = batch.settings.consumer.as_str(),
         reason,
-        "some failed messages will be redelivered after the queue's visibility timeout, not when they \
-         should"
+        "could not set the retry delay of some failed messages, so they will be redelivered after \
+         the queue's visibility timeout, not when they should be"
     );
 }
 

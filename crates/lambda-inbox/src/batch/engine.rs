@@ -51,7 +51,7 @@ pub(crate) trait Engine: Send + Sync {
         _batch: &'a Batch,
         _record: &'a Record,
     ) -> BoxFuture<'a, Result<bool, Outage>> {
-        Box::pin(async { Err(Outage("this engine takes no probes".to_owned())) })
+        Box::pin(async { Err(Outage("this engine does not support probes".to_owned())) })
     }
 
     /// Checks the deployment right away for mistakes such as a shared consumer name. Returns the

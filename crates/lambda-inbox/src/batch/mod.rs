@@ -130,7 +130,7 @@ impl Batch {
             tracing::warn!(
                 consumer = self.settings.consumer.as_str(),
                 held = postponed.len(),
-                "finished messages were redelivered twice, so an earlier invocation has probably \
+                "finished messages were redelivered twice, so an earlier invocation probably \
                  timed out or crashed; they are acknowledged first, and the other redelivered \
                  messages run at their next delivery"
             );

@@ -62,9 +62,9 @@ fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
         // duplicate, so this case is logged as a warning.
         (Outcome::Duplicate, _) if has_lasting_id() => line!(
             warn,
-            "a message from an outbox is skipped, because its id is known. This is expected after a \
-             retry or a restore. If the sender is a clone, or its producer uses keys again, it may \
-             be a new event: see \"Copies and restores\" in the guide \"The outbox\""
+            "skipped an outbox message because its id was already processed. This is expected \
+             after a retry or a restore. If the sender is a clone, or its producer reuses keys, \
+             it may be a new event: see \"Copies and restores\" in the guide \"The outbox\""
         ),
         (Outcome::Duplicate, _) => line!(info, "duplicate skipped"),
         (Outcome::Busy | Outcome::NotStarted, _) if !is_sqs => line!(info, "record waits"),
@@ -84,8 +84,8 @@ fn print_verdict(record: &Record, verdict: &Verdict) {
     match (verdict.outcome, &verdict.reason) {
         (Outcome::Duplicate, _) => println!("{id}: duplicate skipped"),
         (Outcome::Mismatch, _) => println!(
-            "{id}: mismatch: its key was processed with another body; for a new message, change \
-             the messageId, or your own key"
+            "{id}: mismatch: its key was already processed with another body; to send a new \
+             message, change the messageId or your custom key"
         ),
         (_, Some(reason)) => println!("{id}: {outcome}: {reason}"),
         (_, None) => println!("{id}: {outcome}"),

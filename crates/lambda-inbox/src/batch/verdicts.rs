@@ -30,9 +30,9 @@ impl Verdict {
     pub(crate) fn could_not_start(batch: &Batch) -> Self {
         if batch.was_short_of_connections.load(Relaxed) {
             Self::not_started(
-                "other invocations of this environment held its connections, so it is delivered \
-                 again; raise LAMBDA_INBOX_CONNECTIONS, or lower the function's \
-                 PerExecutionEnvironmentMaxConcurrency",
+                "other invocations in this execution environment were using the connections, so \
+                 the message will be redelivered; raise LAMBDA_INBOX_CONNECTIONS, or lower the \
+                 function's PerExecutionEnvironmentMaxConcurrency",
             )
         } else {
             Self::too_late_to_start()

@@ -22,7 +22,7 @@ pub(crate) fn body_as_jsonb<'a>(
     }
     let body = without_bom(content.body(record).ok_or(DecodeError::NoBody)?);
     let not_json = |error: serde_json::Error| DecodeError::Body {
-        problem: "not JSON that Postgres takes".to_owned(),
+        problem: "not JSON that Postgres accepts".to_owned(),
         line: error.line(),
         column: error.column(),
     };

@@ -212,7 +212,7 @@ pub(crate) enum RetryAdvice {
 /// A `nested` call failed because of a [type lookup](is_lost_statement), and the handler may have
 /// ignored the error.
 #[derive(Debug, thiserror::Error)]
-#[error("a query in nested() failed only because sqlx had to look a type up behind the pooler")]
+#[error("a query in nested() failed only because sqlx had to look up a type behind the pooler")]
 pub(crate) struct TypeLookupError;
 
 /// A `nested` call failed with an error that is typical of a replaced type, and the handler may

@@ -75,7 +75,8 @@ where
     if cfg!(panic = "abort") {
         tracing::warn!(
             fix = "[profile.release] panic = \"unwind\" in Cargo.toml; cargo-lambda aborts by default",
-            "built so that panics abort: a panic in one handler fails the whole batch"
+            "this binary was built so that panics abort: a panic in one handler fails the whole \
+             batch"
         );
     }
     #[cfg(feature = "emf")]
@@ -93,16 +94,18 @@ where
 #[cfg_attr(
     feature = "poll",
     error(
-        "this program is not on Lambda and does not know its queue; set LAMBDA_INBOX_QUEUE_URL to the queue's URL, and \
-         AWS_ENDPOINT_URL too if it is an emulator's; or run it as a function, with LAMBDA_INBOX_EVENT_FILE=event.json or \
+        "this application is not running on Lambda and has no queue to poll; set \
+         LAMBDA_INBOX_QUEUE_URL to the queue's URL, and AWS_ENDPOINT_URL too if you use an \
+         emulator; or run it as a function, with LAMBDA_INBOX_EVENT_FILE=event.json or \
          `cargo lambda watch`"
     )
 )]
 #[cfg_attr(
     not(feature = "poll"),
     error(
-        "this program is a Lambda function, but it is not running on Lambda. To run it locally, set LAMBDA_INBOX_EVENT_FILE=event.json or \
-         use `cargo lambda watch`. To poll a queue, enable the feature `poll` of lambda-inbox and set LAMBDA_INBOX_QUEUE_URL"
+        "this program is a Lambda function, but it is not running on Lambda. To run it locally, \
+         set LAMBDA_INBOX_EVENT_FILE=event.json or use `cargo lambda watch`. To poll a queue, \
+         enable the `poll` feature of lambda-inbox and set LAMBDA_INBOX_QUEUE_URL"
     )
 )]
 struct NotOnLambda;

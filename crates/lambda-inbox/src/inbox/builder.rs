@@ -382,7 +382,8 @@ impl InboxBuilder {
         }
         if self.one_flush && self.table.profile == Profile::Pooled {
             tracing::warn!(
-                "LAMBDA_INBOX_ONE_FLUSH gains nothing behind a pooler: each message still waits for the disk"
+                "LAMBDA_INBOX_ONE_FLUSH has no benefit behind a pooler: each message still waits \
+                 for the disk"
             );
         }
         let settings = Settings {

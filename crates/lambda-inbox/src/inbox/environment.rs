@@ -160,7 +160,7 @@ pub enum EnvError {
     #[error("{SCHEMA} cannot be used")]
     Schema(#[from] SchemaError),
     /// A setting is invalid, or conflicts with another one.
-    #[error("the inbox's settings cannot work")]
+    #[error("the inbox's settings are invalid")]
     Build(#[from] BuildError),
 }
 

@@ -158,7 +158,8 @@ fn classify_per_message_errors(
         .map(|(_, error)| classify_handler_error(batch, error, is_reused_session))
         .find(|error| !matches!(error, AttemptError::Failed(_)))
         .unwrap_or_else(|| {
-            let reason = "the handler named no message of the batch as failed";
+            let reason =
+                "the handler's BulkError lists none of the messages that the handler received";
             AttemptError::Failed(Verdict::failed(reason))
         });
     let consumer = &batch.settings.consumer;

@@ -16,8 +16,8 @@ use lambda_inbox_store::{Entry, ErrorKind, Limits, RowClaim, StoreError};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-const COMMIT_LOST_REASON: &str = "it had committed, but its key is gone, as after a crash or a failover \
-                           of the database; the next delivery runs it again";
+const COMMIT_LOST_REASON: &str = "the message committed, but its key is gone, probably after a \
+     database crash or failover; the next delivery will process it again";
 
 impl Worker<'_> {
     /// Finalizes all waiting verdicts. Call this after a later COMMIT has been flushed to disk.
@@ -109,8 +109,8 @@ impl Worker<'_> {
 /// Returns the verdict for a committed message whose row could not be read again.
 fn unconfirmed_verdict(error: &StoreError) -> Verdict {
     let reason = format!(
-        "it had committed, but the database did not confirm that it is on disk; the next delivery \
-         will check ({})",
+        "the message committed, but the database did not confirm that the commit is on disk; the \
+         next delivery will check ({})",
         chain(error)
     );
     Verdict::new(Outcome::Unknown, reason)

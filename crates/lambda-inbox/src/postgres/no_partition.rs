@@ -13,7 +13,7 @@ const AGE_MAX: Duration = Duration::from_secs(DAYS_BACK as u64 * 24 * 60 * 60);
 /// Returns the verdict's reason, which includes the remedy if the set has a single record.
 pub(super) fn reason(batch: &Batch, set: &RecordSet) -> String {
     let [position] = set.positions[..] else {
-        return "there is no partition for the send time of one message in its transaction"
+        return "there is no partition for the send time of one of the messages in this transaction"
             .to_owned();
     };
     let is_too_old = |sent_at: &SystemTime| sent_at.elapsed().is_ok_and(|age| age > AGE_MAX);
@@ -25,7 +25,7 @@ pub(super) fn reason(batch: &Batch, set: &RecordSet) -> String {
              was not, run `inboxctl reopen {day}`, and then redrive it if it is in the DLQ"
         ),
         None => "there is no partition for the message's send time; run the prune or the migrate \
-                 function, which create the partitions of the next days"
+                 function to create the partitions for the coming days"
             .to_owned(),
     }
 }

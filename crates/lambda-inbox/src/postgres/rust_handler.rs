@@ -25,9 +25,9 @@ use sqlx::{Connection, PgConnection};
 use std::sync::{Arc, Once};
 use tracing::Span;
 
-const UNFINISHED_COPY_REASON: &str = "a nested() ended during a COPY, so later queries got the wrong \
-    results and nothing was stored: call the COPY's finish().await or abort().await on every code \
-    path, and put no timeout around it";
+const UNFINISHED_COPY_REASON: &str = "a nested() call ended during a COPY, so later queries got \
+     the wrong results and nothing was stored: call the COPY's finish().await or abort().await on \
+     every code path, and do not wrap the COPY in a timeout";
 
 /// Calls the user's handler with the claimed messages and the connection that holds their
 /// transaction.

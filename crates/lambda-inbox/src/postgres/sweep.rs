@@ -37,7 +37,8 @@ pub(crate) async fn sweep(store: Store) {
         if reason.is_some() && reason != previous_reason {
             tracing::warn!(
                 reason,
-                "the outbox is not sent; if nothing is published here, set LAMBDA_INBOX_SEND_OUTBOX=off"
+                "could not send the outbox messages; if this application publishes nothing, set \
+                 LAMBDA_INBOX_SEND_OUTBOX=off"
             );
         }
         previous_reason = reason;
@@ -65,7 +66,7 @@ async fn sweep_once(store: &Store) -> Result<(), String> {
     .await;
     let sent = relayed.map_err(|error| chain(&error))?.sent;
     if sent > 0 {
-        tracing::info!(sent, "sent what was left in the outbox");
+        tracing::info!(sent, "sent the messages that were left in the outbox");
     }
     connection.close().await.map_err(|error| chain(&error))
 }

@@ -11,7 +11,7 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Consumer, RowClaim, Status, StoreError};
 
 const BUSY_REASON: &str = "another delivery of the same message is in progress, or another \
-    transaction locks the inbox's table; or there were too many such messages to look at each";
+     transaction has locked the inbox's table, or too many messages were busy to check each one";
 
 /// Returns the verdict for a record whose transaction has committed.
 pub(crate) fn committed(record: &Record) -> Verdict {
@@ -71,9 +71,9 @@ pub(super) fn handler_failed(error: &HandlerError, consumer: &Consumer) -> Verdi
         return boundary_violation(&chain(error.error()), consumer).with_sqlstate(sqlstate);
     }
     if error.is_in_aborted_transaction() {
-        let reason = "an earlier SQL statement failed, and the handler continued; return its error, \
-                      or if it may fail use ON CONFLICT DO NOTHING, or run it in \
-                      connection.begin() and roll that back";
+        let reason = "an earlier SQL statement failed, and the handler continued; return its \
+             error, or if the failure is expected, use ON CONFLICT DO NOTHING or run the \
+             statement in connection.begin() and roll that back";
         return Verdict::failed(reason)
             .with_sqlstate(sqlstate)
             .with_detail(VerdictDetail::HandlerBug);

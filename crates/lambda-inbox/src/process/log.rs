@@ -33,7 +33,7 @@ pub fn install_log() {
     let installed =
         other_connections::with_filter(subscriber, suppress_body_logging(filter)).try_init();
     if installed.is_err() {
-        tracing::debug!("a tracing subscriber was there already");
+        tracing::debug!("a tracing subscriber is already installed");
     }
 }
 

@@ -44,7 +44,8 @@ pub(crate) fn listen() -> std::io::Result<()> {
             let _ = ctrl_c().await;
             if is_first {
                 tracing::info!(
-                    "stopping: running messages end first; a second signal stops at once"
+                    "stopping: waiting for running handlers to finish; send a second signal to \
+                     exit immediately"
                 );
                 STOPPING.send_replace(true);
             }

@@ -63,7 +63,11 @@ async fn extend_periodically(queue: &Queue, receipts: &[String]) {
         delay = HEARTBEAT_INTERVAL;
         if let Err(error) = extension.await {
             let reason = error.to_string();
-            tracing::warn!(reason, "messages that still run may be delivered again");
+            tracing::warn!(
+                reason,
+                "could not extend the visibility timeout, so messages in progress may be \
+                 delivered again"
+            );
             delay = RETRY_DELAY;
         }
     }

@@ -78,8 +78,8 @@ impl StreamConsumer {
             Some(sources) => self.choose_source(requested, sources)?,
             None if requested.is_none() => None,
             None => {
-                let reason =
-                    "the tables are too old to run the records of one source; run the migrations";
+                let reason = "the tables are too old to reprocess the records of a single \
+                              source; run the migrations";
                 return Err(InboxError::Outage {
                     consumer: self.settings().consumer.clone(),
                     source: Outage(reason.to_owned()),
@@ -105,7 +105,7 @@ impl StreamConsumer {
                     tracing::warn!(
                         consumer = consumer.as_str(),
                         sources = sources.join(", "),
-                        "no record of the event's source waits, but of others"
+                        "the requested source has no waiting records, but other sources do"
                     );
                 }
                 Ok(Some(requested))

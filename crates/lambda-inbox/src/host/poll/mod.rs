@@ -119,7 +119,7 @@ where
     let response = response.map_err(|error| format!("{error:?}"))?;
     let deletable = messages.deletable(&response)?;
     let failed = response.batch_item_failures.len();
-    tracing::info!(done = deletable.len(), failed, "batch ended");
+    tracing::info!(done = deletable.len(), failed, "batch finished");
     source.delete(&deletable).await
 }
 

@@ -35,7 +35,8 @@ impl PolledQueue {
         let address = address.ok_or_else(|| {
             format!(
                 "{QUEUE_URL} is {url}, expected a queue's URL, such as \
-                 https://sqs.eu-central-1.amazonaws.com/111122223333/orders; if it is an emulator's, set AWS_REGION too"
+                 https://sqs.eu-central-1.amazonaws.com/111122223333/orders; if you use an \
+                 emulator, set AWS_REGION too"
             )
         })?;
         if !url.contains(".amazonaws.") && aws::endpoint_from_env(SERVICE).is_none() {
@@ -51,7 +52,8 @@ impl PolledQueue {
         })?;
         if config.receives_max.is_none() {
             tracing::warn!(
-                fix = "give the queue a RedrivePolicy; `inboxctl doctor` with the queue's ARN checks it",
+                fix = "add a RedrivePolicy to the queue, and check it by running \
+                       `inboxctl doctor` with the queue's ARN",
                 "the queue has no dead-letter queue, so SQS deletes a message that keeps failing"
             );
         }
@@ -171,7 +173,7 @@ impl Messages {
             .collect();
         match matched_ids.len() == failed_ids.len() {
             true => Ok(deletable),
-            false => Err("the response names messages that are not in the batch".into()),
+            false => Err("the response lists messages that are not in the batch".into()),
         }
     }
 }

@@ -12,11 +12,12 @@ pub enum BuildError {
     #[error(transparent)]
     Consumer(KeyError),
     /// The key strategy is not valid.
-    #[error("the key strategy cannot work")]
+    #[error("the key strategy is invalid")]
     Key(#[source] StrategyError),
     /// A `may_differ` entry is not a valid JSON pointer.
     #[error(
-        "may_differ has {pointer:?}, which names no field; write /sentAt, or /items/checkedAt for that field of each item"
+        "may_differ has {pointer:?}, which names no field; use a JSON pointer such as /sentAt, or \
+         /items/checkedAt for a field in each array item"
     )]
     MayDiffer {
         /// The invalid pointer.
@@ -25,8 +26,8 @@ pub enum BuildError {
     /// The time-ordered layout does not support this key strategy. Duplicates of a message could
     /// have different send times, and would then be stored as separate rows.
     #[error(
-        "the time-ordered layout supports only MessageId keys: one key with two send times would run \
-         twice; use the keyed layout for this consumer"
+        "the time-ordered layout supports only MessageId keys, because a message that is resent \
+         with the same key would run twice; use the keyed layout for this consumer"
     )]
     Layout,
     /// The number of connections is zero.
@@ -39,8 +40,9 @@ pub enum BuildError {
     /// The Redis URL is invalid. The error omits it, because it may contain the password.
     #[cfg(feature = "redis")]
     #[error(
-        "the URL of Redis ({REDIS_URL}) is not like rediss://user:password@host:6379, or redis://host:6379 without TLS; \
-         write # / ? @ and % of the password as %23 %2F %3F %40 and %25"
+        "the Redis URL ({REDIS_URL}) is not like rediss://user:password@host:6379, or \
+         redis://host:6379 without TLS; write # / ? @ and % of the password as %23 %2F %3F %40 \
+         and %25"
     )]
     RedisUrl,
     /// `claim_wait` is zero, which would disable the timeout. A message could then wait forever for

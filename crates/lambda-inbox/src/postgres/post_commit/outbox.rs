@@ -24,7 +24,7 @@ pub(super) async fn send_published(store: &Store, batch: &Batch) {
     WARNING.call_once(|| {
         tracing::warn!(
             "messages stay in the outbox until the relay sends them: LAMBDA_INBOX_SEND_OUTBOX is \
-             not on"
+             not enabled"
         );
     });
 }
@@ -68,17 +68,17 @@ async fn send(store: &Store, batch: &Batch, ids: &[String]) {
         if failed + parked == 0 {
             Ok(())
         } else {
-            Err("some could not be sent".to_owned())
+            Err("some messages could not be sent".to_owned())
         }
     };
     let reason = match timeout_at(until, work).await {
         Ok(Ok(())) => return,
         Ok(Err(reason)) => reason,
-        Err(_) => "the time was up".to_owned(),
+        Err(_) => "the time limit was reached".to_owned(),
     };
     tracing::warn!(
         consumer = settings.consumer.as_str(),
         reason,
-        "messages stay in the outbox until its next scheduled run"
+        "messages stay in the outbox until the relay's next scheduled run"
     );
 }

@@ -46,7 +46,7 @@ pub(crate) async fn finish_batch(database: &Database, batch: &Batch, states: &[P
             tracing::warn!(
                 consumer,
                 count,
-                "records are stored, and run again by themselves: see `inboxctl parked`"
+                "records are stored and will be retried automatically: see `inboxctl parked`"
             );
         }
     }
@@ -151,7 +151,8 @@ async fn release_rows(database: &Database, records: &[TrackedRecord<'_>], until:
         tracing::warn!(
             consumer,
             reason,
-            "`inboxctl parked` may list records that have committed"
+            "could not update the parking table, so `inboxctl parked` may list records that have \
+             committed"
         );
     }
 }

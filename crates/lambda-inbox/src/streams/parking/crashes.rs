@@ -25,11 +25,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 use uuid::Uuid;
 
-const BATCH_BEGAN_REASON: &str = "its batch has begun in a new process, and has not ended";
-const NEVER_ENDED_REASON: &str =
-    "it has started alone and has not ended: it may kill the process, as by running out of memory";
+const BATCH_BEGAN_REASON: &str = "the record's batch started in a new process and has not ended";
+const NEVER_ENDED_REASON: &str = "the record has started alone and has not ended: it may kill the \
+     process, for example by running out of memory";
 const KEEPS_CRASHING_REASON: &str =
-    "its batch keeps crashing the process, and its broker would soon discard it";
+    "the batch keeps crashing the process, and the broker would soon discard this record";
 
 /// A record may be parked once it has started this many times without finishing. The limit is one
 /// lower if the broker discards messages after a few deliveries.
@@ -235,7 +235,11 @@ pub(super) fn rows_or_warn(
 ) -> Vec<ParkedRow> {
     result.unwrap_or_else(|Outage(reason)| {
         let consumer = settings.consumer.as_str();
-        tracing::warn!(consumer, reason, "a start could not be noted");
+        tracing::warn!(
+            consumer,
+            reason,
+            "the start of an attempt could not be noted in the parking table"
+        );
         Vec::new()
     })
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// The reason that is recorded when a record has to wait behind earlier records of its group.
 pub(super) const WAITS_BEHIND_GROUP_REASON: &str =
-    "it waits behind an earlier record of its group, and runs after it";
+    "the record is queued behind an earlier record of its group";
 
 /// A record older than this is considered about to expire. Kinesis and DynamoDB may discard a
 /// record after 24 hours, and the event source mapping in our deployment template discards it after
@@ -189,7 +189,7 @@ pub(super) fn apply_decisions(
         tracing::warn!(
             consumer,
             reason,
-            "a failure could not be noted, so its record is not parked yet"
+            "a failure could not be noted in the parking table, so the record is not parked yet"
         );
         Vec::new()
     });

@@ -109,7 +109,7 @@ fn apply_history(record: &mut Record, state: &mut ParkingState, rows: &[ParkedRo
     if own_rows.any(|row| row.is_in_the_table) {
         record.entry = None;
         let verdict = Verdict::not_started(
-            "an earlier delivery has parked it, or stored it: see `inboxctl parked`",
+            "an earlier delivery has parked it or stored it for a retry: see `inboxctl parked`",
         );
         record.rejection = Some(verdict.with_detail(VerdictDetail::Skipped));
     }
@@ -192,7 +192,7 @@ pub(super) async fn reserve_waiting_records(
         tracing::warn!(
             consumer,
             reason,
-            "parked records are due, and could not be read"
+            "could not read the parked records that are due for a retry"
         );
         Vec::new()
     });
