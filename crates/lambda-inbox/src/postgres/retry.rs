@@ -156,7 +156,7 @@ pub(crate) async fn retry_attempt(
             }
         };
         // Never reconnect twice in a row. A conflict or a type lookup error shows that the new
-        // connection works, so another reconnect is allowed after one.
+        // connection works, so another reconnect is allowed after either error.
         has_just_reconnected = needs_new_connection;
         if needs_new_connection {
             worker.require_new_connection();

@@ -22,7 +22,7 @@ pub(super) const WAITS_BEHIND_GROUP_REASON: &str =
 
 /// A record older than this is considered about to expire. Kinesis and DynamoDB may discard a
 /// record after 24 hours, and the event source mapping in our deployment template discards it after
-/// 23.
+/// 23 hours.
 const EXPIRING_AGE: Duration = Duration::from_secs(20 * 60 * 60);
 
 /// A record that must be written to the table, and why.
