@@ -129,9 +129,10 @@ pub enum NoConnection {
     Settings(#[from] DatabaseEnvError),
     /// The connection goes through a pooler that is not declared to be in session mode.
     #[error(
-        "the connection goes through a pooler, or a setting says so, but this command needs the server itself: name the \
-         instance's or cluster's own endpoint, without pgbouncer=true, and leave {DB_POOLED} off; or, only if the \
-         pooler is in session mode, set {DB_POOLED}=session"
+        "the connection goes through a pooler, or is configured to, but this command needs a \
+         direct connection: use the instance's or cluster's own endpoint, without pgbouncer=true, \
+         and leave {DB_POOLED} off; or, only if the pooler is in session mode, set \
+         {DB_POOLED}=session"
     )]
     Pooled,
     /// The server could not be reached, or rejected the connection.

@@ -166,7 +166,7 @@ pub enum AnswerError {
     },
     /// The request timed out.
     #[error(
-        "{host} does not answer; a private subnet needs a VPC endpoint for s3, or a NAT gateway"
+        "{host} did not respond; a private subnet needs a VPC endpoint for s3, or a NAT gateway"
     )]
     NoAnswer {
         /// The URL's host.

@@ -20,11 +20,11 @@ use std::time::Duration;
 #[non_exhaustive]
 pub enum FunctionError {
     /// A setting in the environment is invalid.
-    #[error("the function is not set up")]
+    #[error("the function's configuration is invalid")]
     Settings(#[from] FunctionSettingsError),
     /// The input does not have the expected format.
     #[error(
-        "the input cannot be read; see the API documentation of lambda-inbox-functions for its fields"
+        "the input is invalid; see the API documentation of lambda-inbox-functions for its fields"
     )]
     Input(#[source] serde_json::Error),
     /// A duration in the input is invalid.
@@ -40,7 +40,8 @@ pub enum FunctionError {
     Consumer(#[source] KeyError),
     /// The input names a consumer that this prune function is not configured for.
     #[error(
-        "nothing was pruned, because {0} is not in LAMBDA_INBOX_PRUNE_CONSUMERS; use the prune that knows its sources"
+        "nothing was pruned, because {0} is not in LAMBDA_INBOX_PRUNE_CONSUMERS; use the prune \
+         function that is configured for that consumer"
     )]
     OtherConsumer(String),
     /// The layout in the input is unknown.
@@ -50,13 +51,13 @@ pub enum FunctionError {
     #[error(transparent)]
     BatchRows(#[from] BatchRowsError),
     /// The retention period of a queue could not be read.
-    #[error("nothing was pruned, because it is not known how long messages can be redelivered")]
+    #[error("nothing was pruned, because a queue's retention period could not be read")]
     Queue(#[from] QueueError),
     /// Keys would be pruned while their messages can still be redelivered.
     #[error("nothing was pruned")]
     TooShort(#[source] Box<TooShort>),
     /// The retention period of a stream could not be read.
-    #[error("nothing was pruned, because it is not known how long records can be redelivered")]
+    #[error("nothing was pruned, because a stream's retention period could not be read")]
     Stream(#[from] StreamUnknown),
     /// Keys would be pruned while a source other than SQS can still deliver their records.
     #[error("nothing was pruned")]
@@ -65,13 +66,13 @@ pub enum FunctionError {
     #[error("cannot use the database")]
     Connect(#[from] NoConnection),
     /// The prune itself failed.
-    #[error("the prune failed; what it had deleted stays deleted")]
+    #[error("the prune failed (completed batches stay deleted)")]
     Prune(#[from] PruneError),
     /// The migrations failed.
-    #[error("the migration failed; run it again once the cause is gone")]
+    #[error("the migration failed (it is safe to retry)")]
     Migrate(#[from] MigrateError),
     /// The time-ordered table could not be created.
-    #[error("the time-ordered layout failed")]
+    #[error("the time-ordered layout could not be set up")]
     TimeOrdered(#[from] LayoutError),
     /// A daily partition of the time-ordered table could not be recreated.
     #[error("the day was not reopened")]
@@ -84,14 +85,16 @@ pub enum FunctionError {
     Own(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// A redrive to a FIFO queue does not specify which kind of key the consumer uses.
     #[error(
-        "the input has no key, which a FIFO queue needs: message_id, or other if the message itself carries it"
+        "the input has no key, which a FIFO queue needs: pass message_id, or other if the key \
+         comes from the body or an attribute"
     )]
     NoKey,
     /// The consumer's key is the deduplication id, which SQS replaces when it moves a message to
     /// the dead-letter queue.
     #[error(
-        "SQS has replaced the deduplication ids of these messages, so the consumer would not recognise those it has processed; \
-         have the producer send the messages again, under their own ids"
+        "SQS has replaced the deduplication ids of these messages, so the consumer would not \
+         recognise those it has processed; have the producer send the messages again with their \
+         original ids"
     )]
     DeduplicationId,
     /// `to` is the dead-letter queue of `from`, so the two were probably swapped.
@@ -112,8 +115,8 @@ pub enum FunctionError {
     },
     /// SQS rejected a request, or did not respond.
     #[error(
-        "SQS refused a call for {queue}, or did not answer ({reason}); check the queue's address, the permissions of the \
-         function's role, and that its network can reach SQS"
+        "the SQS request for {queue} failed ({reason}); check the queue's address, the permissions \
+         of the function's role, and that its network can reach SQS"
     )]
     Sqs {
         /// The queue.
@@ -128,7 +131,9 @@ pub enum FunctionError {
     Lookup(#[source] sqlx::Error),
     /// A query that inspects the inbox failed.
     #[error(
-        "the inbox cannot be read; if its tables are missing, or the role may not use them, run the migrate function, or `inboxctl migrate`; if that fails too, run `inboxctl doctor`"
+        "the inbox cannot be read; if its tables are missing, or the role lacks privileges on \
+         them, run the migrate function, or `inboxctl migrate`; if that fails too, run `inboxctl \
+         doctor`"
     )]
     Inspect(#[source] sqlx::Error),
     /// A statement on the outbox table failed.
@@ -138,7 +143,7 @@ pub enum FunctionError {
     Outbox(#[source] sqlx::Error),
     /// The relay failed to send the outbox messages.
     #[cfg(feature = "sqs")]
-    #[error("the outbox was not sent; the next run continues")]
+    #[error("the outbox was not sent (the next run will retry)")]
     Relay(#[from] lambda_inbox::outbox::RelayError),
     /// A `parked` command failed.
     #[cfg(feature = "sqs")]
@@ -146,12 +151,13 @@ pub enum FunctionError {
     Parked(#[from] ParkedError),
     /// The command did not finish before the function's deadline.
     #[error(
-        "the command did not finish within the function's timeout; completed work is kept, and the next \
-         run continues from there: raise the function's timeout, or find out what holds its locks"
+        "the command did not finish within the function's timeout; completed work is kept, and the \
+         next run continues from there: raise the function's timeout, or look for a transaction \
+         that is blocking the command"
     )]
     OutOfTime,
     /// The response to a custom resource request could not be sent to CloudFormation.
-    #[error("CloudFormation could not be answered")]
+    #[error("the response could not be sent to CloudFormation")]
     Answer(#[from] AnswerError),
     /// An id in a redrive's `skip` list is not a valid MessageId, and matches no message.
     #[error(
@@ -245,7 +251,8 @@ pub enum ParkedError {
     NoTable,
     /// A statement failed.
     #[error(
-        "the parked records cannot be used; if the role may not use their table, run the migrate function, or `inboxctl migrate`"
+        "the parked records cannot be used; if the role lacks privileges on their table, run the \
+         migrate function, or `inboxctl migrate`"
     )]
     Database(#[from] sqlx::Error),
     /// The selection is invalid. The command needs either `ids`, or `all` together with `consumer`,
@@ -257,7 +264,8 @@ pub enum ParkedError {
     Unknown(String),
     /// An id matches several records.
     #[error(
-        "nothing was changed: {id:?} names several records; use the ID of the one you mean: {found}"
+        "nothing was changed: {id:?} matches several records; use the ID of the one you mean: \
+         {found}"
     )]
     Unclear {
         /// The id.
@@ -267,15 +275,17 @@ pub enum ParkedError {
     },
     /// The record is not parked yet, and its source is still redelivering it.
     #[error(
-        "nothing was changed: {0:?} is not parked yet; its source still delivers it, and `inboxctl parked skip` parks it now"
+        "nothing was changed: {0:?} is not parked yet; its source is still redelivering it, so use \
+         `inboxctl parked skip` to park it now"
     )]
     Failing(String),
     /// The record is older than the key retention. If a duplicate of it has been processed, the
     /// prune may have deleted the key, so a retry could process it twice.
     #[error(
-        "nothing was changed: a record of {0:?} has waited longer than keys are kept, and names no key or is from before version 16 \
-         of the tables, so it would be processed twice if a duplicate was processed meanwhile; \
-         check your own tables, then pass --older-than-keys"
+        "nothing was changed: a record of {0:?} has waited longer than keys are kept, and its key \
+         may have been pruned (the record has no stored key, or predates schema version 16); the \
+         record would be processed twice if a duplicate has succeeded since, so check your own \
+         tables, then pass --older-than-keys"
     )]
     OlderThanKeys(String),
     /// An invocation is currently processing the record.

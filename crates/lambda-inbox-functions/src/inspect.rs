@@ -37,7 +37,7 @@ pub struct AskFailures {
     /// Limit the command to this consumer.
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]
     pub consumer: Option<String>,
-    /// Only failures within this period, such as 2h or 3d.
+    /// List only the failures within this period, such as 2h or 3d.
     #[cfg_attr(feature = "clap", arg(long, value_name = "TIME"))]
     pub since: Option<String>,
     /// How many messages to list.
@@ -115,7 +115,7 @@ pub(crate) async fn forget(command: Forget, until: Instant) -> Result<Forgotten,
             consumer = consumer.as_str(),
             key = command.key,
             source = forgotten.keys.first().map(|key| key.source.as_str()),
-            "a key was forgotten on request, so its message can run again"
+            "a key was deleted by the forget command, so its message can be processed again"
         );
     }
     Ok(forgotten)

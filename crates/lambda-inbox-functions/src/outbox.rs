@@ -86,7 +86,7 @@ pub struct OutboxCommand {
     #[serde(default)]
     #[cfg_attr(feature = "clap", arg(long))]
     pub retry_all: bool,
-    /// Never send this message; can be repeated. The later ones of its group go out at once.
+    /// Never send this message, and unblock the rest of its group; can be repeated.
     #[serde(default)]
     #[cfg_attr(feature = "clap", arg(long, value_name = "ID"))]
     pub skip: Vec<String>,
@@ -100,11 +100,11 @@ pub struct OutboxCommand {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "clap", derive(clap::Args))]
 pub struct Resend {
-    /// Send what went to this queue or topic once more, because the queue was lost.
+    /// Resend the messages that were sent to this queue or topic, after a queue has lost them.
     #[cfg_attr(feature = "clap", arg(long = "resend-to", value_name = "ARN", value_parser = parse_arn))]
     #[cfg_attr(feature = "clap", arg(required = false, requires = "since", conflicts_with_all = ["skip", "retry", "retry_all"]))]
     pub to: String,
-    /// How far back, such as 4d.
+    /// Resend the messages that were sent within this period, such as 4d.
     #[cfg_attr(
         feature = "clap",
         arg(long, value_name = "TIME", required = false, requires = "to")
@@ -175,7 +175,7 @@ pub(crate) async fn outbox(
         ..
     } = answer;
     if retried + skipped + resent > 0 {
-        tracing::info!(retried, skipped, resent, "messages of the outbox");
+        tracing::info!(retried, skipped, resent, "outbox messages updated");
     }
     Ok(answer)
 }

@@ -114,7 +114,7 @@ async fn check_retention(settings: &FunctionSettings) -> Result<(), FunctionErro
         lifetimes.push(Lifetime {
             consumer: None,
             origin: format!(
-                "the most that SQS keeps, as neither {QUEUES} nor {QUEUE_RETENTION} says less"
+                "assuming the SQS maximum, because neither {QUEUES} nor {QUEUE_RETENTION} applies"
             ),
             queue: RETENTION_MAX,
             dead_letters: Duration::ZERO,
@@ -161,7 +161,7 @@ fn log_report(report: &PruneReport) {
             batches,
             seconds,
             ?stopped,
-            "pruned in part; the next run continues"
+            "the prune did not finish; the next run continues"
         );
     }
 }

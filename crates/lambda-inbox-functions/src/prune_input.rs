@@ -28,11 +28,11 @@ pub struct Overrides {
     failure_retention: Option<String>,
     #[cfg_attr(feature = "clap", arg(skip))]
     batch_rows: Option<u32>,
-    /// Keys must also outlive the records of this stream of Kinesis or DynamoDB; can be repeated.
+    /// Check that the key retention covers this Kinesis or DynamoDB stream; can be repeated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "clap", arg(long = "stream", value_name = "[CONSUMER=]ARN"))]
     streams: Vec<String>,
-    /// Keys must also outlive records that Kafka or a broker keeps for this long, such as 7d.
+    /// How long Kafka or a broker keeps records, such as 7d. The key retention must not be shorter.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "clap", arg(long, value_name = "[CONSUMER=]TIME"))]
     source_retention: Option<String>,

@@ -55,8 +55,8 @@ pub(crate) fn parse_entries(text: &str) -> Result<Vec<(Option<Consumer>, &str)>,
 pub enum QueueError {
     /// SQS could not be reached, or the request timed out.
     #[error(
-        "SQS at {endpoint} does not answer, so how long queue {queue} keeps its messages is not known; \
-         a private subnet needs a VPC endpoint for sqs, or set LAMBDA_INBOX_QUEUE_RETENTION"
+        "SQS at {endpoint} does not answer requests for queue {queue}; in a private subnet, add a \
+         VPC endpoint for sqs, or set LAMBDA_INBOX_QUEUE_RETENTION"
     )]
     Unreachable {
         /// The queue's name.
@@ -68,8 +68,8 @@ pub enum QueueError {
     },
     /// SQS rejected the request.
     #[error(
-        "SQS does not tell how long queue {queue} keeps its messages; check its address, and allow \
-         the function's role sqs:GetQueueAttributes and sqs:GetQueueUrl on it, or set \
+        "SQS rejected the request for queue {queue}; check the queue's address, and grant the \
+         function's role sqs:GetQueueAttributes and sqs:GetQueueUrl on it, or set \
          LAMBDA_INBOX_QUEUE_RETENTION"
     )]
     Refused {
@@ -80,8 +80,8 @@ pub enum QueueError {
     },
     /// The function was built without the AWS SDK.
     #[error(
-        "this function was built without the feature sqs and cannot ask queues; set LAMBDA_INBOX_QUEUE_RETENTION to their retention \
-          period"
+        "this function was built without the feature sqs and cannot query SQS; set \
+         LAMBDA_INBOX_QUEUE_RETENTION to the queues' retention period"
     )]
     NotBuiltIn,
 }

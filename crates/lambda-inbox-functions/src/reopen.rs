@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 #[non_exhaustive]
 #[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
 pub struct Reopen {
-    /// The day that the consumer's error names, in UTC.
+    /// The UTC date shown in the consumer's error, such as 2026-03-31.
     pub day: String,
 }
 
@@ -36,7 +36,7 @@ pub(crate) async fn reopen(command: Reopen, until: Instant) -> Result<Reopened, 
     if created {
         tracing::warn!(
             day = command.day,
-            "day reopened: its messages that were processed before the prune can be processed twice"
+            "day reopened: its keys were pruned, so messages from that day may be processed twice"
         );
     }
     Ok(Reopened { created })

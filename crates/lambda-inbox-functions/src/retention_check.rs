@@ -126,8 +126,8 @@ impl std::fmt::Display for TooShort {
         let fix = self.setting();
         write!(
             f,
-            " are kept for {} (12h of grace included), but their messages can be redelivered for {} ({}: \
-             {} in the queue",
+            " are kept for {} (including a 12h grace period), but their messages can be \
+             redelivered for {} ({}: {} in the queue",
             show(self.kept),
             show(self.needed),
             self.lifetime.origin,
@@ -138,8 +138,8 @@ impl std::fmt::Display for TooShort {
         }
         write!(
             f,
-            ", 12h of visibility), and would then be processed twice; set {fix} or \
-             more, or LAMBDA_INBOX_PRUNE_FORCE=on to override this check"
+            ", 12h of visibility timeout), and would then be processed twice; set {fix} or more, \
+             or LAMBDA_INBOX_PRUNE_FORCE=on to override this check"
         )
     }
 }

@@ -58,7 +58,8 @@ async fn send_outbox(
     ]);
     if destinations.is_empty() && answer.oldest_seconds > 0.0 {
         tracing::warn!(
-            "messages wait in the outbox, and this function sends none; if they are your consumer's, name their ARNs in {PUBLISH_TO}"
+            "the outbox has unsent messages, but this function has no destinations; if your \
+             consumer published them, list their queue and topic ARNs in {PUBLISH_TO}"
         );
     }
     Ok(answer)

@@ -74,9 +74,9 @@ impl Stream {
 /// The error returned when a Kinesis stream's retention period cannot be read.
 #[derive(thiserror::Error)]
 #[error(
-    "Kinesis does not tell how long stream {stream} keeps its records; allow kinesis:DescribeStreamSummary on it, and give a \
-     private subnet a VPC endpoint for kinesis-streams; or remove it from LAMBDA_INBOX_STREAMS, and set \
-     LAMBDA_INBOX_SOURCE_RETENTION"
+    "the Kinesis request for stream {stream} failed; allow kinesis:DescribeStreamSummary on it \
+     and, in a private subnet, add a VPC endpoint for kinesis-streams; or remove the stream from \
+     LAMBDA_INBOX_STREAMS, and set LAMBDA_INBOX_SOURCE_RETENTION"
 )]
 pub struct StreamUnknown {
     stream: String,
@@ -146,7 +146,7 @@ mod kinesis {
         let attempt = async || match timeout(aws::OPERATION, request_retention(stream, &url)).await
         {
             Ok(result) => result,
-            Err(_) => Err(format!("{url} does not answer").into()),
+            Err(_) => Err(format!("{url} did not respond").into()),
         };
         if let Ok(retention) = attempt().await {
             return Ok(retention);

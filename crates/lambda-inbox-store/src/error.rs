@@ -96,7 +96,7 @@ impl StoreError {
     pub(crate) fn no_response(stage: Stage) -> Self {
         let source = io::Error::new(
             io::ErrorKind::TimedOut,
-            "no answer from the database in time",
+            "the database did not respond in time",
         );
         Self::with_source(stage, ErrorKind::Connection, sqlx::Error::Io(source))
     }
@@ -104,8 +104,9 @@ impl StoreError {
     /// Creates the error for a handler whose nested `begin()` failed or was cancelled: see
     /// [`depth`](crate::connection::depth).
     pub(crate) fn nested_begin_failed() -> Self {
-        let message = "the handler's begin() of a nested transaction failed or was cancelled, and sqlx rolled back more than \
-                    that; use lambda_inbox::nested, which may be cancelled";
+        let message = "the handler's begin() of a nested transaction failed or was cancelled, and \
+            sqlx aborted the outer transaction too; use lambda_inbox::nested, which is cancel \
+            safe";
         let source = sqlx::Error::Protocol(message.into());
         Self::with_source(Stage::Settle, ErrorKind::Conflict, source)
     }
@@ -179,8 +180,7 @@ impl StoreError {
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.source.is::<CitusTable>() {
-            return f
-                .write_str("a handler that is one SQL statement cannot use the tables of Citus");
+            return f.write_str("an SQL-statement handler cannot use the tables of Citus");
         }
         let refused = self.source.downcast_ref::<StatementRefused>();
         if refused.is_some_and(|refused| refused.code == "22P05") {
@@ -194,8 +194,8 @@ impl fmt::Display for StoreError {
         }
         if self.kind == ErrorKind::Setup && self.stage == Stage::Statement {
             return f.write_str(
-                "the statement cannot run: create the tables and columns that it names, run the \
-                 inbox's migrations, and grant both to the role",
+                "the statement cannot run: create the tables and columns that it uses, run the \
+                 inbox's migrations, and grant the role privileges on your tables and the inbox's",
             );
         }
         if self.kind == ErrorKind::Setup && self.stage != Stage::Connect {
@@ -207,11 +207,14 @@ impl fmt::Display for StoreError {
         f.write_str(match self.stage {
             Stage::Connect => "no connection to the database",
             Stage::Begin => "the transaction could not be opened",
-            Stage::Claim | Stage::Statement if self.server_error().is_some_and(is_encoding_error) => {
+            Stage::Claim | Stage::Statement
+                if self.server_error().is_some_and(is_encoding_error) =>
+            {
                 ENCODING_ERROR_MESSAGE
             }
             Stage::Claim | Stage::Statement if self.kind == ErrorKind::Busy => {
-                "another delivery of the same message holds it, or another transaction a lock that it needs"
+                "another delivery of the same message is in progress, or another transaction holds \
+                 a required lock"
             }
             Stage::Claim => "the key could not be claimed",
             Stage::Statement => "the statement failed",
@@ -225,10 +228,10 @@ impl fmt::Display for StoreError {
 /// primary key or trigger is missing.
 const DIVISION_BY_ZERO: &str = "22012";
 
-const INCOMPLETE_TABLE: &str = "the inbox's table lacks its primary key, or the trigger that lets only the inbox commit, as \
-                          after a restore of the table alone: disable the event source mapping, because keys may be \
-                          missing too, then run the migrations in the database of the effects (a foreign or a \
-                          distributed table cannot have them)";
+const INCOMPLETE_TABLE: &str = "the inbox's table lacks its primary key, or the trigger that lets \
+    only the inbox commit, which can happen if only the table was restored: disable the event \
+    source mapping, because keys may be missing too, then run the migrations in the database that \
+    your handler writes to (the inbox cannot be a foreign or a distributed table)";
 
 const UNDECLARED_POOLER: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
                                  or use Connector::pooled()";

@@ -14,7 +14,7 @@ const FIXES = {
   '3F000': MIGRATE,
   '42P01': MIGRATE,
   42883: MIGRATE,
-  42501: "; connect as the tables' owner, or grant the role what roles/prune.sql grants",
+  42501: "; connect as the tables' owner, or grant the role the privileges in roles/prune.sql",
 };
 
 /**

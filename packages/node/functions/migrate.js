@@ -65,11 +65,11 @@ async function migrate(options, sqlOfEvent, until) {
   if (typeof sqlFromEvent !== 'boolean') throw new TypeError('sqlFromEvent must be true or false');
   if (sqlOfEvent && !sqlFromEvent) {
     throw new Error(
-      'nothing was migrated, because this function runs no SQL from an event; move it to the option sql, or set sqlFromEvent: true',
+      'nothing was migrated, because this function runs no SQL from an event; move the script to the sql option, or set sqlFromEvent: true',
     );
   }
   const scripts = [options.sql ?? '', sqlOfEvent ?? ''];
-  if (!scripts.every((script) => typeof script === 'string')) throw new TypeError('sql must be the text of a script');
+  if (!scripts.every((script) => typeof script === 'string')) throw new TypeError('sql must be a string that contains the script');
   scripts.forEach(checkOwnScript);
   const [schema, roles] = [schemaName(), rolesOf(variable('CONSUMER_ROLES'))];
   warnOfOthers();

@@ -96,10 +96,10 @@ function warningsOf({ consumers }, figures, wrongName) {
   if (!wrongName && absent.length && others.length) {
     warnings.push(
       `there are no keys of ${absent.join(', ')}, but there are keys of ${others.slice(0, 10).join(', ')}; ` +
-        'check that the prune has the consumer name that the handler passes to the inbox',
+        'check that the prune and the handler use the same consumer name',
     );
   }
-  if (figures.time_ordered) warnings.push('the table inbox_by_time is not pruned here; it needs the prune for Rust, or `inboxctl prune`');
+  if (figures.time_ordered) warnings.push('the table inbox_by_time is not pruned here; use the Rust prune function or `inboxctl prune`');
   return warnings;
 }
 

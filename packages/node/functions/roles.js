@@ -38,8 +38,8 @@ async function grantConsumer(run, role) {
     } catch (/** @type {any} */ error) {
       if (attempt < ATTEMPTS_MAX && RACES.includes(error.code)) continue;
       throw new Error(
-        `role ${role} cannot be created or granted what it needs; connect as the tables' owner, who needs CREATEROLE for a role that ` +
-          `is not there: ${error.message}`,
+        `role ${role} cannot be created or granted its privileges: ${error.message}; ` +
+          "connect as the tables' owner, who needs CREATEROLE for a role that does not exist",
         { cause: error },
       );
     }

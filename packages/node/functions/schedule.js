@@ -46,7 +46,7 @@ function checkEvent(event) {
   if (other === undefined) return;
   throw new TypeError(
     `nothing was pruned, because this prune takes no "${other}" in its event, only dry_run and relay; ` +
-      "leave it out, or change the function's variables",
+      "remove the field, or change the function's environment variables",
   );
 }
 
@@ -58,7 +58,7 @@ async function pruneAndReport(settings, until) {
   const [log, seconds] = [jsonLog(), (Date.now() - began) / 1000];
   for (const warning of warnings) log('warn', warning);
   if (finished) log('info', 'pruned', { rows, seconds });
-  else log('warn', 'pruned in part; the next run continues', { rows, seconds, stopped });
+  else log('warn', 'the prune did not finish; the next run continues', { rows, seconds, stopped });
   writeMetrics('prune', {
     rows,
     partitions_dropped: 0,

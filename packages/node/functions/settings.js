@@ -52,7 +52,7 @@ function pruneSettings(options, spell = (option) => option) {
   };
   return {
     /** @type {string[]} */
-    consumers: read('consumers', consumersOf, { say: 'name the consumers whose keys are to be deleted, such as payments' }),
+    consumers: read('consumers', consumersOf, { say: 'list the consumers to prune, such as payments' }),
     /** @type {number} */
     retention: read('retention', secondsOf, { say: 'specify how long keys are kept, such as 28d' }),
     /** @type {number} */

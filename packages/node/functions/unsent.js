@@ -39,7 +39,7 @@ async function sendUnsent(run, destinations, until) {
   }
   const { parked, oldest_seconds } = await ask(run, 'outbox_backlog');
   if (!destinations.length && oldest_seconds > 0) {
-    jsonLog()('warn', 'messages wait in the outbox, and this function sends none; name their queues and topics in LAMBDA_INBOX_PUBLISH_TO');
+    jsonLog()('warn', 'the outbox has unsent messages, but this function has no destinations; list their queue and topic ARNs in LAMBDA_INBOX_PUBLISH_TO');
   }
   return { sent, parked, oldest_seconds };
 }
@@ -61,7 +61,7 @@ const clients = {};
 async function clientFor({ service, region }) {
   const name = service.toUpperCase();
   const sdk = await (service === 'sqs' ? loadSqs() : loadSns()).catch(() => {
-    throw new Error(`LAMBDA_INBOX_PUBLISH_TO needs AWS's SDK: run \`npm install @aws-sdk/client-${service}\``);
+    throw new Error(`LAMBDA_INBOX_PUBLISH_TO requires the AWS SDK: run \`npm install @aws-sdk/client-${service}\``);
   });
   return (clients[`${service} ${region}`] ??= new sdk[`${name}Client`]({ region }));
 }

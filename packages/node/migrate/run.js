@@ -12,7 +12,7 @@ const PAUSES_MS = [200, 400, 800, 1600];
 /** @type {Record<string, string>} */
 const FIXES = {
   42501: "; the role must own the inbox's tables and have CREATE on the schema, or CREATE on the database if the schema does not exist yet",
-  '55P03': '; another transaction holds a lock for too long: let it finish, or end its session, then run this again',
+  '55P03': '; another transaction has held a lock for too long: let it finish, or terminate its session, then run this again',
 };
 
 /** @type {(run: Connection['run']) => Promise<{ before: number, after: number, warning?: string }>} */

@@ -18,7 +18,7 @@ PAUSES = [0.2, 0.4, 0.8, 1.6]
 FIXES = {
     "42501": "; the role must own the inbox's tables and have CREATE on the schema, or CREATE on the database if the schema "
     "does not exist yet",
-    "55P03": "; another transaction holds a lock for too long: let it finish, or end its session, then run this again",
+    "55P03": "; another transaction has held a lock for too long: let it finish, or terminate its session, then run this again",
 }
 
 

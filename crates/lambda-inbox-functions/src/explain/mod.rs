@@ -27,7 +27,7 @@ const SCAN_SECONDS_DEFAULT: u64 = 5;
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
 pub struct Explain {
-    /// Its SQS MessageId, its key, or its id in the outbox.
+    /// The message's SQS MessageId, key or outbox id.
     pub id: String,
     /// Search only this consumer.
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]

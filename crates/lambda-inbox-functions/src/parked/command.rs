@@ -11,19 +11,20 @@ use std::collections::BTreeMap;
 #[cfg_attr(feature = "clap", derive(clap::Subcommand))]
 #[non_exhaustive]
 pub enum ParkedCommand {
-    /// List the records: what, since when, and why
+    /// List the records, with when and why they failed
     List(List),
     /// Show the details of a record
     Show(Show),
-    /// Retry parked records, and end the backoff of stored ones
+    /// Retry parked records, and clear the retry delay of stored records
     Retry(Choice),
-    /// Delete records, so that they never run; --all leaves stored ones, and those that have never failed
+    /// Delete records without processing them; --all keeps those that are stored or have never
+    /// failed
     Drop(Choice),
     /// Returns the summary of parked records that `status` and `explain` include in their output.
     /// If the schema is too old to support parking, the response is empty instead of an error.
     #[cfg_attr(feature = "clap", command(skip))]
     Glance(Glance),
-    /// Park failing or stored records, so that their groups go on without them
+    /// Park failing or stored records, so that they stop blocking their groups
     Skip(Choice),
 }
 
@@ -47,12 +48,12 @@ pub struct List {
 #[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
 #[non_exhaustive]
 pub struct Show {
-    /// Its ID in the list, its id in its source, or its key.
+    /// The record's ID from `parked list`, the id that its source assigned, or its key.
     pub id: String,
     /// Limit the command to this consumer.
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]
     pub consumer: Option<String>,
-    /// Print its body and its headers too.
+    /// Also print the record's body and headers.
     #[serde(default)]
     #[cfg_attr(feature = "clap", arg(long))]
     pub show_body: bool,
@@ -64,7 +65,7 @@ pub struct Show {
 #[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
 #[non_exhaustive]
 pub struct Choice {
-    /// Their IDs in the list, their ids in their source, or their keys.
+    /// The records' IDs from `parked list`, the ids that their source assigned, or their keys.
     #[cfg_attr(
         feature = "clap",
         arg(value_name = "ID", required_unless_present = "all")
@@ -73,13 +74,14 @@ pub struct Choice {
     /// Limit the command to this consumer.
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]
     pub consumer: Option<String>,
-    /// All of this consumer's records that the command applies to.
+    /// Select all of this consumer's eligible records.
     #[cfg_attr(
         feature = "clap",
         arg(long, requires = "consumer", conflicts_with = "ids")
     )]
     pub all: bool,
-    /// For a retry: also if the prune may have deleted a record's key. If a copy of it was processed meanwhile, it takes effect twice.
+    /// Retry a record even if its key may have been pruned. If a duplicate has succeeded since, the
+    /// record is processed twice.
     #[cfg_attr(feature = "clap", arg(long))]
     pub older_than_keys: bool,
     /// Show what would happen, and change nothing.

@@ -326,7 +326,7 @@ fn log_change(change: Change, choice: &Choice, answer: &ParkedAnswer) {
         (_, Change::Drop) => tracing::warn!(changed, consumer, ids, "parked records were dropped"),
         (_, Change::Skip) => tracing::warn!(changed, consumer, ids, "records were skipped"),
         (_, Change::Retry) => {
-            tracing::info!(changed, consumer, ids, "parked records will run again")
+            tracing::info!(changed, consumer, ids, "parked records will be retried")
         }
     }
 }

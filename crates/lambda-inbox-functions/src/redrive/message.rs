@@ -12,9 +12,11 @@ use lambda_inbox::sqs::{self, Queue};
 use lambda_inbox_connect::facts::{ATTRIBUTES_MAX, without_lineage};
 use std::time::{Duration, UNIX_EPOCH};
 
-pub(super) const NO_ROOM_FOR_STAMP: &str = "it has ten attributes, so there is no room for its first MessageId, and it might be processed twice";
-const TOO_OLD: &str = "it is older than the keys' retention, so it might be processed twice; if your own tables lack its effect, \
-                       send it with `inboxctl redrive --older-than-keys`";
+pub(super) const NO_ROOM_FOR_STAMP: &str = "it has ten attributes, so there is no room for its \
+    original MessageId, and it might be processed twice";
+const TOO_OLD: &str = "it is older than the keys' retention, so it might be processed twice; if \
+    your own tables show that it was not processed, send it with `inboxctl redrive \
+    --older-than-keys`";
 
 /// What the redrive does with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -23,7 +23,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 // The reasons for leaving a message in the DLQ.
 const GROUP_BLOCKED: &str = "it is behind a message of its group that was left in the DLQ";
 const ALREADY_SEEN: &str = "this run has seen the same message before: it has failed again, or it is a duplicate; the next run will handle it";
-const FROM_ANOTHER_QUEUE: &str = "it came from another queue than the one named in `to`";
+const FROM_ANOTHER_QUEUE: &str = "it came from another queue, not the one in `to`";
 
 /// The maximum number of messages in each list of the report. The log includes every message that
 /// could not be redriven.
@@ -236,7 +236,8 @@ impl Run<'_> {
             Some(consumer) if consumer.as_str() == self.command.consumer => Action::Delete,
             Some(consumer) => {
                 return Err(format!(
-                    "the queue's consumer is {consumer}, which has processed it; name that consumer"
+                    "the queue's consumer is {consumer}, which has processed it; pass that name to \
+                     --consumer"
                 ));
             }
             None => match choose_action(message, self.key_kind, self.key_lookup.safe_age) {

@@ -9,7 +9,7 @@ use lambda_inbox_store::stored_id;
 use tokio::time::Instant;
 
 pub(super) const UNMATCHED_REASON: &str =
-    "it was to be skipped, but no message that this run has seen has this MessageId";
+    "this id is in the skip list, but matched no message in this run";
 
 /// Fails if an id to skip is malformed and matches no message, unless the redrive would move
 /// nothing anyway. An id is malformed if it is not a UUID, which is the format of a MessageId. A

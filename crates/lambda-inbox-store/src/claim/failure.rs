@@ -31,8 +31,8 @@ pub enum BoundaryViolation {
     SwallowedError,
     /// The current transaction is not the one that inserted the key.
     #[error(
-        "the handler ended the inbox's transaction; remove its COMMIT or ROLLBACK, the inbox \
-         commits after the handler returns"
+        "the handler ended the inbox's transaction; remove its COMMIT or ROLLBACK, because the \
+         inbox commits after the handler returns"
     )]
     EndedTransaction,
     /// A nested transaction was neither committed nor rolled back. Dropping an advisory lock guard

@@ -52,7 +52,8 @@ where
     let depth = PgTransactionManager::get_transaction_depth(connection);
     if depth == 0 {
         // At depth 0, sqlx would send BEGIN and COMMIT instead of using a savepoint.
-        let message = "nested needs a handler's connection, or a transaction of sqlx's begin()";
+        let message =
+            "nested needs a handler's connection, or a transaction started with sqlx's begin()";
         return Err(sqlx::Error::InvalidArgument(message.into()).into());
     }
     let spare_savepoint = begin_ansi_transaction_sql(depth);

@@ -51,10 +51,10 @@ pub(crate) async fn missing_settings(
     if !fixes.is_empty() {
         tracing::warn!(
             fix = fixes.join(" "),
-            "the database role lacks settings that it needs behind a pooler; until it has them \
-             each transaction sets them itself, and RDS Proxy then shares no connections. Replace 30s with \
-             the function's timeout. Run the fix only if no other application uses \
-             this role, and undo it if you remove the pooler"
+            "the database role lacks settings that it needs behind a pooler; until it has them, \
+             each transaction sets them itself, which makes RDS Proxy pin connections. In the fix, \
+             replace 30s with the function's timeout. Run the fix only if no other application \
+             uses this role, and undo it if you remove the pooler"
         );
     }
     Ok(missing)

@@ -268,7 +268,7 @@ impl Slot {
             && version < SERVER_VERSION_MIN
         {
             let message =
-                format!("the server is version {version}, PostgreSQL 14 or later is needed");
+                format!("the server is version {version}, but PostgreSQL 14 or later is needed");
             return Err(StoreError::setup(Stage::Connect, message));
         }
         if pooler != Pooler::None && self.shared.missing_settings.get().is_none() {
@@ -436,7 +436,7 @@ pub(crate) struct QueryProgress {
 
 /// Returns the error for a response that belongs to an earlier query.
 pub(crate) fn out_of_sync_error() -> sqlx::Error {
-    sqlx::Error::Protocol("an answer to something else".into())
+    sqlx::Error::Protocol("received the response to an earlier query".into())
 }
 
 /// Returns whether `row` has a column called `name`, to tell which query the row came from.

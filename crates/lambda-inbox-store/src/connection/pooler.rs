@@ -109,10 +109,10 @@ impl Route {
     fn switch_to_plain(&self, evidence: &str) {
         if !self.has_detected_plain_pooler.swap(true, Relaxed) {
             tracing::warn!(
-                "there is a pooler in front of the database, and {evidence}; the inbox acts as \
-                 with {DB_POOLED}=on, so set that, or use Connector::pooled(); a handler now \
-                 waits for a lock only as long as the role's lock_timeout or 250 ms, and its SET \
-                 reaches other messages: see Connecting in the guide"
+                "there is a pooler in front of the database, and {evidence}; the inbox has \
+                 switched to pooled mode, so set {DB_POOLED}=on, or use Connector::pooled(); a \
+                 handler now waits for a lock only as long as the role's lock_timeout or 250 ms, \
+                 and its SET commands can affect other messages: see Connecting in the guide"
             );
         }
     }
@@ -151,7 +151,7 @@ impl Connection {
             }
             Some(POOLER_FOUND) => route.switch_to_plain("it drops options at start-up"),
             Some(STATEMENT_EXISTS) if self.session.handler_count == 0 => {
-                route.switch_to_plain("a new connection has got another client's session");
+                route.switch_to_plain("a new connection received another client's session");
             }
             _ => {}
         }

@@ -155,7 +155,7 @@ pub enum PruneError {
     #[error("the prune's statement failed")]
     Database(#[source] sqlx::Error),
     /// The database did not respond by the deadline.
-    #[error("no answer from the database by the deadline")]
+    #[error("the database did not respond by the deadline")]
     NoAnswer,
 }
 

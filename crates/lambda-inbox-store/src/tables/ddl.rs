@@ -129,8 +129,8 @@ pub(crate) fn fix_hint(error: &sqlx::Error, holder: &str) -> String {
         Some("42501") => PRIVILEGE_HINT.to_owned(),
         Some("3F000") => "; run the migrations first".to_owned(),
         Some("55P03") => format!(
-            "; {holder} holds a lock for too long: let it finish, or end its session (pg_locks and \
-             pg_stat_activity show it), then run this again"
+            "; {holder} has held a lock for too long: let it finish, or terminate its session \
+             (pg_locks and pg_stat_activity show it), then run this again"
         ),
         _ => String::new(),
     }

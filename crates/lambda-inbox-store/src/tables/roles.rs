@@ -130,9 +130,9 @@ fn is_concurrent_role_change(error: &sqlx::Error) -> bool {
 /// A role could not be created, or could not be granted its privileges.
 #[derive(thiserror::Error)]
 #[error(
-    "role {role} cannot be created or granted what it needs; connect as the tables' owner, who needs \
-     CREATEROLE for a role that is not there (on RDS with PostgreSQL 16 and later, connect as the master user, \
-     or create the role and GRANT rds_iam to it before)"
+    "role {role} cannot be created or granted its privileges; connect as the tables' owner, who \
+     needs CREATEROLE for a role that does not exist (on RDS with PostgreSQL 16 and later, connect \
+     as the master user, or create the role and GRANT rds_iam to it first)"
 )]
 pub struct GrantError {
     role: String,

@@ -109,7 +109,7 @@ pub enum LayoutError {
         source: sqlx::Error,
     },
     /// A partition could not be created.
-    #[error("the time-ordered table is there, but not all of its partitions")]
+    #[error("the time-ordered table exists, but some partitions are missing")]
     Partitions(#[from] PartitionsError),
 }
 

@@ -12,7 +12,7 @@ from .._core.ground.sql import _literal, _schema
 FIXES = {
     # No such schema, table or function.
     **dict.fromkeys(["3F000", "42P01", "42883"], "; run the migrations (`python -m lambda_inbox migrate`), and check the name of the schema"),
-    "42501": "; connect as the tables' owner, or grant the role what roles/prune.sql grants",
+    "42501": "; connect as the tables' owner, or grant the role the privileges in roles/prune.sql",
 }
 
 

@@ -74,11 +74,11 @@ def _migrate(sql: str | None, sql_from_event: bool, script_of_event: Any, until:
         raise TypeError("sql_from_event must be True or False")
     if script_of_event and not sql_from_event:
         raise RuntimeError(
-            "nothing was migrated, because this function runs no SQL from an event; move it to the option sql, or set sql_from_event=True"
+            "nothing was migrated, because this function runs no SQL from an event; move the script to the sql option, or set sql_from_event=True"
         )
     scripts = [sql, script_of_event]
     if not all(script is None or isinstance(script, str) for script in scripts):
-        raise TypeError("sql must be the text of a script")
+        raise TypeError("sql must be a string that contains the script")
     for script in scripts:
         check_own_script(script or "")
     schema, roles = schema_name(), roles_of(_variable("CONSUMER_ROLES"))

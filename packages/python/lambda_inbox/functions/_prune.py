@@ -94,10 +94,10 @@ def _warnings_of(consumers: list[str], figures: dict[str, Any]) -> list[str]:
     elif absent and others:
         warnings.append(
             f"there are no keys of {', '.join(absent)}, but there are keys of {', '.join(others[:10])}; "
-            "check that the prune has the consumer name that the handler passes to the inbox"
+            "check that the prune and the handler use the same consumer name"
         )
     if figures["time_ordered"]:
-        warnings.append("the table inbox_by_time is not pruned here; it needs the prune for Rust, or `inboxctl prune`")
+        warnings.append("the table inbox_by_time is not pruned here; use the Rust prune function or `inboxctl prune`")
     return warnings
 
 

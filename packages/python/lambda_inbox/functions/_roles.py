@@ -38,6 +38,6 @@ def grant_consumer(run: Run, role: str) -> None:
         except Exception as error:
             if attempt == ATTEMPTS_MAX or sqlstate(error) not in RACES:
                 raise RuntimeError(
-                    f"role {role} cannot be created or granted what it needs; connect as the tables' owner, who needs CREATEROLE for a "
-                    f"role that is not there: {first_line(error)}"
+                    f"role {role} cannot be created or granted its privileges: {first_line(error)}; "
+                    "connect as the tables' owner, who needs CREATEROLE for a role that does not exist"
                 ) from error

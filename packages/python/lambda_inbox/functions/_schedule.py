@@ -73,7 +73,7 @@ def _fields_of(event: Any) -> dict[str, Any]:
         if not is_of_event_bridge and name not in ("dry_run", "relay") and value not in (None, {}):
             raise ValueError(
                 f'nothing was pruned, because this prune takes no "{name}" in its event, only dry_run and relay; '
-                "leave it out, or change the function's variables"
+                "remove the field, or change the function's environment variables"
             )
     return event
 
@@ -100,7 +100,7 @@ def _prune_and_report(settings: PruneSettings, until: float) -> dict[str, Any]:
     seconds = round(time.monotonic() - began, 3)
     for warning in answer["warnings"]:
         json_log("warn", warning)
-    level, text = ("info", "pruned") if answer["finished"] else ("warn", "pruned in part; the next run continues")
+    level, text = ("info", "pruned") if answer["finished"] else ("warn", "the prune did not finish; the next run continues")
     json_log(level, text, {"rows": answer["rows"], "seconds": seconds, "stopped": answer["stopped"]})
     metrics = {
         "rows": answer["rows"],

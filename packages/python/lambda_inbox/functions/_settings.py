@@ -57,7 +57,7 @@ def prune_settings(options: Mapping[str, Any], spellings: Mapping[str, str] | No
         return parse(given, name)
 
     return PruneSettings(
-        read("consumers", _consumers_of, say="name the consumers whose keys are to be deleted, such as payments"),
+        read("consumers", _consumers_of, say="list the consumers to prune, such as payments"),
         read("retention", seconds_of, say="specify how long keys are kept, such as 28d"),
         read(
             "source_retention",

@@ -47,7 +47,7 @@ def send_unsent(run: Run, destinations: list[Address], until: float) -> dict[str
             turns.append(Turn(address))
     backlog = ask(run, "outbox_backlog")
     if not destinations and backlog["oldest_seconds"] > 0:
-        json_log("warn", "messages wait in the outbox, and this function sends none; name their queues and topics in LAMBDA_INBOX_PUBLISH_TO")
+        json_log("warn", "the outbox has unsent messages, but this function has no destinations; list their queue and topic ARNs in LAMBDA_INBOX_PUBLISH_TO")
     return {"sent": sent, "parked": backlog["parked"], "oldest_seconds": backlog["oldest_seconds"]}
 
 

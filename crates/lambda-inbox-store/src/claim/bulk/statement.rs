@@ -145,7 +145,8 @@ pub enum StatementError {
     /// The statement contains a semicolon. If the semicolon is part of a string literal, write it
     /// as `chr(59)`, or move the string into a function.
     #[error(
-        "the statement has a semicolon in it; it must be one statement (write chr(59) in texts)"
+        "the SQL contains a semicolon, but must be one statement (for a semicolon in a string, use \
+         chr(59))"
     )]
     Several,
 }

@@ -22,12 +22,14 @@ pub enum ReopenError {
     Day(String),
     /// The day is in the future, so it cannot have been pruned.
     #[error(
-        "{0} is in the future; name the day of the consumer's error. The prune creates the days ahead"
+        "{0} is in the future; pass the day shown in the consumer's error (the prune creates \
+         future partitions)"
     )]
     Future(String),
     /// The schema has no time-ordered table.
     #[error(
-        "schema {0} has no time-ordered table, and only that one has days; check LAMBDA_INBOX_SCHEMA"
+        "schema {0} has no time-ordered table, so there are no daily partitions to reopen; check \
+         LAMBDA_INBOX_SCHEMA"
     )]
     NoTable(Schema),
     /// A prune is dropping the day's partition, or was interrupted while doing so.

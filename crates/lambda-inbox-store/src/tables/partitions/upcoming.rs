@@ -20,7 +20,7 @@ pub(crate) async fn create_missing_partitions(
     let mut created = Vec::new();
     while let Some(name) = create_next(connection, schema)
         .await
-        .map_err(PartitionsError::for_action("create partitions ahead"))?
+        .map_err(PartitionsError::for_action("create upcoming partitions"))?
     {
         created.push(name);
     }
