@@ -15,7 +15,7 @@
 //! The comment at the top of `claim/mod.rs` explains what happens if a handler sends its own COMMIT
 //! or ROLLBACK.
 //!
-//! No other crate in the workspace contains SQL, and this crate does not depend on Lambda or the
+//! The SQL for the inbox's tables is in this crate, which does not call the Lambda runtime or the
 //! AWS SDK. It requires PostgreSQL 14 or later, for `client_connection_check_interval`.
 
 mod claim;

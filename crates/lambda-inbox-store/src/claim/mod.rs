@@ -111,7 +111,7 @@ pub enum ClaimOrConnection {
     Connection(Option<Connection>),
 }
 
-/// An open transaction that has inserted the key of one message, or the keys of a set.
+/// An open transaction that has inserted the key of one message, or the keys of several messages.
 ///
 /// End it with [`Claim::settle`] or [`Claim::roll_back`]. Dropping it closes the socket, and the
 /// server rolls back.

@@ -113,6 +113,7 @@ impl Table {
     pub(crate) fn check_sql(&self) -> String {
         let inbox = self.quoted();
         let name = self.layout.table_name();
+        // `width_bucket` raises `POOLER_FOUND` if its last argument is 0.
         let pooler_check = match self.profile {
             Profile::Direct => format!(
                 ", width_bucket(0::float8, 0, 1, (current_setting('{DIRECT_MARK}', true) IS NOT DISTINCT FROM 'on')::int)"
