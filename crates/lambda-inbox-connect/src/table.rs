@@ -47,8 +47,8 @@ table! {
         DB_NAME = "LAMBDA_INBOX_DB_NAME", Exact("a name");
         /// The database role to log in as.
         DB_USER = "LAMBDA_INBOX_DB_USER", Exact("a name");
-        /// A [secret](connecting.md#secrets-and-iam-authentication) in the format that RDS creates.
-        /// It may also contain the host, port and database.
+        /// A [secret](../guide/connecting.md#secrets-and-iam-authentication) in the format that RDS
+        /// creates. It may also contain the host, port and database.
         DB_SECRET_ARN = "LAMBDA_INBOX_DB_SECRET_ARN",
             Text("an ARN like arn:aws:secretsmanager:eu-west-1:123456789012:secret:name-AbCdEf"), feature: "secrets-manager";
         /// Logs in with an IAM token instead of a password.
@@ -61,20 +61,21 @@ table! {
         /// A PEM file with additional CA certificates to trust.
         DB_CA = "LAMBDA_INBOX_DB_CA", Exact("the path of a PEM file");
         /// Enable this if the consumer connects through
-        /// [RDS Proxy or PgBouncer](connecting.md#rds-proxy-and-pgbouncer). Use `tracking` if
-        /// PgBouncer tracks prepared statements, so that the Rust library can keep caching them.
+        /// [RDS Proxy or PgBouncer](../guide/connecting.md#rds-proxy-and-pgbouncer). Use `tracking`
+        /// if PgBouncer tracks prepared statements, so that the Rust library can keep caching them.
         /// Use `session` to let `inboxctl` and the Rust migrate, prune and operate functions
-        /// connect through a pooler in [session mode](connecting.md#session-mode).
+        /// connect through a pooler in [session mode](../guide/connecting.md#session-mode).
         DB_POOLED = "LAMBDA_INBOX_DB_POOLED", Word("on, off, tracking or session"), default: "off";
         /// The Postgres schema that holds the inbox's tables.
         SCHEMA = "LAMBDA_INBOX_SCHEMA", Text("a name"), default: "lambda_inbox";
-        /// The [layout](rust.md#the-time-ordered-layout) of the table that stores the keys.
+        /// The [layout](../guide/rust.md#the-time-ordered-layout) of the table that stores the
+        /// keys.
         LAYOUT = "LAMBDA_INBOX_LAYOUT", Word("keyed or time-ordered"), default: "keyed";
     }
     "Consumers" {
         /// How many connections each execution environment holds, and so how many messages run at
-        /// once. On [Managed Instances](connecting.md#lambda-managed-instances), the Rust library's
-        /// default applies to each concurrent invocation, up to 32 connections in total.
+        /// once. On [Managed Instances](../guide/connecting.md#lambda-managed-instances), the Rust
+        /// library's default applies to each concurrent invocation, up to 32 connections in total.
         CONNECTIONS = "LAMBDA_INBOX_CONNECTIONS", NUMBER, default: "2";
         /// How long to wait if another delivery of the same message is still being processed. After
         /// that, this delivery's outcome is `busy`.
@@ -87,49 +88,49 @@ table! {
         RESERVE_MS = "LAMBDA_INBOX_RESERVE_MS", NUMBER, default: "1000";
         /// How long a handler may run outside of Lambda.
         TIME_LIMIT_S = "LAMBDA_INBOX_TIME_LIMIT_S", NUMBER, default: "30";
-        /// The queue to poll [outside of Lambda](outside-of-lambda.md).
+        /// The queue to poll [outside of Lambda](../guide/outside-of-lambda.md).
         QUEUE_URL = "LAMBDA_INBOX_QUEUE_URL", Text("a queue's URL"), feature: "poll";
         /// Processes the event in this file, and then exits.
         EVENT_FILE = "LAMBDA_INBOX_EVENT_FILE", Text("a file's path");
-        /// The maximum [backoff](retries.md#backoff) before a retry. On Lambda, backoff is enabled
-        /// only if you set this variable.
+        /// The maximum [backoff](../guide/retries.md#backoff) before a retry. On Lambda, backoff is
+        /// enabled only if you set this variable.
         RETRY_PAUSE_MAX_S = "LAMBDA_INBOX_RETRY_PAUSE_MAX_S", NUMBER,
             default: "3600", when: "if polling", feature: "sqs";
-        /// Retries [a poison message](retries.md#poison-messages) after this delay, so that it
-        /// reaches the DLQ sooner and without the rest of its FIFO group.
+        /// Retries [a poison message](../guide/retries.md#poison-messages) after this delay, so
+        /// that it reaches the DLQ sooner and without the rest of its FIFO group.
         POISON_RETRY_S = "LAMBDA_INBOX_POISON_RETRY_S", NUMBER, feature: "sqs";
-        /// Whether the consumer [sends](outbox.md#who-sends) the messages that it has published. On
-        /// Lambda, the Rust library defaults to `off`.
+        /// Whether the consumer [sends](../guide/outbox.md#who-sends) the messages that it has
+        /// published. On Lambda, the Rust library defaults to `off`.
         SEND_OUTBOX = "LAMBDA_INBOX_SEND_OUTBOX", SWITCH,
             default: "on", when: "if polling", feature: "sqs";
-        /// Tells [`inboxctl verify`](verify.md) that this function passes every message to an
-        /// inbox, so it is safe to send a probe (a test message).
+        /// Tells [`inboxctl verify`](../guide/verify.md) that this function passes every message to
+        /// an inbox, so it is safe to send a probe (a test message).
         PROBES = "LAMBDA_INBOX_PROBES", SWITCH, default: "off";
         /// How the Rust library generates the
-        /// [ids of published messages](outbox.md#copies-and-restores). Choose `lasting` for a new
-        /// consumer.
+        /// [ids of published messages](../guide/outbox.md#copies-and-restores). Choose `lasting`
+        /// for a new consumer.
         OUTBOX_IDS = "LAMBDA_INBOX_OUTBOX_IDS", Word("dated or lasting"), default: "dated";
         /// Whether a database outage fails the invocation, which makes it visible in Lambda's
         /// `Errors` metric.
         OUTAGE_POLICY = "LAMBDA_INBOX_OUTAGE_POLICY", Word("fail-invocation or report-each"), default: "fail-invocation";
-        /// How to handle a [mismatch](choosing-a-key.md#mismatches), which is a message with a
-        /// known key but a different body.
+        /// How to handle a [mismatch](../guide/choosing-a-key.md#mismatches), which is a message
+        /// with a known key but a different body.
         MISMATCH_POLICY = "LAMBDA_INBOX_MISMATCH_POLICY", Word("report or skip"), default: "report";
         /// Records failures in the `inbox_failure` table. The stored error messages may contain
         /// private data.
         FAILURE_LOG = "LAMBDA_INBOX_FAILURE_LOG", SWITCH, default: "off";
         /// Waits for commits to be flushed to disk once per batch, instead of once per message.
-        /// Read [One flush](rust.md#one-flush) first.
+        /// Read [One flush](../guide/rust.md#one-flush) first.
         ONE_FLUSH = "LAMBDA_INBOX_ONE_FLUSH", SWITCH, default: "off";
-        /// How long a [stream or broker record](other-sources.md) may keep failing before it is
-        /// parked (set aside for an operator).
+        /// How long a [stream or broker record](../guide/other-sources.md) may keep failing before
+        /// it is parked (set aside for an operator).
         PARK_AFTER_S = "LAMBDA_INBOX_PARK_AFTER_S", NUMBER, default: "300";
         /// Whether later records in a group may overtake a record that keeps failing. See
-        /// [Preserving order](parking.md#preserving-order).
+        /// [Preserving order](../guide/parking.md#preserving-order).
         OVERTAKE = "LAMBDA_INBOX_OVERTAKE", SWITCH, default: "on";
     }
     "DynamoDB and Redis" {
-        /// The [DynamoDB table](dynamodb.md#the-table) that stores the keys.
+        /// The [DynamoDB table](../guide/dynamodb.md#the-table) that stores the keys.
         DYNAMODB_TABLE = "LAMBDA_INBOX_DYNAMODB_TABLE", Text("a table's name"), feature: "dynamodb";
         /// The URL of the Redis server or cluster.
         REDIS_URL = "LAMBDA_INBOX_REDIS_URL", Text("a URL"), feature: "redis";
@@ -137,20 +138,21 @@ table! {
         CONCURRENCY = "LAMBDA_INBOX_CONCURRENCY", NUMBER, default: "100", when: "on Redis";
     }
     "Pruning" {
-        /// [How long to keep keys](pruning.md#how-long-to-keep-keys). A grace period of 12 hours is
-        /// added. `inboxctl prune` has no default.
+        /// [How long to keep keys](../guide/pruning.md#how-long-to-keep-keys). A grace period of 12
+        /// hours is added. `inboxctl prune` has no default.
         RETENTION = "LAMBDA_INBOX_RETENTION", DURATION, default: "14d";
         /// Overrides the retention for individual consumers on Postgres, such as
         /// `edi=35d,payments=20d`.
         RETENTION_PER_CONSUMER = "LAMBDA_INBOX_RETENTION_PER_CONSUMER",
             Text("consumers with durations, such as edi-invoic=35d,payments=14d");
         /// Limits pruning to the keys and failures of
-        /// [these consumers](pruning.md#pruning-specific-consumers). If it is unset, the Rust prune
-        /// function prunes all consumers.
+        /// [these consumers](../guide/pruning.md#pruning-specific-consumers). If it is unset, the
+        /// Rust prune function prunes all consumers.
         PRUNE_CONSUMERS = "LAMBDA_INBOX_PRUNE_CONSUMERS", Text("names of consumers, such as payments,edi-invoic");
-        /// The prune function [sends pending outbox messages](pruning.md#the-prune-function) to
-        /// these queues and topics: `ARN,...`
-        PUBLISH_TO = "LAMBDA_INBOX_PUBLISH_TO", Text("ARNs of queues or topics, with commas between them");
+        /// The prune function
+        /// [sends pending outbox messages](../guide/pruning.md#the-prune-function) to these queues
+        /// and topics: `ARN,...`
+        PUBLISH_TO = "LAMBDA_INBOX_PUBLISH_TO", Text("comma-separated ARNs of queues or topics");
         /// How long entries in the failure log are kept.
         FAILURE_RETENTION = "LAMBDA_INBOX_FAILURE_RETENTION", DURATION, default: "30d";
         /// How long the outbox keeps sent messages. Unsent messages are never deleted.
