@@ -177,7 +177,8 @@ impl Connector {
             .swap(false, Ordering::Relaxed)
         {
             tracing::warn!(
-                "the URL's parameter schema sets neither the search_path nor the inbox's schema, which {SCHEMA} names"
+                "the URL's schema parameter does not set search_path; to set the inbox's schema, \
+                 use {SCHEMA}"
             );
         }
         let until = until.min(Instant::now() + CONNECT_TIMEOUT);

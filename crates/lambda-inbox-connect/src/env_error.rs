@@ -22,7 +22,8 @@ pub enum DatabaseEnvError {
     DatabaseUrl,
     /// `DATABASE_URL` is not a PostgreSQL URL.
     #[error(
-        "DATABASE_URL begins with {scheme}://, but only PostgreSQL works: postgres://user:password@host:5432/database"
+        "DATABASE_URL begins with {scheme}://, but only PostgreSQL works; use a URL like \
+         postgres://user:password@host:5432/database"
     )]
     OtherDatabase {
         /// The URL's scheme.
@@ -31,8 +32,8 @@ pub enum DatabaseEnvError {
     /// `DATABASE_URL` has an unknown parameter. The error omits the parameter's value, which may be
     /// part of the password.
     #[error(
-        "DATABASE_URL has the parameter {name:?}, which is not supported; remove it, and write ? of the password \
-         as %3F"
+        "DATABASE_URL has the parameter {name:?}, which is not supported; remove it, or if the \
+         password contains ?, encode that as %3F"
     )]
     UrlParameter {
         /// The parameter.
@@ -104,8 +105,9 @@ pub enum DatabaseEnvError {
     TokenInTheOpen,
     /// Startup options are set, but the pooler rejects them.
     #[error(
-        "{DB_POOLED} or the URL's pgbouncer=true declares a pooler, but DATABASE_URL or PGOPTIONS has options, which RDS Proxy \
-         and PgBouncer refuse; set them with ALTER ROLE .. SET instead"
+        "{DB_POOLED} or the URL's pgbouncer=true declares a pooler, but DATABASE_URL or PGOPTIONS \
+         has options, which RDS Proxy and PgBouncer reject; set them with ALTER ROLE .. SET \
+         instead"
     )]
     PooledOptions,
     /// The CA certificate file cannot be read.
@@ -118,8 +120,8 @@ pub enum DatabaseEnvError {
     },
     /// The CA certificate file contains no certificate, or an invalid one.
     #[error(
-        "there is no certificate in {path:?} ({DB_CA} or sslrootcert), or one that cannot be read; it must be in \
-         PEM format"
+        "there is no certificate in {path:?} ({DB_CA} or sslrootcert), or one is invalid; the file \
+         must be in PEM format"
     )]
     CaEmpty {
         /// The file's path.

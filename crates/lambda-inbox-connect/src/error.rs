@@ -8,8 +8,9 @@ use std::error::Error;
 pub enum ConnectError {
     /// The connection attempt timed out.
     #[error(
-        "{address} did not answer in time; check that the function's subnets and security group reach the \
-         database, and that it is running (a paused Aurora Serverless database takes 15 seconds and more)"
+        "{address} did not answer in time; check that the function's subnets and security group \
+         reach the database, and that it is running (a paused Aurora Serverless database takes 15 \
+         seconds or more to resume)"
     )]
     NoAnswer {
         /// The server's host and port.
@@ -17,8 +18,8 @@ pub enum ConnectError {
     },
     /// The database cannot be reached.
     #[error(
-        "{address} cannot be reached; check the host's name and port, and that the function's subnets and \
-         security group reach the database"
+        "{address} cannot be reached; check the host name and port, and that the function's \
+         subnets and security group reach the database"
     )]
     Unreachable {
         /// The server's host and port.
@@ -28,9 +29,9 @@ pub enum ConnectError {
     },
     /// The certificate is signed by an unknown authority.
     #[error(
-        "the certificate of {host} is signed by an unknown authority; for RDS, download AWS's CA bundle \
-         (global-bundle.pem), ship it with the function and name it in LAMBDA_INBOX_DB_CA, or build with the \
-         feature rds-ca-bundle"
+        "the certificate of {host} is signed by an unknown authority; for RDS, download AWS's CA \
+         bundle (global-bundle.pem), ship it with the function and set LAMBDA_INBOX_DB_CA to its \
+         path, or build with the feature rds-ca-bundle"
     )]
     UnknownIssuer {
         /// The server's host name.
@@ -40,8 +41,8 @@ pub enum ConnectError {
     },
     /// The certificate does not match the host name.
     #[error(
-        "the certificate of {host} is for another name; connect by the name that RDS gives the database, \
-         not by an alias or an address"
+        "the certificate of {host} is for another name; connect to the RDS endpoint, not to an \
+         alias or an IP address"
     )]
     OtherName {
         /// The server's host name.
@@ -71,7 +72,7 @@ pub enum ConnectError {
     /// A pooler rejected the client's startup options.
     #[error(
         "the server refuses options at start-up, as RDS Proxy and PgBouncer do; set \
-         LAMBDA_INBOX_DB_POOLED=on, and no options in DATABASE_URL or PGOPTIONS"
+         LAMBDA_INBOX_DB_POOLED=on, and remove any options in DATABASE_URL or PGOPTIONS"
     )]
     StartUpRefused {
         /// The server's error.
@@ -79,8 +80,9 @@ pub enum ConnectError {
     },
     /// AWS Secrets Manager cannot be reached.
     #[error(
-        "Secrets Manager at {endpoint} did not answer; a function in a private subnet needs a VPC endpoint for \
-         secretsmanager (or a NAT gateway), and security groups that let both talk on port 443"
+        "Secrets Manager at {endpoint} did not answer; a function in a private subnet needs a VPC \
+         endpoint for secretsmanager (or a NAT gateway), and security groups that allow traffic to \
+         it on port 443"
     )]
     SecretsManagerUnreachable {
         /// The URL of the endpoint.
@@ -101,7 +103,8 @@ pub enum ConnectError {
     },
     /// AWS Secrets Manager failed, or throttled the request.
     #[error(
-        "Secrets Manager could not return the secret {arn} this time; the request is retried with the next batch"
+        "Secrets Manager is temporarily unable to return the secret {arn}; the request is retried \
+         with the next batch"
     )]
     SecretsManagerFailed {
         /// The secret's ARN.
@@ -128,8 +131,8 @@ pub enum ConnectError {
     },
     /// The secret's user differs from the user that is set in the environment.
     #[error(
-        "LAMBDA_INBOX_DB_USER is {expected:?}, but the secret {arn} is for {found:?}; unset the variable, or \
-         name the other secret"
+        "LAMBDA_INBOX_DB_USER is {expected:?}, but the secret {arn} is for {found:?}; unset the \
+         variable, or use the matching secret"
     )]
     SecretOfAnotherUser {
         /// The user in the variable.
@@ -155,8 +158,9 @@ pub enum ConnectError {
     },
     /// The database does not accept IAM tokens from this user.
     #[error(
-        "{user} may not log in with an IAM token; run GRANT rds_iam TO {user}, enable IAM authentication on the \
-         instance, and allow the function's role rds-db:connect for this user"
+        "IAM authentication failed for {user}; run GRANT rds_iam TO {user}, enable IAM \
+         authentication on the instance, and grant the function's role rds-db:connect for this \
+         user"
     )]
     TokenRefused {
         /// The database user.
@@ -212,8 +216,9 @@ fn certificate_problem(error: &sqlx::Error) -> &'static str {
     // wraps webpki's error, whose type it does not export.
     let text = error.to_string();
     if text.contains("UnsupportedCertVersion") || text.contains("BadEncoding") {
-        return "cannot be read, not even with sslmode=require; give the server one of X.509 version 3 (Citus makes one of \
-                version 1), or set LAMBDA_INBOX_DB_TLS or sslmode to disable, if you trust the network";
+        return "cannot be read, even with sslmode=require; install an X.509 version 3 certificate \
+            on the server (Citus generates version 1), or set LAMBDA_INBOX_DB_TLS or sslmode to \
+            disable, if you trust the network";
     }
     "is not accepted"
 }

@@ -212,7 +212,7 @@ impl SecretLogin {
             };
         }
         if matches!(error, SdkError::ResponseError(_)) {
-            self.unreachable_error("its answer was not understood")
+            self.unreachable_error("the response could not be parsed")
         } else if sources(&error).any(|cause| cause.is::<CredentialsError>()) {
             let source = chain(&error).into();
             ConnectError::NoCredentials { source }

@@ -5,7 +5,7 @@ use sqlx::postgres::PgConnectOptions;
 #[cfg(any(feature = "iam", feature = "secrets-manager"))]
 pub(crate) const PORT_DEFAULT: u16 = match u16::from_str_radix(crate::table::DB_PORT.default, 10) {
     Ok(port) => port,
-    Err(_) => panic!("the table's default is no port"),
+    Err(_) => panic!("the default port is not a valid port number"),
 };
 
 /// The database and user from the environment. A secret may provide the missing values.

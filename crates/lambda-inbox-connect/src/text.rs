@@ -8,7 +8,7 @@ pub fn decode(bytes: &[u8], name: &str) -> Result<String, String> {
     // encoding even without a byte order mark.
     let text = match bytes {
         [_, _, 0, 0, ..] | [0, 0, ..] | [0x1F, 0x8B, ..] | [b'P', b'K', 3, 4, ..] => {
-            Err("compressed, binary or UTF-32; save it as text in UTF-8")
+            Err("compressed, binary or UTF-32; save it as UTF-8 text")
         }
         [0xFF, 0xFE, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
         [0xFE, 0xFF, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes),
@@ -22,7 +22,7 @@ fn utf16(bytes: &[u8], to_code_unit: fn([u8; 2]) -> u16) -> Result<String, &'sta
     let (pairs, rest) = bytes.as_chunks();
     let units: Vec<u16> = pairs.iter().copied().map(to_code_unit).collect();
     let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-    text.ok_or("UTF-16 that is cut off or damaged; save it again, as UTF-8")
+    text.ok_or("truncated or invalid UTF-16; save it again as UTF-8")
 }
 
 /// Decodes valid UTF-8 as such, and only the invalid bytes as Latin-1, so that a stray byte

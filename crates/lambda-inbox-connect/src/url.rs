@@ -15,10 +15,12 @@ const SQLX_PARAMETERS: &str = "sslcert ssl-cert sslkey ssl-key statement-cache-c
 const IGNORED_PARAMETERS: &str = "connection_limit pool_timeout socket_timeout statement_cache_size max_connection_lifetime \
                                   max_idle_connection_lifetime prepared_statement_cache_size supa connect_timeout";
 
-const BAD_SCHEME: &str = "does not begin with postgres://; write only the URL, like postgres://user:password@host:5432/database";
+const BAD_SCHEME: &str = "does not begin with postgres://; expected only a URL like \
+    postgres://user:password@host:5432/database";
 const BAD_SERVER: &str =
-    "has no valid host and port; write them as in postgres://user:password@host:5432/database";
-const BAD_MODE: &str = "has a wrong sslmode; write verify-full, verify-ca, require, prefer or disable, and & between parameters";
+    "has no valid host and port; use the format postgres://user:password@host:5432/database";
+const BAD_MODE: &str = "has an invalid sslmode; use verify-full, verify-ca, require, prefer or \
+    disable, and separate parameters with &";
 
 /// A parsed database URL. It does not implement `Debug`, because the options contain the password.
 pub struct DatabaseUrl {

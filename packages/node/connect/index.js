@@ -71,7 +71,7 @@ function clientThatLogsIn(settings) {
 
 /** @returns {never} */
 function needsPool() {
-  throw new Error('with LAMBDA_INBOX_DB_SECRET_ARN, only a pool can log in: write new Pool(databaseConfig())');
+  throw new Error('with LAMBDA_INBOX_DB_SECRET_ARN, only a pool can log in: use new Pool(databaseConfig())');
 }
 
 /** @returns {any} */

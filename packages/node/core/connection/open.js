@@ -92,7 +92,7 @@ async function openConnection(login, another) {
   if (!driver) {
     throw new Error(
       'no driver was found: run `npm install pg`, or `npx lambda-inbox migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`; ' +
-        'in a bundle in the ES format, keep pg external',
+        'in an ESM bundle, mark pg as external',
     );
   }
   // A driver's error may hold the URL, so it is not kept as the cause.
@@ -130,16 +130,16 @@ const acceptedCertificate = ({ message }) =>
 function whyNoConnection(error) {
   const reason = error.message || error.code;
   const text = `no connection to the database: ${reason}`;
-  if (isUnknownAuthority(error)) return `${text}; name a file with the server's authority in LAMBDA_INBOX_DB_CA`;
-  if (error.code === 'CERT_HAS_EXPIRED') return `${text}; give the server a new one, or set sslmode to require, which accepts any`;
+  if (isUnknownAuthority(error)) return `${text}; set LAMBDA_INBOX_DB_CA to the path of the server's CA certificate`;
+  if (error.code === 'CERT_HAS_EXPIRED') return `${text}; renew the certificate, or set sslmode to require to skip verification`;
   if (/unrecognized configuration parameter/.test(reason)) {
-    return `${text}; remove it from the URL (if it is channel_binding, write sslmode=verify-full instead)`;
+    return `${text}; remove it from the URL (if it is channel_binding, use sslmode=verify-full instead)`;
   }
   if (/\b(SSL|TLS)\b/.test(reason)) {
     return `${text}; enable TLS on the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, if you trust the network`;
   }
   if (error.severity) return text;
-  return `${text}; check the host's name and port, and that the function's subnets and security group reach the database`;
+  return `${text}; check the host name and port, and that the function's subnets and security group reach the database`;
 }
 
 /**

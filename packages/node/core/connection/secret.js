@@ -39,7 +39,7 @@ function withSecret(settings, secret) {
   }
   // A secret that alternates users names USER and USER_clone in turn.
   if (settings.user && settings.user.replace(/_clone$/, '') !== user.replace(/_clone$/, '')) {
-    throw new Error(`LAMBDA_INBOX_DB_USER is "${settings.user}", but the secret ${secretArn} is for "${user}"; unset the variable, or name the other secret`);
+    throw new Error(`LAMBDA_INBOX_DB_USER is "${settings.user}", but the secret ${secretArn} is for "${user}"; unset the variable, or use the matching secret`);
   }
   return { host, port: settings.port ?? Number(secret.port || 5432), database, user, password: secret.password, ssl: tlsFor(host) };
 }
@@ -68,9 +68,9 @@ async function readSecret(arn, region, stage) {
 
 /** @type {(error: any, arn: string) => string} */
 function whyNoSecret(error, arn) {
-  const reason = error instanceof Late ? 'the time was up' : textOf(error);
+  const reason = error instanceof Late ? 'the request timed out' : textOf(error);
   if (error.name === 'CredentialsProviderError') return `no AWS credentials; check the function's role, or AWS_ACCESS_KEY_ID and the related variables: ${reason}`;
-  if (error.$fault === 'server' || /Throttl/.test(error.name)) return `Secrets Manager could not return the secret ${arn} this time: ${reason}`;
+  if (error.$fault === 'server' || /Throttl/.test(error.name)) return `Secrets Manager is temporarily unable to return the secret ${arn}: ${reason}`;
   if (error.$fault) {
     return (
       `Secrets Manager refused to return the secret ${arn}; grant the function's role secretsmanager:GetSecretValue on it and ` +
@@ -79,7 +79,7 @@ function whyNoSecret(error, arn) {
   }
   return (
     'Secrets Manager did not answer; a function in a private subnet needs a VPC endpoint for secretsmanager (or a NAT gateway), and ' +
-    `security groups that let both talk on port 443: ${reason}`
+    `security groups that allow traffic to it on port 443: ${reason}`
   );
 }
 
@@ -109,7 +109,7 @@ async function loadSigner() {
 
 /** @type {(variable: string, name: string) => never} */
 function notInstalled(variable, name) {
-  throw new Error(`LAMBDA_INBOX_${variable} needs AWS's SDK: run \`npm install @aws-sdk/${name}\``);
+  throw new Error(`LAMBDA_INBOX_${variable} requires the AWS SDK: run \`npm install @aws-sdk/${name}\``);
 }
 
 module.exports = { loginOf };

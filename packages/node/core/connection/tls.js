@@ -70,7 +70,7 @@ function readAuthorities(file) {
     throw new Error(`the certificates at ${name} cannot be read: ${error.code}`, { cause: error });
   }
   if (text.includes('-----BEGIN CERTIFICATE-----')) return text;
-  throw new Error(`there is no certificate in ${name}, or one that cannot be read; it must be in PEM format`);
+  throw new Error(`there is no certificate in ${name}, or one is invalid; the file must be in PEM format`);
 }
 
 module.exports = { tlsOf };

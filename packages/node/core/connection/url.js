@@ -20,19 +20,19 @@ let hasWarned = false;
  */
 function readUrl(text, name = 'DATABASE_URL') {
   const [, scheme, rest] = /^(postgres(?:ql)?)(?:\+\w+)?:\/\/(.*)$/is.exec(unquoted(text)) ?? [];
-  if (!scheme) throw new Error(`${name} does not begin with postgres://; write only the URL, like ${EXAMPLE}`);
+  if (!scheme) throw new Error(`${name} does not begin with postgres://; expected only a URL like ${EXAMPLE}`);
   // With a bare @, / or # in the password, drivers take a part of it for the host, and quote it in their errors.
   const [, address, servers, query = ''] = /^((?:[^@/?#]*@)?([^@/?#]*)(?:\/[^@?#]*)?)(\?[^@#]*)?(?:#[^@]*)?$/.exec(rest) ?? [];
   if (address === undefined) {
     throw new Error(`${name} is not a URL like ${EXAMPLE}; write # / ? @ and % of the password as %23 %2F %3F %40 and %25`);
   }
   if (!servers.split(',').every((it) => Number(/^(?:\[.*\]|[^:]*)(?::|$)(\d*)$/.exec(it)?.[1]) <= 65_535)) {
-    throw new Error(`${name} has no valid host and port; write them as in ${EXAMPLE}`);
+    throw new Error(`${name} has no valid host and port; use the format ${EXAMPLE}`);
   }
   const parameters = new URLSearchParams(query);
   if ((parameters.get('schema') || 'public') !== 'public' && !hasWarned) {
     hasWarned = true;
-    jsonLog()('warn', "the URL's parameter schema sets neither the search_path nor the inbox's schema, which LAMBDA_INBOX_SCHEMA names");
+    jsonLog()('warn', "the URL's schema parameter does not set search_path; to set the inbox's schema, use LAMBDA_INBOX_SCHEMA");
   }
   const url = without(`${scheme.toLowerCase()}://${address}${query}`, OF_OTHER_TOOLS);
   if (/[?&]sslrootcert=system(&|$)/.test(query)) {

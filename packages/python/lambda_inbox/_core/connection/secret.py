@@ -34,7 +34,7 @@ def read_secret(arn: str, stage: str | None) -> dict[str, str]:
 def _advice(arn: str, error: Exception) -> str:
     status, code = response_of(error)
     if status >= 500 or "Throttl" in code:
-        return f"Secrets Manager could not return the secret {arn} this time"
+        return f"Secrets Manager is temporarily unable to return the secret {arn}"
     if status:
         return (
             f"Secrets Manager refused to return the secret {arn}; grant the function's role secretsmanager:GetSecretValue on it and "
@@ -44,5 +44,5 @@ def _advice(arn: str, error: Exception) -> str:
         return "no AWS credentials; check the function's role, or AWS_ACCESS_KEY_ID and the related variables"
     return (
         "Secrets Manager did not answer; a function in a private subnet needs a VPC endpoint for secretsmanager (or a NAT gateway), "
-        "and security groups that let both talk on port 443"
+        "and security groups that allow traffic to it on port 443"
     )

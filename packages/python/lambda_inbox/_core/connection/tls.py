@@ -54,7 +54,7 @@ def _read_authorities(path: str) -> bytes:
         raise RuntimeError(f"the certificates at {name} cannot be read: {error.strerror}") from None
     if b"-----BEGIN CERTIFICATE-----" in text:
         return text
-    raise RuntimeError(f"there is no certificate in {name}, or one that cannot be read; it must be in PEM format")
+    raise RuntimeError(f"there is no certificate in {name}, or one is invalid; the file must be in PEM format")
 
 
 @cache

@@ -20,21 +20,21 @@ OF_OTHER_TOOLS = (
 def read_url(text: str, name: str = "DATABASE_URL") -> str:
     """The URL as drivers take it. No error quotes the text, because it holds the password."""
     if not (found := re.fullmatch(r"(?is)(postgres(?:ql)?)(?:\+\w+)?://(.*)", unquoted(text))):
-        raise RuntimeError(f"{name} does not begin with postgres://; write only the URL, like {EXAMPLE}")
+        raise RuntimeError(f"{name} does not begin with postgres://; expected only a URL like {EXAMPLE}")
     scheme, rest = found.groups()
     # With a bare @, / or % in the password, drivers quote a part of it in their errors.
     if not re.fullmatch(r"([^@/?#\s]*@)?[^@]*", rest) or re.search(r"%(?![0-9a-fA-F]{2})", rest):
         raise RuntimeError(f"{name} is not a URL like {EXAMPLE}; write # / ? @ and % of the password as %23 %2F %3F %40 and %25")
     for server in re.split(r"[/?]", rest.rpartition("@")[2])[0].split(","):
         if not (found := re.fullmatch(r"(?:\[.*\]|[^:]*)(?::([0-9]*))?", server)) or int(found[1] or 0) > 65_535:
-            raise RuntimeError(f"{name} has no valid host and port; write them as in {EXAMPLE}")
+            raise RuntimeError(f"{name} has no valid host and port; use the format {EXAMPLE}")
     address = rest.partition("?")[0]
     query = rest.removeprefix(address)
     if re.search(r"[?&]schema=(?!(public)?(&|$))", query):
         _warn_of_schema()
     # Drivers quote a wrong mode. After a wrong separator it includes the next parameter, which may be the password.
     if re.search(r"[?&]sslmode=[^&]*=", query):
-        raise RuntimeError(f"{name} has a wrong sslmode; write & between parameters")
+        raise RuntimeError(f"{name} has an invalid sslmode; separate parameters with &")
     # no-verify is node-postgres's word for require.
     query = re.sub(r"(?<=[?&]sslmode=)[^&]*", lambda mode: mode[0].lower().replace("no-verify", "require"), query)
     return without(f"{scheme.lower()}://{address}{query}", OF_OTHER_TOOLS.split())
@@ -54,4 +54,4 @@ def without(url: str, names: Collection[str]) -> str:
 
 @cache
 def _warn_of_schema() -> None:
-    json_log("warn", "the URL's parameter schema sets neither the search_path nor the inbox's schema, which LAMBDA_INBOX_SCHEMA names")
+    json_log("warn", "the URL's schema parameter does not set search_path; to set the inbox's schema, use LAMBDA_INBOX_SCHEMA")

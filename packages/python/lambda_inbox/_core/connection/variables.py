@@ -20,14 +20,14 @@ VARIABLES = (*PARTS, "DB_TLS", "DB_CA", "DB_POOLED")
 
 # libpq gives no SQLSTATE for a connection that failed, so only its text tells the fix. The first match counts.
 FIXES = {
-    "certificate verify failed|root certificate file": "name a file with the server's authority in LAMBDA_INBOX_DB_CA; if the "
-    "certificate has expired, as Citus's own has, give the server a new one, or set sslmode to require, which accepts any",
-    "invalid URI query parameter|unrecognized configuration parameter": "remove it from the URL (if it is channel_binding, write "
+    "certificate verify failed|root certificate file": "set LAMBDA_INBOX_DB_CA to the path of the server's CA certificate; if the "
+    "certificate has expired, like the one that Citus generates, renew it, or set sslmode to require to skip verification",
+    "invalid URI query parameter|unrecognized configuration parameter": "remove it from the URL (if it is channel_binding, use "
     "sslmode=verify-full instead)",
-    "does not match host name": "connect by the name that is in the server's certificate, not by an alias or an address",
+    "does not match host name": "use the host name in the server's certificate, not an alias or an IP address",
     "does not support SSL|rejected SSL upgrade": "enable TLS on the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, "
     "if you trust the network",
-    "(?i)timeout|connection refused|connect call failed|host name|resolve host|not known|unreachable|no route": "check the host's name "
+    "(?i)timeout|connection refused|connect call failed|host name|resolve host|not known|unreachable|no route": "check the host name "
     "and port, and that the function's subnets and security group reach the database",
 }
 
@@ -75,8 +75,8 @@ def _url_by_secret(arn: str, stage: str | None) -> str:
     # A secret that alternates users names USER and USER_clone in turn.
     if secret.get("username", user).removesuffix("_clone") != user.removesuffix("_clone"):
         raise RuntimeError(
-            f'LAMBDA_INBOX_DB_USER is "{user}", but the secret {arn} is for "{secret["username"]}"; unset the variable, or name the '
-            "other secret"
+            f'LAMBDA_INBOX_DB_USER is "{user}", but the secret {arn} is for "{secret["username"]}"; unset the variable, or use the '
+            "matching secret"
         )
     return with_tls(_joined(secret.get("username", user), secret.get("password", ""), host, _port(secret.get("port")), name))
 
