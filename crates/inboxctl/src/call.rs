@@ -116,7 +116,11 @@ impl Common {
             escape_strings(&mut response);
         }
         serde_json::from_value(response).map_err(|error| {
-            format!("the function returned an unexpected response: --function must name {expected_function}, in the version of this program ({error})").into()
+            format!(
+                "the function returned an unexpected response ({error}); check that --function \
+                 refers to {expected_function}, and that its version matches inboxctl's"
+            )
+            .into()
         })
     }
 }
@@ -302,9 +306,7 @@ pub(crate) async fn invoke(
                     continue;
                 }
                 let fix = "try again, or raise its reserved concurrency";
-                return Err(
-                    format!("Lambda has no capacity for the function {name}: {fix}").into(),
-                );
+                return Err(format!("Lambda throttled the function {name}: {fix}").into());
             }
             code if !NOT_READY_CODES.contains(&code) => return Err(error.into()),
             _ if started_at.elapsed() > READY_TIMEOUT => {
@@ -314,7 +316,8 @@ pub(crate) async fn invoke(
                 );
             }
             _ if ready_delay.is_zero() => eprintln!(
-                "{name} is not ready ({reason}). Waiting for Lambda to start it; after idle weeks that can take minutes."
+                "{name} is not ready ({reason}). Waiting for Lambda to start it; this can take \
+                 minutes if the function has been idle for weeks."
             ),
             _ => {}
         }
@@ -327,7 +330,7 @@ pub(crate) async fn invoke(
     let error = response.function_error.map(|_| {
         let message = payload["errorMessage"].as_str();
         message
-            .unwrap_or("it failed without a message; its log says more")
+            .unwrap_or("the invocation failed without an error message; check the function's log")
             .to_owned()
     });
     Ok(Invocation {
@@ -346,4 +349,4 @@ pub(crate) async fn region(name: &str) -> Result<String, Error> {
 }
 
 const NO_REGION: &str =
-    "no AWS region is set: set AWS_REGION, or AWS_PROFILE to a profile that names one";
+    "no AWS region is set: set AWS_REGION, or AWS_PROFILE to a profile that has a region";

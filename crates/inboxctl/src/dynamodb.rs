@@ -17,8 +17,9 @@ use std::time::SystemTime;
 const DEFAULT_SOURCES: [&str; 2] = ["sqs", "outbox"];
 
 /// The hint that is printed if a key was not found.
-pub(crate) const EXACT_KEY_HINT: &str = "On DynamoDB only a whole key is found. If the consumer's key is not the MessageId, pass its \
-                                          id, and its source in --source, such as `--source /id p-1`; `inboxctl key` prints both.";
+pub(crate) const EXACT_KEY_HINT: &str = "On DynamoDB, you must search by the exact key. If the \
+    consumer's key is not the MessageId, pass the key's source and id, as in `--source /id p-1`; \
+    `inboxctl key` prints both.";
 
 /// A client for the key table in `LAMBDA_INBOX_DYNAMODB_TABLE`.
 pub(crate) struct DynamoDbKeys {
@@ -37,7 +38,8 @@ impl DynamoDbKeys {
         check_environment()?;
         if has_database() {
             eprintln!(
-                "note: {DYNAMODB_TABLE} is set, so what follows is about DynamoDB only. Unset it to ask Postgres."
+                "note: {DYNAMODB_TABLE} is set, so this output is about DynamoDB only. Unset it to \
+                 query Postgres."
             );
         }
         let region = region(&table).await?;
@@ -58,7 +60,7 @@ impl DynamoDbKeys {
         id: &str,
     ) -> Result<Explanation, Error> {
         let consumer = consumer
-            .ok_or("on DynamoDB the consumer's name is a part of the key: add --consumer NAME")?;
+            .ok_or("on DynamoDB the consumer's name is part of the key: add --consumer NAME")?;
         let found = self.find(consumer, source, id).await?;
         Ok(Explanation {
             id: id.to_owned(),
@@ -181,10 +183,12 @@ impl DynamoDbKeys {
                 format!("there is no {table}: check {DYNAMODB_TABLE} and AWS_REGION")
             }
             "AccessDeniedException" => {
-                format!("you have no permission to use the {table}: allow dynamodb:{action}")
+                format!("access to the {table} was denied: allow dynamodb:{action}")
             }
             "ValidationException" => {
-                format!("the {table} refuses the key: `inboxctl doctor` checks its key schema")
+                format!(
+                    "the {table} rejected the key: run `inboxctl doctor` to check its key schema"
+                )
             }
             _ => format!("dynamodb:{action} on the {table}: {}", chain(error)),
         };
@@ -222,11 +226,11 @@ pub(crate) fn report_unsupported(common: &Common) -> Result<(), Error> {
         return Ok(());
     }
     let note = format!("{DYNAMODB_TABLE} is set, but this command does not read DynamoDB");
-    let supported = "explain, forget and doctor read it, without --function";
+    let supported = "explain, forget and doctor support it if you omit --function";
     if common.function.is_none() && !has_database() {
         let explanation = "The table needs no migration, its TTL deletes old keys, and failures are in the function's log";
         return Err(format!("{note}; {supported}. {explanation}").into());
     }
-    eprintln!("note: {note}; {supported}. What follows is about Postgres only.");
+    eprintln!("note: {note}; {supported}. This output is about Postgres only.");
     Ok(())
 }

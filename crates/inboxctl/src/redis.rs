@@ -5,17 +5,19 @@ use crate::call::{Common, Error, has_database};
 use lambda_inbox_connect::table::REDIS_URL;
 
 /// Added to the help of commands that do not read Redis.
-pub(crate) const UNSUPPORTED_HELP: &str = "It does not read Redis: for an inbox there, GET or DEL the key 'lambda-inbox|CONSUMER|sqs|MESSAGE_ID' with redis-cli.";
+pub(crate) const UNSUPPORTED_HELP: &str = "This command does not read Redis. For an inbox on \
+    Redis, GET or DEL the key 'lambda-inbox|CONSUMER|sqs|MESSAGE_ID' with redis-cli.";
 /// Added to the help of `redrive`.
 pub(crate) const REDRIVE_HELP: &str =
     "For an inbox on Redis, set LAMBDA_INBOX_REDIS_URL instead of DATABASE_URL.";
 /// Added to the help of `doctor`.
 pub(crate) const DOCTOR_HELP: &str =
-    "If LAMBDA_INBOX_REDIS_URL is set, it also asks that server whether it drops keys.";
+    "If LAMBDA_INBOX_REDIS_URL is set, the command also checks whether that server evicts keys.";
 
 /// Instructions for looking up a key with `redis-cli`.
 const MANUAL_LOOKUP_HINT: &str = r#"  redis-cli -c -u "$LAMBDA_INBOX_REDIS_URL" GET 'lambda-inbox|CONSUMER|sqs|MESSAGE_ID'
-The answer is done:..., claim:... while it runs, or (nil) if it has no key. DEL forgets a message that is done, so that it can run again.
+The reply is done:... if the message was processed, claim:... if it is in progress, or (nil) if it
+has no key. To let a processed message run again, delete its key with DEL.
 If the consumer's key is not the MessageId, `inboxctl key` prints the last two parts."#;
 
 /// Inserts a sentence before the examples in a help text.
@@ -35,10 +37,10 @@ pub(crate) fn report_unsupported(common: &Common) -> Result<(), Error> {
     if common.function.is_none() && !has_database() {
         lambda_inbox_connect::check_environment()?;
         return Err(format!(
-            "{note}, only Postgres. Ask the server about a message:\n{MANUAL_LOOKUP_HINT}"
+            "{note}, only Postgres. To look up a message in Redis, run:\n{MANUAL_LOOKUP_HINT}"
         )
         .into());
     }
-    eprintln!("note: {note}. What follows is about Postgres only.");
+    eprintln!("note: {note}. This output is about Postgres only.");
     Ok(())
 }

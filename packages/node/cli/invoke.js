@@ -68,7 +68,7 @@ async function load(name) {
     }));
   const handler = module?.[exported] ?? module?.default?.[exported];
   if (typeof handler === 'function') return handler;
-  throw new Error(`there is no function ${name} here: pass --handler FILE.FUNCTION, such as dist/handler.handler, and compile TypeScript first`);
+  throw new Error(`the handler ${name} was not found: pass --handler FILE.FUNCTION, such as dist/handler.handler, and compile TypeScript first`);
 }
 
 module.exports = { invoke };

@@ -14,12 +14,12 @@ const { citusScript, migrate, script } = require('./migrate');
 const HELP = `Usage: npx lambda-inbox COMMAND
 
   init [FOLDER]         generate a project with a handler, a test and a deployment
-    --name NAME         the consumer's name (default: the folder's)
+    --name NAME         the consumer's name (default: the folder's name)
     --tool TOOL         sam (default), cdk or terraform
     --source SOURCE     sqs (default), fifo, kinesis or dynamodb; with sam also kafka, rabbitmq or activemq
     --store STORE       the database for the keys and the handler's writes: postgres (default) or dynamodb
     --language NAME     typescript (default), python or rust
-    --from PLACE        lambda-inbox's git URL, or the folder of \`make dist\` (default: where this tool came from, or INBOX_REPO)
+    --from PLACE        lambda-inbox's git URL, or \`make dist\` output (default: this tool's install source, or INBOX_REPO)
   migrate               create or upgrade the tables in DATABASE_URL, with your pg or postgres.js
     --print             change nothing, and print a script for psql
     --print-statement   change nothing, and print one statement without BEGIN and COMMIT, for a migration tool
@@ -62,7 +62,7 @@ const OF_INBOXCTL = [
 async function run(command, args) {
   if (OF_INBOXCTL.includes(command)) {
     console.error(
-      `error: "${command}" is a command of inboxctl, which works for all languages: run \`inboxctl ${command}\`; ` +
+      `error: "${command}" is part of inboxctl, which works for all languages: run \`inboxctl ${command}\`; ` +
         "docs/guide/installing.md in the project's repository says how to install it",
     );
     return 2;
@@ -90,7 +90,7 @@ async function run(command, args) {
     return positionals.length === 1 ? invoke(positionals[0], values.handler ?? 'index.handler') : usage('invoke takes one file');
   }
   if (command === 'sandbox') return sandbox(args);
-  return usage(command ? `there is no command "${command}"` : 'name a command');
+  return usage(command ? `unknown command "${command}"` : 'a command is required');
 }
 
 /** @type {(args: string[]) => number} */

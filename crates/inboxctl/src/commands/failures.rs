@@ -48,7 +48,7 @@ fn format_message(message: &FailedMessages) -> String {
         message.consumer,
         id.map_or("a record without an id", String::as_str),
         match message.tries {
-            1 => "1 failed try".to_owned(),
+            1 => "1 failed attempt".to_owned(),
             count => format!("{count} failed attempts"),
         },
         message.error

@@ -65,10 +65,10 @@ pub(crate) async fn run(common: &Common, command: Forget, yes: bool) -> Result<E
         (true, _) => print::json(&answer)?,
         (false, true) => println!("The key would be deleted: {description}."),
         (false, false) if answer.deleted == 0 => {
-            eprintln!("The key had changed in the meantime. Nothing was deleted.");
+            eprintln!("The key changed while the command was running. Nothing was deleted.");
             return Ok(ExitCode::from(EXIT_FAILURE));
         }
-        (false, false) => println!("Forgotten."),
+        (false, false) => println!("The key was deleted."),
     }
     Ok(ExitCode::SUCCESS)
 }

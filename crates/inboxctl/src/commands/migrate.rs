@@ -55,7 +55,11 @@ pub(crate) fn print_script(
     script_for: fn(&Schema) -> String,
 ) -> Result<ExitCode, Error> {
     if common.function.is_some() {
-        return Err("--print invokes no function: leave out --function, and set LAMBDA_INBOX_SCHEMA if yours has another name".into());
+        return Err(
+            "--print does not invoke a function: remove --function, and set LAMBDA_INBOX_SCHEMA if \
+             you do not use the default schema"
+                .into(),
+        );
     }
     lambda_inbox_connect::check_environment()?;
     let schema = SCHEMA.in_env().map(Schema::new).transpose()?;

@@ -43,15 +43,18 @@ pub(crate) async fn relay(common: &Common) -> Result<ExitCode, Error> {
         println!("{failed} could not be sent, and will be retried: see `inboxctl outbox`.");
     }
     if parked != 0 {
-        println!("{parked} will not be retried until you decide: see `inboxctl outbox`.");
+        println!("{parked} will not be retried automatically: see `inboxctl outbox`.");
     }
     Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) const HELP: &str =
-    "Without options, lists up to 100 messages that could not be sent, with the reasons. Parked messages have priority.
+    "Without options, lists up to 100 messages that could not be sent, with the reasons. If there \
+     are more, parked messages are included before the others.
 
-Before --resend-to, check the new queue's policy and mapping. Old messages arrive behind those that the new queue has already. A receiver without an inbox must recognise duplicates by the attribute inbox-id.
+Before --resend-to, check the new queue's policy and mapping. Resent messages arrive after those \
+     that are already in the new queue. A receiver without an inbox must recognise duplicates by \
+     the attribute inbox-id.
 
 Examples:
   inboxctl outbox
@@ -86,7 +89,7 @@ fn confirmation_prompt(command: &OutboxCommand) -> Option<String> {
         (Some(resend), _) => Some(format!("Send messages to {} a second time?", resend.to)),
         (None, 0) => None,
         (None, count) => Some(format!(
-            "Never send {count} messages? This cannot be undone."
+            "Skip {count} messages? They will never be sent, and this cannot be undone."
         )),
     }
 }
@@ -95,7 +98,7 @@ fn print_text(answer: &OutboxAnswer) {
     for (count, text) in [
         (answer.retried, "will be retried"),
         (answer.skipped, "will never be sent"),
-        (answer.resent, "will be sent once more"),
+        (answer.resent, "will be sent again"),
     ] {
         if count != 0 {
             println!("{count} {text}.");
@@ -104,7 +107,8 @@ fn print_text(answer: &OutboxAnswer) {
     let unsent = &answer.unsent;
     if unsent.is_empty() {
         println!(
-            "Nothing in the outbox has failed. Messages may still wait for a sender: `inboxctl doctor` reports old ones, and `inboxctl relay` sends them."
+            "Nothing in the outbox has failed. Messages may still be waiting to be sent: `inboxctl \
+             doctor` reports old ones, and `inboxctl relay` sends them."
         );
     }
     for message in unsent {
@@ -115,7 +119,8 @@ fn print_text(answer: &OutboxAnswer) {
     }
     if unsent.len() >= LIST_LIMIT {
         println!(
-            "The list ends at {LIST_LIMIT} messages, and there may be more. `inboxctl status` counts what is unsent."
+            "Only {LIST_LIMIT} messages are listed, and there may be more. `inboxctl status` shows \
+             the number of unsent messages."
         );
     }
 }

@@ -19,9 +19,9 @@ Examples:
 /// The error for a local prune if no retention is configured. We do not fall back to the default,
 /// because it may be shorter than the deployed function's retention, and a message could then be
 /// processed twice.
-const NO_RETENTION: &str = "it is not known how long keys are kept: name the function lambda-inbox-prune with --function, \
-    or pass a retention, as \
-                            in --retention 28d (LAMBDA_INBOX_RETENTION_PER_CONSUMER counts too)";
+const NO_RETENTION: &str = "no key retention is configured: pass your lambda-inbox-prune function \
+    as --function, or set a retention such as --retention 28d (overrides in \
+    LAMBDA_INBOX_RETENTION_PER_CONSUMER still apply)";
 
 pub(crate) async fn run(
     common: &Common,

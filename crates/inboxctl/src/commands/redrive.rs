@@ -83,10 +83,16 @@ pub(crate) async fn run(
     // The command stores these ids in sets, which clap cannot fill directly.
     command.only = (!only.is_empty()).then(|| only.into_iter().collect());
     command.skip.extend(skip);
-    let lookup = key_lookup(common, &command.consumer).await.unwrap_or_else(|error| {
-        eprintln!("warning: the keys are not read: {error}. Messages that were already processed are redriven too, and run again if the consumer ignores redrive stamps.");
-        None
-    });
+    let lookup = key_lookup(common, &command.consumer)
+        .await
+        .unwrap_or_else(|error| {
+            eprintln!(
+                "warning: the keys are not read: {error}. Messages that were already processed are \
+                 redriven too, and are processed again if the consumer ignores the inbox-redrive \
+                 attribute."
+            );
+            None
+        });
     if let Some(retention) = input.keys_kept.map(duration::show) {
         eprintln!(
             "The consumer will skip messages that it has already processed, as long as their keys are kept ({retention}).\n\
@@ -108,7 +114,7 @@ pub(crate) async fn run(
     let matched_nothing =
         report.finished && report.sent + report.booked == 0 && report.reasons.is_empty();
     if input.command.only.is_some() && matched_nothing {
-        eprintln!("note: --only has matched no message, so nothing was moved");
+        eprintln!("note: --only matched no message, so nothing was moved");
     }
     let code = if report.error.is_some() {
         EXIT_FAILURE
@@ -172,7 +178,7 @@ async fn confirm(
         drop(progress);
         if !preview.finished || preview.unseen > 0 {
             eprintln!(
-                "warning: not all messages could be read, so the ids of --skip are not checked"
+                "warning: not all messages could be read, so the --skip ids were not checked"
             );
         }
         if warn_about_unmatched_skips(input, &preview) {
@@ -292,12 +298,14 @@ fn print_text(report: &Redriven, can_read_keys: bool) {
     }
     if report.unseen > 0 && !report.finished {
         println!(
-            "{:>6} more are counted by SQS: another run has hidden them, or the count lags. Wait five minutes.",
+            "{:>6} more could not be read: they are in flight in another run, or SQS's count is \
+             out of date. Try again in five minutes.",
             report.unseen
         );
     } else if report.unseen > 0 {
         println!(
-            "{:>6} were not looked at: SQS shows no more than ten messages of a message group, until those are gone",
+            "{:>6} could not be read: SQS returns only the first ten messages in a message group \
+             until those are deleted",
             report.unseen
         );
     }
@@ -308,9 +316,9 @@ fn print_text(report: &Redriven, can_read_keys: bool) {
         );
     }
     if let Some(error) = &report.error {
-        println!("It stopped: {error}");
+        println!("The redrive stopped: {error}");
     }
     if !report.finished {
-        println!("Not all messages were seen. Run it again.");
+        println!("Not all messages were read. Run the command again.");
     }
 }

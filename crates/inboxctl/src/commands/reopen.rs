@@ -17,8 +17,8 @@ Example:
 pub(crate) async fn run(common: &Common, command: Reopen, yes: bool) -> Result<ExitCode, Error> {
     let day = &command.day;
     let question = format!(
-        "If a message of {day} was processed before the prune and is redelivered, it will be processed TWICE. Reopen the day for \
-         all consumers of the schema?"
+        "If a message from {day} was processed before the prune and is redelivered, it will be \
+         processed TWICE. Reopen the day for all consumers in the schema?"
     );
     if !ask(&question, yes)? {
         return Ok(ExitCode::SUCCESS);
@@ -27,9 +27,10 @@ pub(crate) async fn run(common: &Common, command: Reopen, yes: bool) -> Result<E
     match (common.json, answer.created) {
         (true, _) => print::json(&answer)?,
         (false, true) => println!(
-            "Messages of {day} can be processed again. Redrive them now: the next prune closes the day if it has no key."
+            "Messages from {day} are accepted again. Redrive them now, because the next prune \
+             closes the day if it still has no keys."
         ),
-        (false, false) => println!("{day} was open. Nothing was changed."),
+        (false, false) => println!("{day} was already open. Nothing was changed."),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -78,7 +78,7 @@ fn format_status(status: &Status) -> String {
         text += &table(&rows);
     }
     if !status.failures.is_empty() {
-        text += "\nFailed attempts of the last hour\n";
+        text += "\nFailed attempts in the last hour\n";
         for failure in &status.failures {
             text += &format!(
                 "{:>7}  {}  {}\n",
@@ -89,7 +89,7 @@ fn format_status(status: &Status) -> String {
     let outbox = &status.outbox;
     if let Some(oldest) = &outbox.oldest_at {
         text += &format!(
-            "\nOutbox: {} to send, {} parked, the oldest of {}\n",
+            "\nOutbox: {} to send, {} parked, the oldest from {}\n",
             format_count(outbox.waiting),
             format_count(outbox.parked),
             format_time(oldest)

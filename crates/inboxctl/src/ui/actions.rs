@@ -55,7 +55,7 @@ pub(super) struct Preview {
 
 const REDRIVE_ADVICE: &[&str] = &[
     "Yes, for the database: nothing is lost, and a message that was already processed is not processed again, unless its key was forgotten or pruned since.",
-    "What happens outside of the database, such as an e-mail, may happen again.",
+    "Side effects outside the database, such as sending an email, may happen again.",
     "Fix the cause first. Otherwise the messages fail again and return to the DLQ.",
 ];
 const FORGET_ADVICE: &[&str] = &[
@@ -64,15 +64,17 @@ const FORGET_ADVICE: &[&str] = &[
 ];
 const RETRY_ADVICE: &[&str] = &[
     "This is safe. If the cause is not fixed, they fail again and stay in the outbox.",
-    "If the outbox has no schedule, `inboxctl relay` starts a run.",
+    "If the outbox has no schedule, run `inboxctl relay` to send them.",
 ];
-const SKIP_ADVICE: &[&str] = &["The receiving service never learns of it. This cannot be undone."];
+const SKIP_ADVICE: &[&str] =
+    &["The receiving service will never get this message. This cannot be undone."];
 const RUN_PARKED_ADVICE: &[&str] = &[
-    "They run after their source's next batch. Newer records of their group may already be processed, and older ones that stay parked are overtaken.",
+    "The records run after the next batch from their source. Newer records in their group may \
+     already be processed, and older ones that stay parked are overtaken.",
     "If one fails, the retried records behind it in its group do not run.",
 ];
 const DROP_PARKED_ADVICE: &[&str] =
-    &["It never runs. This may be the only copy, and it cannot be undone."];
+    &["The record will never be processed, and this may be its only copy. This cannot be undone."];
 
 impl Action {
     pub(super) async fn preview(&self, app: &App) -> Result<Preview, Error> {
@@ -167,14 +169,14 @@ impl Action {
                 let command = ParkedCommand::Drop(select_records(ids, seen_at, true));
                 let count = app.common.call(&command).await?.records.len() as u64;
                 let fact = format!(
-                    "{} will be deleted, body and all.",
+                    "{} will be deleted, including the body.",
                     pluralize(count, "record")
                 );
                 preview(
                     vec![fact],
                     DROP_PARKED_ADVICE,
                     count,
-                    "Delete for ever".to_owned(),
+                    "Delete permanently".to_owned(),
                 )
             }
         })
@@ -190,13 +192,13 @@ impl Action {
             eprintln!("{now} {}", escape_for_terminal(&text));
         };
         log(format!(
-            "{user} begins {action} on {}",
+            "{user} started {action} on {}",
             app.data_source_name()
         ));
         let result = self.apply(app).await;
         log(match &result {
             Ok(facts) => format!("{user} has done {action}: {}", facts.join(" ")),
-            Err(error) => format!("{user} could not do {action}: {}", chain(&**error)),
+            Err(error) => format!("{user} failed to run {action}: {}", chain(&**error)),
         });
         result
     }
@@ -294,7 +296,11 @@ async fn run_redrive(
         return Err(missing_key_message(consumer).into());
     }
     if only.is_some() && to.is_fifo() {
-        return Err("on a FIFO queue, single messages would overtake others of their group: redrive all, or use `inboxctl redrive`".into());
+        return Err(
+            "on a FIFO queue, single messages would overtake others in their group: redrive all, \
+             or use `inboxctl redrive`"
+                .into(),
+        );
     }
     let command = Redrive {
         from: from.url,
@@ -315,7 +321,8 @@ async fn run_redrive(
     match redrive::run_until_done(&app.common, &input, None, drop).await {
         Ok(report) => Ok((report, name)),
         Err(error) if app.common.function.is_some() => {
-            let hint = "The function does this, so it must reach SQS: the template's ReachesSqs";
+            let hint = "The redrive runs in the function, which needs network access to SQS: see \
+                the template's ReachesSqs parameter";
             Err(format!("{}. {hint}", chain(&*error)).into())
         }
         Err(error) => Err(error),
@@ -356,15 +363,15 @@ fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> 
         report
             .error
             .iter()
-            .map(|error| format!("It stopped: {error}")),
+            .map(|error| format!("The redrive stopped: {error}")),
     );
     if report.dry_run && report.finished && report.unseen > 0 {
         facts.push(format!(
-            "About {} more wait behind these, and follow them. SQS does not show them before.",
+            "About {} more will follow. SQS does not return them until these have been moved.",
             report.unseen
         ));
     } else if report.unseen > 0 || !report.finished {
-        facts.push("Not all messages could be seen. Look again in five minutes.".to_owned());
+        facts.push("Not all messages could be read. Try again in five minutes.".to_owned());
     }
     facts
 }

@@ -61,7 +61,10 @@ fn parse_pair(text: &str) -> Result<(String, String), String> {
         .map(|(name, value)| (name.trim(), value.trim()));
     let (consumer, value) = parts.ok_or("begin with the consumer's name and =, such as payments=; `inboxctl status` lists the names")?;
     if value.is_empty() {
-        return Err("nothing follows the =; if that is a variable, it is not set".to_owned());
+        return Err(
+            "the value after = is empty; if you used a shell variable, check that it is set"
+                .to_owned(),
+        );
     }
     lambda_inbox_store::Consumer::new(consumer).map_err(|error| error.to_string())?;
     Ok((consumer.to_owned(), value.to_owned()))
@@ -70,7 +73,7 @@ fn parse_pair(text: &str) -> Result<(String, String), String> {
 fn parse_key(text: &str) -> Result<(String, KeyKind), String> {
     let (consumer, kind) = parse_pair(text)?;
     let kind = KeyKind::from_str(&kind, true);
-    let kind = kind.map_err(|_| "the key is message-id, other or deduplication-id")?;
+    let kind = kind.map_err(|_| "the key must be message-id, other or deduplication-id")?;
     Ok((consumer, kind))
 }
 
@@ -109,7 +112,8 @@ impl Ui {
         }
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, self.port)).await;
         let listener = listener.map_err(|error| {
-            let fix = "if the page runs already, use that one; else choose another with --port";
+            let fix = "`inboxctl ui` may already be running on this port; if not, choose another \
+                with --port";
             format!("port {} cannot be used ({error}): {fix}", self.port)
         })?;
         let token = server::new_token()?;
@@ -127,12 +131,12 @@ impl Ui {
         match common.json {
             true => println!("{}", json!({ "url": url })),
             false => println!(
-                "The page for {} is at\n\n  {url}\n\nCtrl-C stops it.",
+                "The page for {} is at\n\n  {url}\n\nPress Ctrl-C to stop.",
                 app.data_source_name()
             ),
         }
         if !app.options.no_open && open::that_detached(&url).is_err() {
-            eprintln!("No browser could be opened. Copy the address into one.");
+            eprintln!("Could not open a browser. Open the address manually.");
         }
         let app = Arc::new(app);
         let (served, ()) = tokio::join!(
@@ -159,7 +163,8 @@ impl App {
                     .all(|entry| entry.consumer != *consumer)
             }) {
                 warn(format!(
-                    "{consumer} has processed nothing here; `inboxctl status` lists the consumers' names"
+                    "{consumer} has no processed messages in this database; `inboxctl status` \
+                     lists the consumers' names"
                 ));
             }
             if queue.ends_with(".fifo") && value_for(&self.options.key, consumer).is_none() {

@@ -105,7 +105,7 @@ async fn guard(request: Request, next: Next) -> Response {
         true => next.run(request).await,
         false => error_response(
             StatusCode::FORBIDDEN,
-            "only the page itself may ask, at 127.0.0.1 or localhost",
+            "requests are accepted only from the page itself, at 127.0.0.1 or localhost",
         ),
     };
     for (name, value) in SECURITY_HEADERS {
@@ -139,7 +139,8 @@ async fn api(
     if !bool::from(given.unwrap_or_default().ct_eq(authorization.as_bytes())) {
         return error_response(
             StatusCode::UNAUTHORIZED,
-            "the token is missing, or of an earlier start: open the address that `inboxctl ui` has printed, with its token",
+            "the token is missing or from an earlier run: open the address that `inboxctl ui` \
+             printed, with its token",
         );
     }
     let request: ApiRequest = match serde_json::from_slice(&body) {

@@ -12,8 +12,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const NO_INBOX_ANSWERED: &str = "No inbox responded to an event without records, so no probe was sent. Either your code returns early \
-    for such an event, splits it or drops its other fields, or the function has no inbox from lambda-inbox 0.1.4 or later. Pass each whole event to the inbox.";
+const NO_INBOX_ANSWERED: &str = "No probe was sent, because no inbox responded to a test event \
+    without records. Check that the function uses lambda-inbox 0.1.4 or later, and passes every \
+    event to the inbox unchanged. A common cause is code that returns early if Records is empty.";
 
 /// Matches the errors that JavaScript, Python and Rust code, or a common validation library, raises
 /// if it expects a record and gets none. It also matches an empty message, as from Python's

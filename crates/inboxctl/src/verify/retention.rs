@@ -42,7 +42,7 @@ pub(super) async fn check(
     let lifetime = settings.lifetime(name, target.is_fifo(), queue.retention, dlq_retention);
     let needed = lifetime.total();
     let seen = format!(
-        "The deployed prune keeps keys for {}, and messages of {name} can be redelivered for {}.",
+        "The deployed prune keeps keys for {}, and messages from {name} can be redelivered for {}.",
         show(kept),
         show(needed)
     );
@@ -72,7 +72,7 @@ pub(super) async fn check(
         )));
     }
     if settings.is_forced() {
-        let reason = format!("{seen} LAMBDA_INBOX_PRUNE_FORCE accepts that.");
+        let reason = format!("{seen} This is allowed because LAMBDA_INBOX_PRUNE_FORCE is on.");
         return Err(Problem::NotChecked(reason));
     }
     Err(Problem::failed(

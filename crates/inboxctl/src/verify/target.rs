@@ -344,7 +344,8 @@ fn extract_variables(
     };
     match environment.error {
         Some(error) => Err(Problem::NotChecked(format!(
-            "Lambda does not show the variables of {function} ({}). You need the permission kms:Decrypt on their KMS key.",
+            "Lambda did not return the variables of {function} ({}). You need the permission \
+             kms:Decrypt on their KMS key.",
             error.error_code().unwrap_or("no error code")
         ))),
         None => Ok(environment.variables.unwrap_or_default()),

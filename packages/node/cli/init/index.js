@@ -64,12 +64,12 @@ function nameOf(folder) {
 /** @type {(choices: Choices) => string | undefined} */
 function problemWith(choices) {
   for (const [option, allowed] of Object.entries(CHOICES)) {
-    if (!allowed.includes(Reflect.get(choices, option))) return `--${option} takes one of ${allowed.join(', ')}`;
+    if (!allowed.includes(Reflect.get(choices, option))) return `--${option} must be one of ${allowed.join(', ')}`;
   }
   if (choices.store === 'dynamodb' && !['sqs', 'fifo'].includes(choices.source)) {
     return `the inbox on DynamoDB reads only SQS, not --source ${choices.source}: give --source sqs or fifo, or --store postgres`;
   }
-  if (BROKERS.includes(choices.source) && choices.tool !== 'sam') return `only SAM's template reads ${choices.source}: give --tool sam`;
+  if (BROKERS.includes(choices.source) && choices.tool !== 'sam') return `only the SAM template supports ${choices.source}: give --tool sam`;
   if (choices.name === 'operate' && choices.language === 'rust') {
     return 'a Rust project reserves the name "operate" for its operate function: give --name another value';
   }

@@ -13,7 +13,7 @@ function mergeManifests(theirs, ours) {
   const [merged, wanted] = [parse(theirs), JSON.parse(ours)];
   if (merged.scripts?.test === NO_TEST) delete merged.scripts.test;
   for (const [name, script] of Object.entries(wanted.scripts ?? {})) {
-    if ((merged.scripts?.[name] ?? script) !== script) throw new Error(`init overwrites nothing, and package.json has a script "${name}": name a new folder`);
+    if ((merged.scripts?.[name] ?? script) !== script) throw new Error(`init never overwrites scripts, and package.json already has a script "${name}": name a new folder`);
   }
   const installed = { ...merged.devDependencies, ...merged.dependencies };
   for (const section of ['scripts', 'dependencies', 'devDependencies']) {
@@ -31,7 +31,7 @@ function parse(text) {
     return { ...JSON.parse(text) };
   } catch {
     // The parser's error quotes the text, which may have a URL with a password.
-    throw new Error('package.json is not JSON: correct it, or name a new folder');
+    throw new Error('package.json is not valid JSON: fix it, or name a new folder');
   }
 }
 

@@ -14,7 +14,7 @@ const GIT_URL = /^(?:git\+)?(https?|ssh|git|file):\/\/(?:([^/]*)@)?([\w.:~%+/-]+
 /** @type {(from?: string) => Origin} */
 function findOrigin(from) {
   const place = from ?? installedFrom() ?? process.env.INBOX_REPO;
-  if (!place) throw new Error('the project must get lambda-inbox from somewhere: give --from its git URL, or the folder of `make dist`');
+  if (!place) throw new Error('cannot locate lambda-inbox: give --from its git URL, or the output folder of `make dist`');
   if (!existsSync(place)) return fromGit(place);
   const isRepository = ['.git', 'HEAD'].some((name) => existsSync(join(place, name)));
   return isRepository ? fromGit(pathToFileURL(place).href) : { dist: place };
@@ -32,10 +32,10 @@ function encodeFileUrl(url) {
 function fromGit(place) {
   const url = /^(git\+)?file:/.test(place) ? encodeFileUrl(place) : place.replace(/^([\w.-]+@[\w.-]+):/, 'ssh://$1/');
   const match = GIT_URL.exec(url);
-  if (!match) throw new Error('--from and INBOX_REPO take a git URL, with an optional #COMMIT, or a folder that exists');
+  if (!match) throw new Error('--from and INBOX_REPO must be a git URL, with an optional #COMMIT, or an existing folder');
   const [, scheme, login, address, commit] = match;
   const user = scheme === 'ssh' && login ? `${login.split(':')[0]}@` : '';
-  if (!/^[\w.~%+@-]*$/.test(user)) throw new Error('the user in an SSH URL may have only letters, digits and . _ ~ % + @ -');
+  if (!/^[\w.~%+@-]*$/.test(user)) throw new Error('the user in an SSH URL may contain only letters, digits and . _ ~ % + @ -');
   return { url: `${scheme}://${user}${address}`, commit };
 }
 

@@ -25,7 +25,7 @@ function write(folder, texts, dist, vendor) {
   const paths = [...files.keys()].sort();
   for (const path of paths) checkFolder(dirname(resolve(folder, path)));
   const taken = paths.filter((path) => isTaken(resolve(folder, path), files.get(path)));
-  if (taken.length) throw new Error(`init overwrites nothing, and the folder has ${taken.join(', ')}: name a new folder`);
+  if (taken.length) throw new Error(`init never overwrites files, and the folder has ${taken.join(', ')}: name a new folder`);
 
   const made = [];
   try {

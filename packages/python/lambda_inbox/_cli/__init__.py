@@ -25,7 +25,7 @@ OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "park
 def main() -> int:
     if len(sys.argv) > 1 and sys.argv[1] in OF_INBOXCTL:
         print(
-            f'error: "{sys.argv[1]}" is a command of inboxctl, which works for all languages: run `inboxctl {sys.argv[1]}`; '
+            f'error: "{sys.argv[1]}" is part of inboxctl, which works for all languages: run `inboxctl {sys.argv[1]}`; '
             "docs/guide/installing.md in the project's repository says how to install it",
             file=sys.stderr,
         )

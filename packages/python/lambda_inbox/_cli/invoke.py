@@ -63,5 +63,5 @@ def _load(name: str) -> Any:
             raise RuntimeError(f"{module} cannot be loaded: {traceback.format_exc(-2).rstrip()}") from None
     if not callable(handler):
         fix = "pass --handler MODULE.FUNCTION, such as src/handler.handler"
-        raise RuntimeError(f"there is no function {name} here: {fix}")  # noqa: TRY004
+        raise RuntimeError(f"the handler {name} was not found: {fix}")  # noqa: TRY004
     return handler

@@ -32,7 +32,9 @@ pub(crate) async fn run(
 ) -> Result<ExitCode, Error> {
     let dynamodb = DynamoDbKeys::from_env(common).await?;
     if source.is_some() && dynamodb.is_none() {
-        return Err("--source is for an inbox on DynamoDB: set LAMBDA_INBOX_DYNAMODB_TABLE, or leave it out, because Postgres finds every source".into());
+        return Err("--source applies only to an inbox on DynamoDB: set \
+            LAMBDA_INBOX_DYNAMODB_TABLE, or omit --source to search all sources in Postgres"
+            .into());
     }
     let mut found_queue = None;
     if let Some(name) = &queue {
@@ -40,7 +42,7 @@ pub(crate) async fn run(
         found_queue =
             Some(queue.map_err(|error| format!("the queue {name}: {}", sqs::text(&error)))?);
     }
-    let progress = Progress::new("looking");
+    let progress = Progress::new("searching");
     let report_progress = move |seen| progress.set_message(format!("searched {seen} DLQ messages"));
     let id = command.id.clone();
     let consumer = command.consumer.clone();

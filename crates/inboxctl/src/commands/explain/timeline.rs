@@ -36,9 +36,12 @@ pub(super) fn format_story(answer: &Story, parked: &[ParkedRecord], is_dynamodb:
     events.extend(parked.iter().map(|record| {
         let times = pluralize(record.failures.into(), "time");
         let text = match record.failures {
-            0 => format!("{} has noted it: {}", record.consumer, record.reason),
+            0 => format!(
+                "{} has recorded it, with no failures so far: {}",
+                record.consumer, record.reason
+            ),
             _ => format!(
-                "{} has failed {times}, last with: {}",
+                "{} failed {times}, most recently with: {}",
                 record.consumer, record.reason
             ),
         };
@@ -155,7 +158,7 @@ fn conclusions(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> Ve
         .map(|failure| (label_of(failure), &failure.transport_message_id))
         .collect();
     for (label, id) in mismatches {
-        let id = id.as_deref().unwrap_or("another one");
+        let id = id.as_deref().unwrap_or("(MessageId unknown)");
         lines.push(format!(
             "But the message {id} has the same key and a different body. It was not processed by {label}."
         ));
@@ -238,18 +241,22 @@ fn describe_queues(queues: &Queues, is_key_missing: bool) -> String {
         let received = pluralize(message.receives, "time");
         let body = body.unwrap_or_default();
         return match message.is_certain {
-            true => format!("It is in {dlq}, as {id}, received {received}.{body}"),
+            true => format!(
+                "It is in {dlq} with the MessageId {id}, and was received {received}.{body}"
+            ),
             false => format!(
-                "In {dlq}, the message {id} mentions it, received {received}. That may be another message.{body}"
+                "Possible match for this id in {dlq}: the message {id} mentions it in its body or \
+                 attributes, and was received {received}. Check that it is the message you are \
+                 looking for.{body}"
             ),
         };
     }
     let seen = pluralize(*letters_seen, "message");
     let mut text = match letters_unseen {
-        0 => format!("It is not in {dlq} ({seen} there)."),
+        0 => format!("It is not in {dlq} ({seen} searched)."),
         _ => format!(
-            "It is not among {seen} of {dlq}. {letters_unseen} more cannot be seen now: they are in flight, or behind others of their \
-             message group."
+            "It is not among the {seen} searched in {dlq}. {letters_unseen} more could not be \
+             read, because they are in flight or behind others in their message group."
         ),
     };
     if is_key_missing && waiting + hidden > 0 {

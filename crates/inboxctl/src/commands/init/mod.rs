@@ -96,12 +96,16 @@ impl Init {
     fn find_usage_error(&self, name: &str) -> Result<Option<String>, Error> {
         if self.store == "dynamodb" && !["sqs", "fifo"].contains(&self.source.as_str()) {
             return Ok(Some(format!(
-                "the inbox on DynamoDB reads only SQS, not --source {}: give --source sqs or fifo, or --store postgres",
+                "the inbox on DynamoDB reads only SQS, not --source {}: give --source sqs or fifo, \
+                 or --store postgres",
                 self.source
             )));
         }
         if BROKERS.contains(&self.source.as_str()) && self.tool != "sam" {
-            let problem = format!("only SAM's template reads {}: give --tool sam", self.source);
+            let problem = format!(
+                "only the SAM template supports {}: give --tool sam",
+                self.source
+            );
             return Ok(Some(problem));
         }
         if name == "operate" && self.language == "rust" {

@@ -28,7 +28,10 @@ impl Origin {
             .or_else(installed_from)
             .or_else(|| env::var("INBOX_REPO").ok())
             .filter(|location| !location.is_empty())
-            .ok_or("the project must get lambda-inbox from somewhere: give --from its git URL, or the folder of `make dist`")?;
+            .ok_or(
+                "cannot locate lambda-inbox: give --from its git URL, or the output folder of \
+                 `make dist`",
+            )?;
         let Ok(folder) = fs::canonicalize(&location) else {
             return Self::from_git(&location);
         };
@@ -51,7 +54,8 @@ impl Origin {
             false => Regex::new(r"^([\w.-]+@[\w.-]+):")?.replace(location, "ssh://$1/"),
         };
         let groups = Regex::new(GIT_URL)?.captures(&location).ok_or(
-            "--from and INBOX_REPO take a git URL, with an optional #COMMIT, or a folder that exists",
+            "--from and INBOX_REPO must be a git URL, with an optional #COMMIT, or an existing \
+             folder",
         )?;
         let [scheme, credentials, address, commit] =
             [1, 2, 3, 4].map(|number| groups.get(number).map_or("", |group| group.as_str()));
@@ -61,7 +65,7 @@ impl Origin {
         };
         if !Regex::new(r"^[\w.:~%+@/-]*$")?.is_match(&url) {
             return Err(
-                "the user in an SSH URL may have only letters, digits and . _ ~ % + @ -".into(),
+                "the user in an SSH URL may contain only letters, digits and . _ ~ % + @ -".into(),
             );
         }
         Ok(Self {

@@ -42,7 +42,7 @@ pub(super) fn write(folder: &Path, project: &Project, dist: &Path) -> Result<Vec
     if !conflicts.is_empty() {
         let conflicts = conflicts.join(", ");
         return Err(format!(
-            "init overwrites nothing, and the folder has {conflicts}: name a new folder"
+            "init never overwrites files, and the folder has {conflicts}: name a new folder"
         )
         .into());
     }
@@ -89,7 +89,7 @@ fn create(file: &Path, content: &Content) -> Result<(), Error> {
                 .current_dir(folder)
                 .stdin(File::open(archive)?);
             if !tar.status()?.success() {
-                return Err("tar cannot unpack its archive".into());
+                return Err("tar failed to unpack the archive".into());
             }
         }
     }

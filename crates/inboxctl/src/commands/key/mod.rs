@@ -17,7 +17,10 @@ use std::process::ExitCode;
 /// Print the key that a consumer would derive from a message
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Reads from standard input: a Lambda event from SQS, Kinesis, DynamoDB, Kafka, RabbitMQ or ActiveMQ, the output of `aws sqs receive-message`, one SQS message, or just a body, such as an EDI file. It prints a line for each message: the key's source and the id within it, or on standard error why it has no key.
+    after_help = "Reads from standard input: a Lambda event from SQS, Kinesis, DynamoDB, Kafka, \
+        RabbitMQ or ActiveMQ, the output of `aws sqs receive-message`, one SQS message, or just a \
+        body, such as an EDI file. Prints the source and id of each message's key. If a message \
+        has no key, the reason goes to standard error.
 
 Examples:
   inboxctl key --by edi <invoice.edi
@@ -28,13 +31,13 @@ pub(crate) struct KeyCommand {
     /// message-id, content, sns, event-bridge, deduplication-id, edi, json:/POINTER or attribute:NAME
     #[arg(long, value_name = "STRATEGY", default_value = "message-id", value_parser = parse_strategy)]
     by: KeyStrategy,
-    /// An envelope around the message, the outermost first; can be repeated
+    /// Unwrap this envelope, outermost first; can be repeated
     #[arg(long, value_name = "ENVELOPE")]
     unwrap: Vec<EnvelopeKind>,
-    /// The input is the body of one message, whatever it looks like
+    /// Treat the input as the body of one message
     #[arg(long, conflicts_with = "event")]
     body: bool,
-    /// The input is an event, an SQS response, or messages copied from either
+    /// Treat the input as an event, an SQS response, or messages copied from either
     #[arg(long)]
     event: bool,
 }
@@ -106,7 +109,8 @@ impl KeyCommand {
         }
         if input.trim_start().starts_with('[') && input.contains("\"eventSource\"") {
             eprintln!(
-                "note: a consumer refuses a bare list, as EventBridge Pipes send it; it needs an event source mapping"
+                "note: a consumer rejects a bare list of records, such as EventBridge Pipes sends; \
+                 use an event source mapping"
             );
         }
         let reason = match Records::find(input) {
@@ -117,7 +121,7 @@ impl KeyCommand {
             Ok(found) if found.from_sqs == FromSqs::Maybe => {
                 return self.keys_of_ambiguous_input(input, &found).await;
             }
-            Ok(_) => "its list has no message from SQS".to_owned(),
+            Ok(_) => "it contains no SQS messages".to_owned(),
             Err(reason) if self.event => {
                 return Err(format!("standard input is not an event: {reason}").into());
             }
@@ -248,10 +252,11 @@ impl KeyCommand {
         if records.is_empty() {
             eprintln!("note: the list of messages is empty");
         } else if all_lack("messageId") {
-            eprintln!("note: no record has a messageId, so a consumer would refuse them");
+            eprintln!("note: no record has a messageId, so a consumer would reject them");
         } else if matches!(self.by, KeyStrategy::DeduplicationId(_)) && all_lack("eventSourceARN") {
             eprintln!(
-                "note: the input does not name its queue; a consumer's key has the queue's name in place of \"unknown\""
+                "note: the input does not include the queue's name; a consumer's key has that name \
+                 in place of \"unknown\""
             );
         }
     }

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 
 /// Explains how to invoke the consumer manually. Records that are waiting for a retry (`stored` or
 /// `due`) otherwise run only after the next batch arrives.
-pub(super) const INVOKE_HINT: &str = r#"If no batch comes, invoke the consumer:
+pub(super) const INVOKE_HINT: &str = r#"If no batch arrives, invoke the consumer:
   aws lambda invoke --function-name CONSUMER_FUNCTION --cli-read-timeout 0 --cli-binary-format raw-in-base64-out --payload '{"lambdaInbox": "parked"}' /dev/stdout
-If the consumer has several sources, always name one in the payload, as in "source": "kinesis:orders".
+If the consumer has several sources, always specify one in the payload, as in "source": "kinesis:orders".
 "#;
 
-const BAD_RELEASE_HINT: &str = "This may be a bad release or a fault of the database. Pause the mapping first, so that \
-    no group overtakes a parked record. Then follow \"After a bad release\" in docs/guide/parking.md, whose steps keep the order.\n";
+const BAD_RELEASE_HINT: &str = "This may be a bad release or a database problem. Pause the mapping \
+    first, so that later records do not overtake a parked one. Then follow \"After a bad release\" \
+    in docs/guide/parking.md to recover in the correct order.\n";
 
 /// Warn about a systematic fault if this many records fail for the same reason, or if one record
 /// fails this many times.
@@ -34,17 +35,19 @@ pub(super) fn next_steps(answer: &ParkedAnswer) -> String {
     }
     let has_status = |status: &str| answer.counts.iter().any(|count| count.status == status);
     if has_status("parked") {
-        text += "Parked records wait for you: `inboxctl parked retry --consumer NAME --all`, or `inboxctl parked drop ID`.\n";
+        text += "Parked records need manual action: run `inboxctl parked retry --consumer NAME \
+            --all`, or `inboxctl parked drop ID`.\n";
     }
     if has_status("failing") || has_status("stored") {
-        text += "Failing and stored records hold up their groups until you fix the cause. If a record itself is bad: `inboxctl parked skip ID`.\n";
+        text += "Failing and stored records block their groups until you fix the cause. If a \
+            record itself is invalid, run `inboxctl parked skip ID`.\n";
     }
     if answer.records.iter().any(|record| record.is_abandoned) {
         text += "Some failing records have not arrived for over an hour. Check that the mapping is enabled. If their source has discarded them, \
                  retry or drop them by ID.\n";
     }
     if has_status("stored") || has_status("due") {
-        text += "Stored and due records run after a batch of their source that succeeds. ";
+        text += "Stored and due records run after the next successful batch from their source. ";
         text += INVOKE_HINT;
     }
     text
@@ -84,6 +87,8 @@ fn common_reason_warning(records: &[ParkedRecord]) -> Option<String> {
     let consumer = &first.consumer;
     let reason = &first.reason;
     (count >= SUSPICIOUS_COUNT).then(|| {
-        format!("{count} of the listed records of {consumer} have a reason like this: {reason}\n")
+        format!(
+            "{count} of the listed records of {consumer} failed for a similar reason: {reason}\n"
+        )
     })
 }

@@ -9,9 +9,10 @@ use crate::prompt::ask;
 use lambda_inbox_functions::parked::{Choice, ParkedAnswer, ParkedCommand};
 use lambda_inbox_store::inspect::Change;
 
-const DROP_PROMPT: &str =
-    "Delete these records with their bodies? They never run, and this cannot be undone.";
-const SKIP_PROMPT: &str = "Park these records? Later records of their groups then overtake them, and a retry cannot restore that order.";
+const DROP_PROMPT: &str = "Delete these records and their bodies? They will never be processed, \
+    and this cannot be undone.";
+const SKIP_PROMPT: &str = "Park these records? Later records in their groups will overtake them, \
+    and a retry cannot restore the original order.";
 
 /// Applies the change, after asking for confirmation if it is `drop` or `skip`. Returns the text to
 /// print and the function's response, or `None` if the user declines.
@@ -70,12 +71,16 @@ async fn call_until_done(
         // Fail rather than report success, because the consumer name may be misspelled.
         let consumer = choice.consumer.unwrap_or_default();
         let eligible_records = match change {
-            Change::Retry => "parked records, and --all leaves failing and running ones",
+            Change::Retry => {
+                "parked records, and --all leaves failing and running records unchanged"
+            }
             Change::Drop => {
-                "parked records that have failed, and --all leaves stored, failing and running ones"
+                "parked records that have failed, and --all leaves stored, failing and running \
+                 records unchanged"
             }
             Change::Skip => {
-                "records to skip, and --all leaves running ones and notes of a start or an outage"
+                "records to skip, and --all excludes running records and rows that only mark a \
+                 started attempt or an outage"
             }
         };
         return Err(format!(
@@ -96,19 +101,22 @@ fn describe_outcome(
     let (effect, next_step, stored_hint) = match change {
         Change::Retry => (
             "run again",
-            "Due records run after their source's next batch, in their group's order. If one fails, the due ones behind it are parked \
-             again, and stored and new ones go on.",
-            "Stored records run by themselves after their source's next batches, so a retry only ends their backoff.",
+            "Retried records run after the next batch from their source, in order within each \
+             group. If one fails, the retried records behind it are parked again, while stored and \
+             new records continue.",
+            "Stored records run by themselves after later batches from their source, so a retry \
+             only skips their backoff.",
         ),
         Change::Drop => (
             "never run",
-            "What is dropped is deleted with its body.",
-            "Stored records may be good, and run by themselves. To drop one, pass its ID.",
+            "Dropped records are deleted, including their bodies.",
+            "Stored records may be valid, and are retried automatically. To drop one, pass its ID.",
         ),
         Change::Skip => (
             "be overtaken",
-            "What is skipped is parked, and waits for `inboxctl parked retry` or `drop`.",
-            "A record is not skipped if it is running or has only just come. Repeat the command for those.",
+            "Skipped records are parked until you run `inboxctl parked retry` or `drop`.",
+            "A record is not skipped if it is running or has only just arrived. Repeat the command \
+             for those.",
         ),
     };
     if choice.dry_run {
@@ -130,8 +138,7 @@ fn describe_outcome(
     }
     if answer.overtaken > 0 {
         let earlier = pluralize(answer.overtaken, "earlier parked record");
-        text +=
-            &format!("This overtakes {earlier} of the same group, whose own retry has failed.\n");
+        text += &format!("This overtakes {earlier} in the same group whose retry failed.\n");
     }
     if answer.stored > 0 {
         let stored = pluralize(answer.stored, "record");

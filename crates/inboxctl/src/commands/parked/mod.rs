@@ -16,25 +16,35 @@ use lambda_inbox_store::inspect::Change;
 use serde::Serialize;
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "A record of Kinesis, DynamoDB, Kafka or Amazon MQ is parked after three failures and LAMBDA_INBOX_PARK_AFTER_S, or at once if it can never succeed. While its consumer commits nothing, as in a bad release, five are parked at most, and then the stream waits. A record is stored if its source would soon discard it, or if its stream has waited long enough. With LAMBDA_INBOX_OVERTAKE=off, a record with a group is stored instead of parked.
+pub(crate) const HELP: &str = "A Kinesis, DynamoDB, Kafka or Amazon MQ record is parked (set \
+    aside) once it has failed three times and LAMBDA_INBOX_PARK_AFTER_S has passed, or immediately \
+    if it can never succeed. If the consumer is committing nothing, for example after a bad \
+    release, at most five records are parked, and then the stream is blocked. A record is stored \
+    for automatic retries if its source would soon discard it, or if its stream has been blocked \
+    for too long. With LAMBDA_INBOX_OVERTAKE=off, a record with a group is stored instead of parked.
 
 Statuses:
-  failing  its source still delivers it, or has discarded it; retry and drop accept it by its id, an hour after its last failure
-  stored   it runs again by itself after its source's next batches, and its group waits behind it
-  parked   it waits for you, and its group goes on without it
-  due      you have retried it, so it runs after its source's next batch
-  running  an invocation has it, or died with it before its timeout; retry, drop and skip refuse it
+  failing  still being redelivered, or discarded by its source; you can retry or drop it by ID an \
+    hour after its last failure
+  stored   retried automatically after later batches from its source; blocks its group
+  parked   waiting for you to retry or drop it; does not block its group
+  due      marked for retry; runs after the next batch from its source
+  running  being processed, or held by a crashed invocation until its timeout; cannot be retried, \
+    dropped or skipped
 
 What --all selects:
-  retry    parked records; stored ones stay stored, and only their backoff ends
-  drop     parked and due records that have failed, and never stored ones
-  skip     stored and failing records, but no row that only notes a start or an outage
+  retry    parked records; stored records stay stored, but skip their backoff
+  drop     parked and due records that have failed, but never stored records
+  skip     stored and failing records, except rows that only mark a started attempt or an outage
 
-To run a parked record before newer ones, retry it while the mapping is disabled. A retry by ID overtakes the parked records before it in its group.
+To run a parked record before newer ones, retry it while the mapping is disabled. A retry by ID \
+    overtakes the parked records before it in its group.
 
-A dropped record leaves no key, so it runs if its source delivers it again, and `explain` does not know it: first save what `show --show-body` prints.
+A dropped record leaves no key, so it runs if its source delivers it again, and `explain` cannot \
+    find it. Save the output of `show --show-body` first.
 
-If one id is unknown, ambiguous or refused, nothing is changed. --all works in chunks; if it is interrupted, what is done stays done.
+If one id is unknown, ambiguous or not eligible, nothing is changed. --all works in chunks; if it \
+    is interrupted, completed chunks are not rolled back.
 
 Examples:
   inboxctl parked list
@@ -106,7 +116,7 @@ pub(super) async fn try_look_up(
         if reason.contains("unknown variant") {
             reason = "upgrade the function lambda-inbox-operate".to_owned();
         }
-        eprintln!("note: parked records were not looked at: {reason}");
+        eprintln!("note: parked records could not be read: {reason}");
     };
     answer.map_err(note).ok()
 }

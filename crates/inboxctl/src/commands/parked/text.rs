@@ -14,7 +14,13 @@ pub(super) fn format_list(answer: &ParkedAnswer) -> String {
         return "No record is parked.\n".to_owned();
     }
     let header = [
-        "ID", "CONSUMER", "STATUS", "SINCE", "SOURCE", "ID THERE", "REASON",
+        "ID",
+        "CONSUMER",
+        "STATUS",
+        "SINCE",
+        "SOURCE",
+        "MESSAGE ID",
+        "REASON",
     ];
     let mut rows = vec![header.map(str::to_owned)];
     rows.extend(answer.records.iter().map(|record| {
@@ -52,7 +58,7 @@ pub(crate) fn format_counts(counts: &[ParkedCount]) -> String {
         let consumer = escape_for_terminal(&entry.consumer);
         let status = escape_for_terminal(&entry.status);
         let meaning = match entry.status.as_str() {
-            "stored" => " (they run again by themselves, and their groups wait)",
+            "stored" => " (they will be tried again by the consumer, and block their groups)",
             _ => "",
         };
         format!("{number:>7}  {status} in {consumer}, the oldest since {since}{meaning}\n")
@@ -66,17 +72,19 @@ pub(crate) fn describe_status(record: &ParkedRecord) -> &'static str {
     match record.status.as_str() {
         "failing" if record.is_abandoned => {
             "was failing, and has not arrived for over an hour: check that the mapping is enabled; \
-             if its source has discarded it, it waits for `inboxctl parked retry` or `drop` with its ID"
+             if its source has discarded it, run `inboxctl parked retry` or `drop` with its ID"
         }
         "failing" => {
-            "is failing: it waits for its next delivery, and is parked or stored if that goes on"
+            "is failing: it is waiting to be redelivered, and will be parked or stored if it keeps \
+             failing"
         }
         "stored" => {
-            "is stored: it runs again by itself after its source's next batches, and its group waits behind it"
+            "is stored: it blocks its group, and will be tried again by the consumer after later \
+             batches from its source"
         }
-        "due" => "is due: it runs again after its source's next batch",
-        "running" => "is running again",
-        _ => "is parked: it waits for `inboxctl parked retry` or `drop`, and its group goes on",
+        "due" => "is due: it will be retried after the next batch from its source",
+        "running" => "is being retried",
+        _ => "is parked: its group continues without it; run `inboxctl parked retry` or `drop`",
     }
 }
 
@@ -88,7 +96,7 @@ pub(super) fn format_details(record: &ParkedRecord) -> String {
     let fields = [
         ("consumer", Some(&record.consumer)),
         ("source", Some(&record.source)),
-        ("id there", record.message_id.as_ref()),
+        ("message id", record.message_id.as_ref()),
         ("key", record.key.as_ref()),
         ("group", record.group_id.as_ref()),
         ("failures", Some(&failures)),
@@ -125,5 +133,5 @@ pub(crate) fn decode_base64(value: &Value) -> String {
     };
     let text = STANDARD.decode(base64).ok().map(String::from_utf8);
     let text = text.and_then(Result::ok);
-    text.unwrap_or_else(|| format!("(no text, so in base64) {base64}"))
+    text.unwrap_or_else(|| format!("(binary, shown as base64) {base64}"))
 }

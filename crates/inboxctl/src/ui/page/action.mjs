@@ -35,7 +35,7 @@ export async function preview(question, action) {
       heading.textContent = 'Done';
       show([done, letters && p('That does not mean that they were processed. Search for them in a minute to check.'), letters], 'Close');
     } catch (error) {
-      show([problem('It failed', error), quiet('The action may have partly completed. Close this dialog to see the current state.')], 'Close');
+      show([problem('The action failed', error), quiet('The action may have partly completed. Close this dialog to see the current state.')], 'Close');
     }
   };
   draw(dialog, heading, box);
@@ -82,7 +82,7 @@ export const bodyButton = (question) =>
     self.disabled = true;
     const body = await ask(question).then(
       (text) => h('pre', { tabindex: '0' }, visible(text)),
-      (error) => problem('No body', error),
+      (error) => problem('The body could not be loaded', error),
     );
     self.replaceWith(body);
     body.focus();

@@ -51,7 +51,7 @@ export async function keepToken() {
 /** @param {{ask: string | object} | {preview: object} | {act: object}} wish @returns {Promise<any>} */
 export async function send(wish) {
   const response = await post(token, wish).catch(() => {
-    throw new Error('`inboxctl ui` does not answer. Start it again, and open the address that it prints');
+    throw new Error('`inboxctl ui` is not responding. Start it again, and open the address that it prints');
   });
   const answer = await response.json();
   if (!response.ok) throw new Error(answer.error);

@@ -15,7 +15,7 @@ import { clock, number } from './words.mjs';
 const svg = (tag, attributes, ...children) => filled(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
 
 /** @param {Series} series @param {Bar} bar */
-const shown = ({ format = number }, { value, is_cut }) => (value === null ? 'not known' : format(value) + (is_cut ? '+' : ''));
+const shown = ({ format = number }, { value, is_cut }) => (value === null ? 'unknown' : format(value) + (is_cut ? '+' : ''));
 
 /** @param {Series} series @param {string[]} times */
 function line(series, times) {

@@ -46,7 +46,7 @@ export function button(text, click, attributes = {}) {
   return element;
 }
 
-export const lookAgain = () => button('Look again', () => dispatchEvent(new Event('changed')));
+export const lookAgain = () => button('Refresh', () => dispatchEvent(new Event('changed')));
 
 /** @param {Tone} tone */
 export const sign = (tone) => h('span', { class: `sign ${tone}`, 'aria-hidden': 'true' }, { good: '✓', bad: '▲', unknown: '○' }[tone]);

@@ -28,7 +28,7 @@ const typical = (keys) => grouped(keys, (key) => reasonOf(key.message_id)).sort(
 /** Opens a key that differs from what was typed only in its spelling. Otherwise it names similar ones, and examples. @param {string} asked */
 export function examples(asked) {
   /** @type {HTMLElement} */
-  const box = later('', 'No examples of keys', async () => {
+  const box = later('', 'Example keys could not be loaded', async () => {
     /** @type {Key[]} */
     const keys = await ask({ overview: 'newest_keys' });
     const typed = asked.normalize('NFKC');

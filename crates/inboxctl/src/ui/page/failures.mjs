@@ -16,9 +16,9 @@ export function failures(first) {
   const letters = setup.with_queue.map((consumer) =>
     later(`Reading the DLQ of ${consumer}…`, `The DLQ of ${consumer} could not be read`, () => deadLetters(consumer)),
   );
-  const noQueue = quiet('They are not known here: start the page with --queue CONSUMER=QUEUE.');
+  const noQueue = quiet('To see DLQ messages, start the page with --queue CONSUMER=QUEUE.');
   const columns = [
-    h('section', {}, h('h2', {}, 'Why messages failed'), later('Looking…', 'The failure log could not be read', reasons)),
+    h('section', {}, h('h2', {}, 'Why messages failed'), later('Loading…', 'The failure log could not be read', reasons)),
     h('section', {}, h('h2', {}, 'DLQ messages'), letters.length ? letters : noQueue, later('', 'Parked records could not be read', parkedRecords)),
   ];
   return [row(h('h1', {}, 'Failures and DLQ messages'), lookAgain()), h('div', { class: 'columns' }, first === 'letters' ? columns.reverse() : columns)];
@@ -69,7 +69,7 @@ async function reasons() {
 async function parkedRecords() {
   /** @type {Parked | Error} */
   const glance = await tryToAsk({ glance: {} });
-  if (glance instanceof Error) return quiet(`Parked records are not known here: ${glance.message}`);
+  if (glance instanceof Error) return quiet(`Parked records could not be read: ${glance.message}`);
   if (glance.counts.length === 0) return null;
   /** @type {Parked} */
   const { records, has_more, now } = await ask('parked');
@@ -84,14 +84,14 @@ async function parkedRecords() {
       details(last.id, 'Which ones', table(['Record', 'Source', 'Last attempt', ''], rows)),
     );
   });
-  return [h('h2', {}, 'Records of streams and brokers'), groups, has_more && quiet('These are the oldest 100. `inboxctl parked` has the others.')];
+  return [h('h2', {}, 'Stream and broker records'), groups, has_more && quiet('These are the oldest 100. Use `inboxctl parked list` to see more.')];
 }
 
 /** @param {string} consumer */
 async function deadLetters(consumer) {
   /** @type {Queue} */
   const { name, dead, is_fifo } = await ask({ queue: { consumer } });
-  if (!dead) return card('bad', sign('bad'), 'The queue ', code(name), ' has no dead-letter queue, so SQS deletes what keeps failing. If it is a dead-letter queue itself, --queue must name the queue that feeds it.');
+  if (!dead) return card('bad', sign('bad'), 'The queue ', code(name), ' has no dead-letter queue, so messages that keep failing eventually expire. If it is a dead-letter queue itself, --queue must name the queue that feeds it.');
   /** @type {[Letter[], Failures | Error]} */
   const [letters, failures] = await Promise.all([ask({ letters: { consumer } }), tryToAsk({ failures: { consumer } })]);
   if (letters.length + dead.count === 0) return card('good', sign('good'), `${consumer} has no DLQ messages.`);
@@ -123,7 +123,7 @@ async function deadLetters(consumer) {
     quiet(
       'SQS no longer retries these messages. The buttons first check if it is safe to send them back, and change nothing before you confirm.',
       is_fifo && ' They are all sent back together, which keeps their order.',
-      !isAll && ` ${number(letters.length)} are listed. The others are beyond the first 500, hidden, or of another queue; or the count of SQS lags.`,
+      !isAll && ` ${number(letters.length)} are listed. The others are beyond the first 500, in flight or from another queue, or the SQS count is out of date.`,
     ),
     failures instanceof Error && problem('Their reasons could not be read', failures),
     groups,

@@ -27,7 +27,7 @@ async function show(isFirst = false) {
   const name = VIEWS.includes(asked) ? asked : 'now';
   const { hash } = location;
   /** @type {(argument: string) => import('./dom.mjs').Child} */
-  const view = await import(`./${name}.mjs`).then((module) => module[name], (error) => () => problem('Load this tab again', error));
+  const view = await import(`./${name}.mjs`).then((module) => module[name], (error) => () => problem('Reload the page, because this view failed to load', error));
   if (hash !== location.hash) return;
   for (const it of document.querySelectorAll('nav a')) {
     const isCurrent = it.getAttribute('href') === `#/${name}`;
@@ -60,5 +60,5 @@ try {
   addEventListener('changed', () => show());
   show(true);
 } catch (error) {
-  draw(main, card('bad', problem('This page has no access yet', error), 'Then load this tab again.'));
+  draw(main, card('bad', problem('This page could not connect', error), 'Then reload the page.'));
 }

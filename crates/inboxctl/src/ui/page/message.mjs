@@ -31,8 +31,8 @@ export function message(id) {
   };
   const asked = askedInstead.get(id);
   askedInstead.delete(id);
-  const note = asked && card('unknown', 'Nothing has exactly the id ', code(asked), '. This key is spelt alike; make sure that you mean it.');
-  return [row(heading, lookAgain(), button('Copy link', copy, { title: 'It has no token. It works for a colleague who runs this page too.' })), note, box];
+  const note = asked && card('unknown', 'Nothing has exactly the id ', code(asked), '. This key is similar, so check that it is the one you meant.');
+  return [row(heading, lookAgain(), button('Copy link', copy, { title: 'The link contains no token. It works for a colleague who runs this page too.' })), note, box];
 }
 
 /** @param {Tone} tone @param {Children} title @param {Children} children */
@@ -90,7 +90,7 @@ async function answer(id, seconds, searchFurther) {
     ),
     found.outbox && outboxCard(found.outbox),
     notFound,
-    reached && card('unknown', row(`There was only time to search back to ${when(reached)}.`, button('Search further back', searchFurther))),
+    reached && card('unknown', row(`The search timed out after going back to ${when(reached)}.`, button('Search further back', searchFurther))),
     found.outbox?.done_at !== null && parked.records.length === 0 && suspects.map(whereItIs),
     isKnown && card('', timeline(found, published, parked.records)),
     glance instanceof Error && problem('Parked records were not searched', glance),
@@ -147,7 +147,7 @@ function amongLetters(consumer, id, notFound) {
     turn = search.catch(() => null);
     const { letter, letters_unseen } = await search;
     if (letter && !letter.is_certain) {
-      return card('unknown', `A DLQ message of ${consumer} mentions it, but may be another message: `, link(letter.message_id));
+      return card('unknown', `A message in the DLQ of ${consumer} contains this id, but may be a different message: `, link(letter.message_id));
     }
     if (letter) {
       if (notFound) notFound.remove();
@@ -158,7 +158,7 @@ function amongLetters(consumer, id, notFound) {
     }
     return quiet(
       letters_unseen ? `It is not among the visible DLQ messages of ${consumer}, but ${letters_unseen} are hidden. ` : `It is not in the DLQ of ${consumer}. `,
-      waiting + hidden > 0 && `${notFound ? 'If it was sent, it' : 'It'} may still wait in the queue ${name}, which has ${counted(waiting + hidden, 'message')}.`,
+      waiting + hidden > 0 && `${notFound ? 'If it was sent, it' : 'It'} may still be in the queue ${name}, which has ${counted(waiting + hidden, 'message')}.`,
     );
   });
   return box;

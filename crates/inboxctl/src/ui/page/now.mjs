@@ -26,7 +26,7 @@ const [DATABASE, CLOUDWATCH, DOCTOR] = [5, 60, 300];
 export function now(chosen) {
   const span = /** @type {keyof typeof SPANS} */ (Object.hasOwn(SPANS, chosen) ? chosen : '30 minutes');
   const { seconds, count } = SPANS[span];
-  const [box, trouble] = [h('div', { 'aria-busy': 'true' }, quiet('Looking…')), h('div')];
+  const [box, trouble] = [h('div', { 'aria-busy': 'true' }, quiet('Loading…')), h('div')];
   /** @type {Omit<Known, 'status' | 'activity'> & Partial<Known>} */
   const known = { bars: { first: 0, seconds, count }, queues: new Map(), metrics: new Map() };
   const show = () => {
@@ -46,7 +46,7 @@ export function now(chosen) {
     if (status instanceof Error) {
       if (!known.status) draw(box);
       const queues = [...known.queues.values()].map((queue) => !(queue instanceof Error) && queueLine(queue, undefined));
-      return draw(trouble, card('bad', problem('No answer', status), queues, known.status && quiet('What follows is out of date.')));
+      return draw(trouble, card('bad', problem('The status could not be loaded', status), queues, known.status && quiet('The data below is out of date.')));
     }
     draw(trouble);
     Object.assign(known, { bars, status, activity });
@@ -127,22 +127,22 @@ function tiles({ status, queues, parked, report }) {
   return [
     status.is_failure_log_used
       ? tile('Failed attempts', failed ? 'bad' : 'unknown', failed > 10_000 ? '10,000+' : number(failed), 'recorded in the last hour', 'failures')
-      : tile('Failed attempts', 'unknown', 'not known', 'the failure log is empty or off', 'failures'),
+      : tile('Failed attempts', 'unknown', 'unknown', 'the failure log is empty or off', 'failures'),
     isDeadKnown || letters
       ? tile('DLQ messages', letters ? 'bad' : 'good', number(letters), 'no longer retried by SQS', 'failures/letters')
-      : tile('DLQ messages', 'unknown', 'not known', setup.with_queue.length ? 'see the queue below' : 'start the page with --queue', 'failures'),
+      : tile('DLQ messages', 'unknown', 'unknown', setup.with_queue.length ? 'see the queue below' : 'start the page with --queue', 'failures'),
     records('Parked records', 'parked', 'they need manual action'),
-    records('Stored records', 'stored', 'they run again by themselves'),
+    records('Stored records', 'stored', 'they are retried automatically'),
     tile(
       'Outbox',
       isStuck(outbox) ? 'bad' : 'good',
       amount(outbox.parked) ? `${figure(outbox.parked)} parked` : `${figure(outbox.waiting)} waiting`,
-      outbox.oldest_at ? `oldest: ${ago(outbox.oldest_at)}` : 'all is sent',
+      outbox.oldest_at ? `oldest: ${ago(outbox.oldest_at)}` : 'all messages were sent',
       'outbox',
     ),
     findings
-      ? tile('Settings', findings.length ? 'bad' : 'good', counted(findings.length, 'problem'), 'says the doctor, below')
-      : tile('Settings', 'unknown', 'not known', report ? 'see below' : 'looking…'),
+      ? tile('Settings', findings.length ? 'bad' : 'good', counted(findings.length, 'problem'), 'see the findings below')
+      : tile('Settings', 'unknown', 'unknown', report ? 'see below' : 'checking…'),
   ];
 }
 
@@ -198,8 +198,8 @@ function series(name, { bars, activity, metrics: all }) {
   const own = (what) => (activity instanceof Error || !Object.hasOwn(activity[what], name) ? undefined : activity[what][name]);
   const hasCounts = !(activity instanceof Error);
   const booked = higher(added([own('booked'), own('booked_by_time')]), metrics?.booked, bars);
-  const noCounts = metrics ? 'CloudWatch has no counts for this time. A function in Rust writes them with the feature emf.' : 'CloudWatch has not answered.';
-  const noFunction = setup.with_function.includes(name) ? noCounts : `CloudWatch counts them for a function in Rust: start the page with --consumer-function ${name}=FUNCTION.`;
+  const noCounts = metrics ? 'CloudWatch has no counts for this period. A Rust function needs the emf feature to write them.' : 'CloudWatch has not responded.';
+  const noFunction = setup.with_function.includes(name) ? noCounts : `CloudWatch counts them for Rust functions: start the page with --consumer-function ${name}=FUNCTION.`;
   /** @type {(Series | Missing)[]} */
   const rows = [];
   if (hasCounts || isCounted) rows.push({ name: 'Processed', tone: 'good', bars: booked });
@@ -207,16 +207,16 @@ function series(name, { bars, activity, metrics: all }) {
   rows.push(
     isCounted
       ? { name: 'Duplicates skipped', tone: 'unknown', bars: higher(undefined, metrics?.duplicates, bars) }
-      : { name: 'Duplicates', missing: `they leave no trace in the database. ${noFunction}` },
+      : { name: 'Duplicates', missing: `they are not recorded in the database. ${noFunction}` },
     own('failed') || isCounted
       ? { name: 'Failed attempts', tone: 'bad', bars: higher(own('failed'), metrics?.failed, bars) }
-      : { name: 'Failures', missing: `none is recorded for this time. ${WHO_LOGS}` },
+      : { name: 'Failures', missing: `none were recorded in this period. ${WHO_LOGS}` },
   );
   const level = (/** @type {string} */ what) => (metrics?.[what] ?? []).map((value) => ({ value }));
   if (has('waiting')) rows.push({ name: 'Waiting in the queue', tone: 'unknown', bars: level('waiting'), is_level: true });
   if (has('oldest')) rows.push({ name: 'Age of the oldest', tone: 'unknown', bars: level('oldest'), is_level: true, format: duration });
   else if (!setup.with_queue.includes(name)) rows.push({ name: 'Queue and oldest message', missing: `start the page with --queue ${name}=QUEUE.` });
-  else if (metrics) rows.push({ name: 'Oldest message', missing: 'CloudWatch has no value for this time.' });
+  else if (metrics) rows.push({ name: 'Oldest message', missing: 'CloudWatch has no data for this period.' });
   return rows;
 }
 
@@ -234,7 +234,7 @@ function doctor(report) {
     ),
   );
   const unchecked = report.not_checked.map((line) => h('li', {}, visible(line)));
-  const rest = unchecked.length > 0 && details('not checked', 'What it could not check', h('ul', {}, unchecked));
-  const withoutAws = report.aws_error !== undefined && problem('It could only check the database', report.aws_error);
-  return [heading, card('', withoutAws, findings.length ? findings : p(sign('good'), 'It has found nothing.'), rest)];
+  const rest = unchecked.length > 0 && details('not checked', 'Not checked', h('ul', {}, unchecked));
+  const withoutAws = report.aws_error !== undefined && problem('Only the database was checked', report.aws_error);
+  return [heading, card('', withoutAws, findings.length ? findings : p(sign('good'), 'No problems were found.'), rest)];
 }

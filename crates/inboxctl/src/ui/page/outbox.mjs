@@ -8,7 +8,7 @@ import { ago, common, counted, figure, grouped, isStuck, nameOf, number, reasonO
 /** @import {Destination, Status, Unsent} from './api.mjs' */
 
 export function outbox() {
-  const box = h('div', { 'aria-busy': 'true' }, quiet('Looking…'));
+  const box = h('div', { 'aria-busy': 'true' }, quiet('Loading…'));
   repeat(box, 5, async () => {
     draw(box, await content().catch((error) => problem('The outbox could not be read', error)));
     box.removeAttribute('aria-busy');
@@ -22,13 +22,13 @@ async function content() {
   const tone = isStuck(outbox) || unsent.length ? 'bad' : 'good';
   const summary = outbox.oldest_at
     ? `Not sent yet: ${figure(outbox.waiting)} waiting and ${figure(outbox.parked)} parked. The oldest is from ${ago(outbox.oldest_at)}.`
-    : 'Nothing waits.';
+    : 'No messages are waiting.';
   return [
     card(tone, sign(tone), h('strong', {}, summary)),
-    unsent.length > 0 && h('h2', {}, 'What could not be sent'),
+    unsent.length > 0 && h('h2', {}, 'Messages that could not be sent'),
     grouped(unsent, (it) => JSON.stringify([it.destination, it.status, reasonOf(it.error)])).map(reason),
-    unsent.length >= 100 && quiet('The list ends at 100 messages.'),
-    destinations && destinations.length > 0 && [h('h2', {}, 'What waits'), card('', byDestination(destinations))],
+    unsent.length >= 100 && quiet('Only 100 messages are listed.'),
+    destinations && destinations.length > 0 && [h('h2', {}, 'Unsent messages'), card('', byDestination(destinations))],
   ];
 }
 
@@ -46,7 +46,7 @@ function reason(same) {
     ),
     p(code(common(same.map((it) => it.error)))),
     quiet(
-      isParked ? 'What is parked was refused too often, and needs manual action.' : 'The outbox retries automatically.',
+      isParked ? 'Parked messages were rejected too often, and need manual action.' : 'The outbox retries automatically.',
       same.some((it) => it.behind > 0) && ' Later messages of the same group wait behind it.',
     ),
     details(`${destination} ${status} ${reasonOf(error)}`, 'Which ones', table(['Message', 'Group', 'Waiting behind it', ''], rows)),

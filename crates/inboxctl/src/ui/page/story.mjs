@@ -11,12 +11,12 @@ import { counted, nameOf, when } from './words.mjs';
 
 /** What the statuses of a parked record mean. @type {Record<string, string>} */
 const STATUSES = {
-  failing: 'It is failing. It waits for its next delivery, and is parked or stored if that goes on.',
+  failing: 'It is failing. It is waiting to be redelivered, and will be parked or stored if it keeps failing.',
   abandoned: 'It was failing, and has not arrived for over an hour. Check that the mapping is enabled. If its source has discarded it, use `inboxctl parked retry` with its ID.',
-  stored: "It is stored: it runs again by itself after its source's next batches, and its group waits behind it. If it is bad, `inboxctl parked skip` lets the group go on.",
-  parked: 'It is parked: it waits until somebody runs it again or drops it, and its group goes on.',
-  due: "It runs again after its source's next batch.",
-  running: 'It is running again.',
+  stored: "It is stored: it is retried automatically after its source's next batches, and its group waits behind it. If the record is invalid, run `inboxctl parked skip` to unblock the group.",
+  parked: 'It is parked until you retry or drop it. Its group continues without it.',
+  due: "It will be retried after its source's next batch.",
+  running: 'It is being retried.',
 };
 
 /** @param {ParkedRecord} record */
@@ -25,7 +25,7 @@ export const recordFate = (record) => STATUSES[record.is_abandoned ? 'abandoned'
 /** @param {Fate} fate @returns {[Tone, string]} */
 export function outboxFate({ status, done_at, due_at }) {
   if (status === 'sent' && done_at) return ['good', `sent on ${when(done_at)}`];
-  if (status === 'skipped') return ['bad', 'never sent, because somebody skipped it'];
+  if (status === 'skipped') return ['bad', 'never sent, because an operator skipped it'];
   if (status === 'parked') return ['bad', 'not sent, it needs manual action'];
   return ['unknown', `not sent yet, due on ${when(due_at)}`];
 }

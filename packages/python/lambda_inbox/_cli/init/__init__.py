@@ -23,14 +23,14 @@ NAME = r"(?!(migrate|prune|lambda-inbox)$)(?=.{1,40}$)[a-z][a-z0-9]*(-[a-z0-9]+)
 
 
 def add_init_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("folder", metavar="FOLDER", nargs="?", default=".", help="the folder to create the project in (default: here)")
-    parser.add_argument("--name", help="the consumer's name (default: the folder's)")
+    parser.add_argument("folder", metavar="FOLDER", nargs="?", default=".", help="the folder to create the project in (default: .)")
+    parser.add_argument("--name", help="the consumer's name (default: the folder's name)")
     for option, allowed in CHOICES.items():
         parser.add_argument(f"--{option}", choices=allowed, default=allowed[0], help="default: %(default)s")
     parser.add_argument(
         "--from",
         dest="place",
-        help="lambda-inbox's git URL, or the folder of `make dist` (default: where this tool came from, or INBOX_REPO)",
+        help="lambda-inbox's git URL, or `make dist` output (default: this tool's install source, or INBOX_REPO)",
     )
     parser.set_defaults(refuse=parser.error)
 
@@ -44,7 +44,7 @@ def init(arguments: argparse.Namespace) -> int:
             f"the inbox on DynamoDB reads only SQS, not --source {arguments.source}: give --source sqs or fifo, or --store postgres"
         )
     if arguments.source in BROKERS and arguments.tool != "sam":
-        arguments.refuse(f"only SAM's template reads {arguments.source}: give --tool sam")
+        arguments.refuse(f"only the SAM template supports {arguments.source}: give --tool sam")
     if name == "operate" and arguments.language == "rust":
         arguments.refuse('a Rust project reserves the name "operate" for its operate function: give --name another value')
     if not re.fullmatch(NAME, name):

@@ -24,7 +24,7 @@ class Origin(NamedTuple):
 def find_origin(given: str | None) -> Origin:
     place = given or _installed_from() or os.environ.get("INBOX_REPO")
     if not place:
-        raise RuntimeError("the project must get lambda-inbox from somewhere: give --from its git URL, or the folder of `make dist`")
+        raise RuntimeError("cannot locate lambda-inbox: give --from its git URL, or the output folder of `make dist`")
     if not os.path.exists(place):
         return _from_git(place)
     is_repository = any(Path(place, name).exists() for name in (".git", "HEAD"))
@@ -38,11 +38,11 @@ def _from_git(place: str) -> Origin:
         place = quote(place, safe=":%+/?#=")
     match = re.fullmatch(GIT_URL, re.sub(r"^([\w.-]+@[\w.-]+):", r"ssh://\1/", place))
     if not match:
-        raise RuntimeError("--from and INBOX_REPO take a git URL, with an optional #COMMIT, or a folder that exists")
+        raise RuntimeError("--from and INBOX_REPO must be a git URL, with an optional #COMMIT, or an existing folder")
     scheme, login, address, commit = match.groups("")
     user = f"{login.split(':')[0]}@" if scheme == "ssh" and login else ""
     if not re.fullmatch(r"(?a)[\w.~%+@-]*", user):
-        raise RuntimeError("the user in an SSH URL may have only letters, digits and . _ ~ % + @ -")
+        raise RuntimeError("the user in an SSH URL may contain only letters, digits and . _ ~ % + @ -")
     return Origin(url=f"{scheme}://{user}{address}", commit=commit)
 
 

@@ -28,7 +28,7 @@ def write(folder: str, texts: dict[str, str], dist: str, vendor: list[str]) -> l
             if parent.is_file():
                 raise RuntimeError(f"{parent} is a file: name a new folder")
     if taken := [path for path in sorted(files) if _is_taken(Path(folder, path), files[path])]:
-        raise RuntimeError(f"init overwrites nothing, and the folder has {', '.join(taken)}: name a new folder")
+        raise RuntimeError(f"init never overwrites files, and the folder has {', '.join(taken)}: name a new folder")
 
     made = []
     try:
