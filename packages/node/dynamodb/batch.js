@@ -9,11 +9,11 @@ const { begin, noteMismatch } = require('../core/batch/invocation');
 const { Lanes } = require('../core/batch/lanes');
 const { nameOf } = require('../core/key/expiring');
 const { RESERVE_MS, isOpen, read } = require('../core/record/messages');
-const { pauseFailed } = require('../core/pause/retry');
-const { count, report, warnOfNil } = require('../core/batch/report');
-const { responseOf } = require('../core/batch/response');
+const { applyBackoff } = require('../core/pause/retry');
+const { count, report, warnAboutNilIds } = require('../core/batch/report');
+const { partialBatchResponse } = require('../core/batch/response');
 const { reason } = require('../core/ground/errors');
-const { hold } = require('../core/batch/turns');
+const { postpone } = require('../core/batch/turns');
 const { ifInboxCommits } = require('../core/outcome/verdict');
 const { endsWithin } = require('../core/ground/deadline');
 const { finalWrites } = require('./late');
@@ -66,37 +66,37 @@ class Batch {
   /** @param {unknown} event */
   async run(event) {
     const { settings, spans } = this.invocation;
-    const { messages, isWhole } = read(event, settings.reading);
-    if (isWhole) {
+    const { messages, isStream } = read(event, settings.reading);
+    if (isStream) {
       const source = SOURCES[String(messages[0]?.record.eventSource)] ?? 'another source';
       throw new TypeError(
         `the inbox on DynamoDB supports only events of SQS, and this one is from ${source}; use createInbox and Postgres`,
       );
     }
-    return spans.batch(messages, () => this.answer(event, messages));
+    return spans.batch(messages, () => this.process(event, messages));
   }
 
   /**
    * @param {any} event
    * @param {Message[]} messages
    */
-  async answer(event, messages) {
+  async process(event, messages) {
     const { consumer, settings, log, ends } = this.invocation;
-    warnOfNil(consumer, messages, log);
+    warnAboutNilIds(consumer, messages, log);
     await this.findDuplicates(messages);
-    if (event.lambdaInbox === 'look-up') return require('../core/verify/response').answerVerify(this.invocation, messages);
-    hold(messages, log);
+    if (event.lambdaInbox === 'look-up') return require('../core/verify/response').verifyResponse(this.invocation, messages);
+    postpone(messages, log);
     await new Lanes(this.invocation, messages).run();
     const judged = report(this.invocation, messages);
-    if (event.lambdaInbox === 'probe') return require('../core/verify/response').answerVerify(this.invocation, messages);
-    await pauseFailed(settings, log, judged, ends);
+    if (event.lambdaInbox === 'probe') return require('../core/verify/response').verifyResponse(this.invocation, messages);
+    await applyBackoff(settings, log, judged, ends);
     if (this.denial) {
       const outage = this.outage(this.denial);
       // Only a response acknowledges the messages that are done.
       if (messages.every(isOpen)) throw outage;
       log('error', outage.message);
     }
-    return responseOf(judged);
+    return partialBatchResponse(judged);
   }
 
   /** @param {Message[]} messages */

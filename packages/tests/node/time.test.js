@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
-const { atOnce, heldOf, isPatient, lanesOf, mayHold, turnOf } = require('../../node/core/batch/turns');
+const { atOnce, messagesToPostpone, isPatient, lanesOf, mayPostpone, turnOf } = require('../../node/core/batch/turns');
 const { State } = require('../../node/core/record/state');
 
 const FOLDER = join(__dirname, '../../../tests/conformance/time');
@@ -46,8 +46,8 @@ const RUNNERS = {
   },
   'hold.json'(it) {
     const messages = only(it, 'name', 'messages', 'held').messages.map(messageOf);
-    assert.deepEqual(heldOf(messages).map((message) => messages.indexOf(message)), it.held);
-    assert.ok(mayHold(messages) || !it.held.length);
+    assert.deepEqual(messagesToPostpone(messages).map((message) => messages.indexOf(message)), it.held);
+    assert.ok(mayPostpone(messages) || !it.held.length);
   },
 };
 

@@ -59,7 +59,7 @@ class Owners(unittest.TestCase):
 
     def test_only_its_own_methods_write_a_state(self):
         """In Node, its fields are private."""
-        self.assertEqual(files_with(r"\.(is_done|can_run|is_mismatch|is_held)\b[\w., ]* [|&]?= |state\.attempt = "), {"record/state"})
+        self.assertEqual(files_with(r"\.(is_done|can_run|is_mismatch|is_postponed)\b[\w., ]* [|&]?= |state\.attempt = "), {"record/state"})
 
     def test_only_parking_writes_what_its_table_knows(self):
         writers = files_with(r"(?<!this)\.parking (\?\?)?= |\b(parking|parking_?[oO]f\(\w+\))\.\w+ = ")

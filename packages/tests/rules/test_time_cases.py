@@ -9,7 +9,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
 from lambda_inbox._core.batch.invocation import RESERVE
-from lambda_inbox._core.batch.turns import Turns, at_once, hold, in_order, is_patient, lanes_of
+from lambda_inbox._core.batch.turns import Turns, at_once, in_order, is_patient, lanes_of, postpone
 from lambda_inbox._core.record.messages import Message
 
 
@@ -59,8 +59,8 @@ class Cases(unittest.TestCase):
 
     def check_hold(self, messages, held):
         batch, warnings = [message_of(**it) for it in messages], []
-        hold(batch, lambda *line: warnings.append(line))
-        self.assertEqual([position for position, it in enumerate(batch) if it.state.is_held], held)
+        postpone(batch, lambda *line: warnings.append(line))
+        self.assertEqual([position for position, it in enumerate(batch) if it.state.is_postponed], held)
         self.assertEqual(len(warnings), 1 if held else 0)
 
 

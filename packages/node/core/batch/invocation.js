@@ -34,7 +34,7 @@ const { isBeforeClaim } = require('../record/state');
  * @property {'postgres' | 'own-transaction' | 'dynamodb'} engine The name by which `inboxctl verify` knows it.
  * @property {() => Worker} worker
  * @property {JudgeAttempt} judgeAttempt
- * @property {(messages: Message[]) => Promise<void>} [settle] Asks the store about the attempts that do not prove their commit.
+ * @property {(messages: Message[]) => Promise<void>} [confirmCommits] Asks the store about the attempts that do not prove their commit.
  * @property {Guard} [guard] For handlers that choose their own connections.
  */
 

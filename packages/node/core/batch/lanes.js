@@ -17,7 +17,7 @@ const { endsWithin } = require('../ground/deadline');
 const HEAD_START = 50;
 
 /** We ask the table after this many messages, so that the last question fits into the reserve. */
-const UNSETTLED_MAX = 500;
+const UNCONFIRMED_MAX = 500;
 
 /**
  * What the lanes tell the table of parked records.
@@ -37,7 +37,7 @@ const UNSETTLED_MAX = 500;
 /** The messages of a lane run one after the other. */
 class Lanes {
   /** @type {Message[]} */
-  #unsettled = [];
+  #unconfirmed = [];
 
   /**
    * `followsSets` if the sets of a bulk handler have had part of the time. `claimsAhead` if no look-up has tested the connection of the only worker.
@@ -57,7 +57,7 @@ class Lanes {
     const open = messages.filter((it) => isOpen(it) && !it.parking?.isBehind);
     this.isPatient = isPatient('postgres', open);
     this.lanes = lanesOf(open)
-      .map(untilHeld)
+      .map(untilPostponed)
       .filter((lane) => lane.length);
     this.firstLanes = this.lanes.splice(0, this.guard?.isShared || watch ? 1 : atOnce(open, invocation.settings.concurrency));
     this.waiting = this.lanes.flat().filter(canRun).length;
@@ -71,7 +71,7 @@ class Lanes {
     for (const it of await Promise.allSettled(workers)) if (it.status === 'rejected') throw it.reason;
     // A handler that was stopped may have committed since.
     const stopped = this.parking || !this.isOrdered ? this.messages.filter(({ state }) => state.attempt?.wasStopped) : [];
-    await this.invocation.form.settle?.([...new Set([...this.#unsettled, ...stopped])]);
+    await this.invocation.form.confirmCommits?.([...new Set([...this.#unconfirmed, ...stopped])]);
   }
 
   /**
@@ -148,8 +148,9 @@ class Lanes {
   /** @param {Message} message */
   async #conclude(message) {
     if (message.state.isDone) return;
-    this.#unsettled.push(message);
-    if (this.isOrdered || this.#unsettled.length >= UNSETTLED_MAX) await this.invocation.form.settle?.(this.#unsettled.splice(0));
+    this.#unconfirmed.push(message);
+    if (this.isOrdered || this.#unconfirmed.length >= UNCONFIRMED_MAX)
+      await this.invocation.form.confirmCommits?.(this.#unconfirmed.splice(0));
     if (!message.state.isDone && message.parking?.row) await this.parking?.noteFailures([message]);
   }
 
@@ -172,9 +173,9 @@ class Lanes {
 const canRun = ({ state }) => state.canRun;
 
 /** @type {(lane: Message[]) => Message[]} */
-function untilHeld(lane) {
-  const held = lane.findIndex(({ state }) => state.isHeld);
-  return held < 0 ? lane : lane.slice(0, held);
+function untilPostponed(lane) {
+  const postponed = lane.findIndex(({ state }) => state.isPostponed);
+  return postponed < 0 ? lane : lane.slice(0, postponed);
 }
 
 module.exports = { Lanes };

@@ -95,7 +95,7 @@ function warnOfLastingId({ key, record }, log) {
 }
 
 /** @type {(consumer: string, messages: Message[], log?: Log) => void} */
-function warnOfNil(consumer, messages, log = textLog(consumer)) {
+function warnAboutNilIds(consumer, messages, log = textLog(consumer)) {
   for (const advice of new Set(messages.flatMap(({ key }) => key?.advice ?? []))) log('warn', advice);
 }
 
@@ -123,4 +123,4 @@ function writeMetrics(group, values, { Unit, consumer, function_name = process.e
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-module.exports = { count, report, warnOfLastingId, warnOfNil, withoutStack, writeMetrics };
+module.exports = { count, report, warnOfLastingId, warnAboutNilIds, withoutStack, writeMetrics };

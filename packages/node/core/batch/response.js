@@ -12,7 +12,7 @@ const { isOpen } = require('../record/messages');
  * list too, in properties that JSON does not show.
  * @type {(judged: Judged[]) => Response}
  */
-function responseOf(judged) {
+function partialBatchResponse(judged) {
   const failed = new Set(judged.filter(({ message }) => isOpen(message)).map(({ message }) => message.record.messageId));
   const response = { batchItemFailures: [...failed].map((itemIdentifier) => ({ itemIdentifier })) };
   judged.forEach(({ message: { record }, verdict: { outcome } }, position) => {
@@ -22,4 +22,4 @@ function responseOf(judged) {
   return response;
 }
 
-module.exports = { responseOf };
+module.exports = { partialBatchResponse };

@@ -3,7 +3,7 @@
 // The rule for time, on Postgres and on Redis: in which order messages run, which may start, and for how long.
 // docs/reference/time.md describes the rule, next to its test cases.
 
-const { HELD } = require('../outcome/verdict');
+const { POSTPONED } = require('../outcome/verdict');
 const { RESERVE_MS, isSuspect, receivesOf } = require('../record/messages');
 
 /** @import { Message } from '../record/messages.js' */
@@ -91,10 +91,10 @@ function lanesOf(messages) {
 }
 
 /**
- * Whether `heldOf` can name a message of this batch, once we know which are done.
+ * Whether `messagesToPostpone` can name a message of this batch, once we know which are done.
  * @type {(messages: Message[]) => boolean}
  */
-function mayHold(messages) {
+function mayPostpone(messages) {
   return isSuspect(mostReceives(messages)) && messages.filter((message) => receivesOf(message) > 1).length > 1;
 }
 
@@ -103,7 +103,7 @@ function mayHold(messages) {
  * because a program that fails its invocation for any open message would otherwise never run them.
  * @type {(messages: Message[]) => Message[]}
  */
-function heldOf(messages) {
+function messagesToPostpone(messages) {
   /** @param {Message[]} lane */
   const finishedOf = (lane) => {
     const end = lane.findIndex(({ state }) => !state.isDone);
@@ -115,13 +115,13 @@ function heldOf(messages) {
 }
 
 /**
- * Marks the messages that `heldOf` names, and warns of them.
+ * Marks the messages that `messagesToPostpone` names, and warns of them.
  * @type {(messages: Message[], log: import('../ground/log.js').Log) => void}
  */
-function hold(messages, log) {
-  const held = heldOf(messages);
-  for (const message of held) message.state.hold();
-  if (held.length) log('warn', `holds back ${held.length} redelivered message(s), ${HELD}`);
+function postpone(messages, log) {
+  const postponed = messagesToPostpone(messages);
+  for (const message of postponed) message.state.postpone();
+  if (postponed.length) log('warn', `holds back ${postponed.length} redelivered message(s), ${POSTPONED}`);
 }
 
 /**
@@ -142,4 +142,4 @@ function split(messages) {
 /** @type {(messages: Message[]) => number} */
 const mostReceives = (messages) => messages.reduce((most, message) => Math.max(most, receivesOf(message)), 1);
 
-module.exports = { TURNS_MAX, atOnce, heldOf, hold, isPatient, lanesOf, mayHold, mostReceives, turnOf };
+module.exports = { TURNS_MAX, atOnce, messagesToPostpone, postpone, isPatient, lanesOf, mayPostpone, mostReceives, turnOf };

@@ -4,7 +4,7 @@
 
 const { isPlain } = require('../key/key');
 const { isOpen } = require('../record/messages');
-const { findDuplicates, insist } = require('../postgres/look-up');
+const { findDuplicates, queryWithRetry } = require('../postgres/look-up');
 const { noteMismatch } = require('../batch/invocation');
 const { lookUpSql } = require('./sql');
 
@@ -15,7 +15,7 @@ const { lookUpSql } = require('./sql');
  * Finds the messages that have committed before this batch. If all are probably new, their claim does that.
  * @type {(invocation: PostgresInvocation, messages: Message[], areProbablyNew: boolean) => Promise<void>}
  */
-async function skipKnown(invocation, messages, areProbablyNew) {
+async function findDuplicatesInBulk(invocation, messages, areProbablyNew) {
   const open = messages.filter(isOpen);
   const keyed = open.filter(({ key }) => key);
   const areNew = areProbablyNew && keyed.length > 1;
@@ -29,7 +29,7 @@ async function skipKnown(invocation, messages, areProbablyNew) {
  * @type {(invocation: PostgresInvocation, members: Message[]) => Promise<void>}
  */
 async function lookUp(invocation, members) {
-  const answers = String((await insist(invocation, lookUpSql(invocation.consumer, members))) ?? '');
+  const answers = String((await queryWithRetry(invocation, lookUpSql(invocation.consumer, members))) ?? '');
   if (answers.length !== members.length || /[^ndm]/.test(answers))
     throw new TypeError("the function `query` must return the query's result");
   members.forEach((message, place) => {
@@ -41,4 +41,4 @@ async function lookUp(invocation, members) {
 /** If the database's encoding lacks a character of one message, it refuses the whole question. @param {Message} message */
 const hasAPlainKey = ({ key, record }) => Boolean(key && isPlain(key.source + key.id + record.messageId));
 
-module.exports = { hasAPlainKey, lookUp, skipKnown };
+module.exports = { hasAPlainKey, lookUp, findDuplicatesInBulk };

@@ -137,7 +137,7 @@ class Sets {
       for (const { state } of members) state.noteAttempt(attempt);
       return [];
     }
-    await this.#settle(attempt, members);
+    await this.#noteResults(attempt, members);
     const rest = members.filter(canShare);
     if (rest.length === members.length) return this.#halve(part, attempt);
     const smaller = { ...part, members: rest, namings: (part.namings ?? 0) + Number(attempt.error instanceof SomeFailed) };
@@ -148,8 +148,8 @@ class Sets {
    * Notes what the attempt has shown about each member.
    * @type {(attempt: Attempt, members: Message[]) => Promise<void>}
    */
-  async #settle(attempt, members) {
-    if (hasTriedToCommit(attempt)) return this.#settleCommit(attempt, members);
+  async #noteResults(attempt, members) {
+    if (hasTriedToCommit(attempt)) return this.#confirmCommit(attempt, members);
     if (attempt.stage === 'known') return lookUp(this.invocation, members);
     // This also tells an outage from a claim that one message spoils.
     if (attempt.stage === 'opening') return lookUp(this.invocation, members.filter(hasAPlainKey));
@@ -157,7 +157,7 @@ class Sets {
   }
 
   /** @type {(attempt: Attempt, members: Message[]) => Promise<void>} */
-  async #settleCommit(attempt, members) {
+  async #confirmCommit(attempt, members) {
     if (attempt.stage !== 'committed') {
       try {
         // One key would prove nothing about the others, because another delivery may have stored it.

@@ -14,8 +14,8 @@ const { schemaName } = require('../ground/sql');
 const { ifInboxCommits } = require('../outcome/verdict');
 const { ownNames } = require('../postgres/checks');
 const { Engine } = require('../postgres/engine');
-const { endProcess, settle } = require('../postgres/look-up');
-const { Streak } = require('../postgres/look-up-policy');
+const { endProcess, confirmCommits } = require('../postgres/look-up');
+const { LookUpPolicy } = require('../postgres/look-up-policy');
 const { workerOf } = require('../postgres/transaction');
 const { triggerCheck } = require('../postgres/trigger');
 const { messageOf } = require('../record/inbox-message');
@@ -57,7 +57,7 @@ function createInbox(consumer, db, options = {}) {
   const publications = new Publications(db, client, settings.outbox);
   ownNames.add(consumer);
   const checkTrigger = triggerCheck();
-  const streak = new Streak();
+  const streak = new LookUpPolicy();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
@@ -120,8 +120,8 @@ function invocationOf(settings, context, client, handler) {
     engine: 'postgres',
     worker: () => workerOf(client, invocation, handler),
     judgeAttempt: ifInboxCommits,
-    settle: (messages) =>
-      settle(invocation, messages).catch((error) => {
+    confirmCommits: (messages) =>
+      confirmCommits(invocation, messages).catch((error) => {
         // What is proven stays done.
         settings.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
       }),

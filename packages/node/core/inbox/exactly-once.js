@@ -7,7 +7,7 @@ const { Late } = require('../ground/deadline');
 const { ifHandlerCommits } = require('../outcome/verdict');
 const { ownNames } = require('../postgres/checks');
 const { Engine } = require('../postgres/engine');
-const { canCompareBodies, endProcess, settle } = require('../postgres/look-up');
+const { canCompareBodies, endProcess, confirmCommits } = require('../postgres/look-up');
 const { findStrays, runHandler } = require('../postgres/own-transaction');
 const { Guard } = require('../postgres/stopped-handlers');
 const { triggerCheck } = require('../postgres/trigger');
@@ -59,7 +59,7 @@ function exactlyOnce(consumer, query, handler, options = {}) {
       engine: 'own-transaction',
       worker: () => ({ attempt: (message, limit) => runHandler(invocation, guard, message, handler, limit) }),
       judgeAttempt: ifHandlerCommits,
-      settle: (messages) => settle(invocation, messages).then(() => findStrays(invocation, messages)),
+      confirmCommits: (messages) => confirmCommits(invocation, messages).then(() => findStrays(invocation, messages)),
       guard,
       query: (sql) => guard.query(sql, invocation.ends),
       giveUp(error) {

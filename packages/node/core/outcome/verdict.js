@@ -13,7 +13,7 @@ const { Permanent } = require('../source/item');
 
 /** @typedef {(message: Message, attempt: Attempt) => Verdict} JudgeAttempt What an attempt means depends on who sends the COMMIT. */
 
-const HELD = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
+const POSTPONED = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
 const BUSY = "another delivery of the same message is in progress, or another transaction locks the inbox's table";
 const NO_TIME = 'too little time was left to start it';
 const GROUP_BLOCKED = 'an earlier message of its group did not finish, so it waits to preserve the order';
@@ -73,7 +73,7 @@ function judge(message, judgeAttempt, whyNotStarted = NO_TIME) {
   if (attempt) return judgeAttempt(message, attempt);
   if (state.isDone) return DUPLICATE;
   if (state.error) return { outcome: 'poison', reason: state.error.message };
-  return { outcome: 'not_started', reason: state.isHeld ? `it was not started, ${HELD}` : whyNotStarted };
+  return { outcome: 'not_started', reason: state.isPostponed ? `it was not started, ${POSTPONED}` : whyNotStarted };
 }
 
 /** @type {JudgeAttempt} */
@@ -142,4 +142,4 @@ const poison = ({ error }) => ({ outcome: 'poison', reason: reason(error, 0).rep
 /** @param {Message} message */
 const whyBehind = ({ group }) => (group === undefined ? KEEPS_ENDING : BEHIND);
 
-module.exports = { GROUP_BLOCKED, HELD, ifHandlerCommits, ifInboxCommits, isBusy, judge, judgeBatch, whyBehind };
+module.exports = { GROUP_BLOCKED, POSTPONED, ifHandlerCommits, ifInboxCommits, isBusy, judge, judgeBatch, whyBehind };

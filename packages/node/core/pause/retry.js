@@ -30,7 +30,7 @@ let hasSaidThatItIsOff = false;
  * Hides the failed messages of a batch from SQS for as long as each should wait. It never rejects.
  * @type {(settings: RetrySettings, log: Log, judged: Judged[], ends?: number) => Promise<void>}
  */
-async function pauseFailed(settings, log, judged, ends) {
+async function applyBackoff(settings, log, judged, ends) {
   try {
     const unfinished = judged.filter(({ message }) => !message.state.isDone);
     const failed = unfinished.map(failedOf).filter(({ record }) => record.receiptHandle);
@@ -91,4 +91,4 @@ function wishOf({ message, verdict: { outcome } }) {
   return outcome === 'failed' || (outcome === 'not_started' && error) ? 'later' : undefined;
 }
 
-module.exports = { RetryAfter, pauseFailed };
+module.exports = { RetryAfter, applyBackoff };

@@ -74,7 +74,7 @@ function adapterWorker(adapter, invocation, handler) {
         if (failure) throw /** @type {{ error: unknown }} */ (failure).error;
         await steps.runHooks(hooks);
       };
-      await steps.supervise(limit, steps.insist(run), () => giveUp());
+      await steps.supervise(limit, steps.claimWithRetry(run), () => giveUp());
       await steps.finish();
       return attempt;
     },

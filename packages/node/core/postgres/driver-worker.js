@@ -97,7 +97,7 @@ class Transaction {
   /** @type {(limit: number, next: Next) => Promise<void>} */
   async #work(limit, next) {
     const { steps } = this;
-    if (!this.#connection) await steps.insist(() => this.#begin(limit));
+    if (!this.#connection) await steps.claimWithRetry(() => this.#begin(limit));
     steps.claimed(this.#id);
     /** @type {Loan['hooks']} */
     const hooks = [];

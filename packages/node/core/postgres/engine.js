@@ -3,15 +3,15 @@
 // One invocation on Postgres: read the event, skip what is known, run the rest, and answer the source.
 
 const { Lanes } = require('../batch/lanes');
-const { count, report, warnOfNil } = require('../batch/report');
-const { responseOf } = require('../batch/response');
-const { hold } = require('../batch/turns');
+const { count, report, warnAboutNilIds } = require('../batch/report');
+const { partialBatchResponse } = require('../batch/response');
+const { postpone } = require('../batch/turns');
 const { clock } = require('../ground/clock');
 const { isReadOnly, printable } = require('../ground/errors');
-const { pauseFailed } = require('../pause/retry');
+const { applyBackoff } = require('../pause/retry');
 const { RESERVE_MS, isOpen, mayStillCommit, placeOf, read } = require('../record/messages');
 const { checkDeployment, warningsNow } = require('./checks');
-const { findDuplicates, insist } = require('./look-up');
+const { findDuplicates, queryWithRetry } = require('./look-up');
 
 /** @import { Response } from '../../index.js' */
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
@@ -24,7 +24,7 @@ const { findDuplicates, insist } = require('./look-up');
  * The steps that not every function has.
  * @typedef {object} Extras
  * @property {() => Promise<string | void>} [prepare] Runs before the first question about a key. It may return the result of `accessSql`.
- * @property {InstanceType<typeof import('./look-up-policy.js').Streak>} [streak]
+ * @property {InstanceType<typeof import('./look-up-policy.js').LookUpPolicy>} [streak]
  * @property {boolean} [canClaimAhead] Whether the workers have `claimAhead`, and the handler takes single messages.
  * @property {boolean} [isBulk] Whether the handler takes many messages at once.
  * @property {() => Promise<void>} [send] Sends what the handlers have published.
@@ -45,39 +45,39 @@ class Engine {
 
   /** @type {(event: unknown) => Promise<Response>} */
   async answer(event) {
-    const { messages, isWhole } = read(event, this.invocation.settings.reading);
-    return this.invocation.spans.batch(messages, () => this.#answer(event, messages, isWhole));
+    const { messages, isStream } = read(event, this.invocation.settings.reading);
+    return this.invocation.spans.batch(messages, () => this.#answer(event, messages, isStream));
   }
 
-  /** @type {(event: any, messages: Message[], isWhole: boolean) => Promise<Response>} */
-  async #answer(event, messages, isWhole) {
+  /** @type {(event: any, messages: Message[], isStream: boolean) => Promise<Response>} */
+  async #answer(event, messages, isStream) {
     const { invocation } = this;
     const { settings, context, log, ends } = invocation;
     const { prepare, streak, send } = this.extras;
     // With several workers, a timeout may only mean that the pool is busy, so they rely on the look-up.
     const canClaimAhead = Boolean(this.extras.canClaimAhead) && Math.min(messages.length, settings.concurrency) === 1;
 
-    await context?.lambdaInbox?.checkDatabase?.(() => insist(invocation, 'SELECT CAST(current_database() AS text)'));
-    if (isWhole || messages.some(({ key }) => key)) this.#access = (await prepare?.()) ?? undefined;
+    await context?.lambdaInbox?.checkDatabase?.(() => queryWithRetry(invocation, 'SELECT CAST(current_database() AS text)'));
+    if (isStream || messages.some(({ key }) => key)) this.#access = (await prepare?.()) ?? undefined;
     if (event.lambdaInbox === 'look-up') {
       await findDuplicates(invocation, messages);
-      return require('../verify/response').answerVerify(invocation, messages);
+      return require('../verify/response').verifyResponse(invocation, messages);
     }
     const areProbablyNew = streak?.beginBatch(messages, canClaimAhead);
     // Only SQS takes single messages back.
-    if (isWhole) return this.#answerWhole(event, messages).finally(send);
+    if (isStream) return this.#answerWhole(event, messages).finally(send);
 
-    await this.#skipKnown(messages, areProbablyNew);
-    hold(messages, log);
+    await this.#findDuplicatesInBulk(messages, areProbablyNew);
+    postpone(messages, log);
     await this.#runHandlers(messages, { claimsAhead: areProbablyNew && canClaimAhead });
     const judged = await this.#report(messages);
     if (event.lambdaInbox === 'probe') {
-      return require('../verify/response').answerVerify(invocation, messages, await warningsNow(invocation, messages));
+      return require('../verify/response').verifyResponse(invocation, messages, await warningsNow(invocation, messages));
     }
     checkOutage(invocation, messages);
     streak?.endBatch(messages);
-    await Promise.all([send?.(), pauseFailed(settings, log, judged, ends)]);
-    return responseOf(judged);
+    await Promise.all([send?.(), applyBackoff(settings, log, judged, ends)]);
+    return partialBatchResponse(judged);
   }
 
   /**
@@ -91,7 +91,7 @@ class Engine {
     const starts = new (require('../streams/parking/crashes').Starts)(parking);
 
     const areDue = await parking.lookUp(messages);
-    await this.#skipKnown(messages);
+    await this.#findDuplicatesInBulk(messages);
     await starts.open(this.invocation.consumer, messages);
     await this.#runHandlers(messages, { parking, watch: starts.isWatched ? starts : undefined });
     await parking.close();
@@ -99,7 +99,7 @@ class Engine {
     const judged = await this.#report(messages);
     checkOutage(this.invocation, messages);
     checkWhole(this.invocation, messages);
-    const response = responseOf(judged);
+    const response = partialBatchResponse(judged);
     const sources = areDue ? await require('../streams/parking/sources').sourcesToRun(parking, event, messages) : [];
     for (const source of sources) await this.#runDue(parking, source);
     return response;
@@ -114,7 +114,7 @@ class Engine {
     while (clock.now() < this.invocation.ends - RESERVE_MS) {
       const due = await parking.takeDue(source);
       if (!due.length) return;
-      await this.#skipKnown(due);
+      await this.#findDuplicatesInBulk(due);
       await this.#runHandlers(due, { parking });
       await parking.close();
       await this.#report(due);
@@ -127,10 +127,10 @@ class Engine {
    * What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
    * @param {Message[]} messages
    */
-  async #skipKnown(messages, areProbablyNew = false) {
+  async #findDuplicatesInBulk(messages, areProbablyNew = false) {
     const { invocation } = this;
-    warnOfNil(invocation.consumer, messages, invocation.log);
-    await (this.extras.isBulk ? require('../bulk/look-up').skipKnown : findDuplicates)(invocation, messages, areProbablyNew);
+    warnAboutNilIds(invocation.consumer, messages, invocation.log);
+    await (this.extras.isBulk ? require('../bulk/look-up').findDuplicatesInBulk : findDuplicates)(invocation, messages, areProbablyNew);
     await checkDeployment(invocation, messages, this.#access);
   }
 

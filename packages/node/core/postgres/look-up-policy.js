@@ -12,7 +12,7 @@ const { hasTriedToCommit } = require('../record/state');
 const PAUSE_MAX_MS = 5000;
 
 /** A run of batches whose messages were all new, and have committed. It is only for handlers that start after their claim. */
-class Streak {
+class LookUpPolicy {
   #lastEnded = -Infinity;
   #isUnbroken = true;
 
@@ -36,4 +36,4 @@ class Streak {
   }
 }
 
-module.exports = { Streak };
+module.exports = { LookUpPolicy };

@@ -7,7 +7,7 @@ const { isOpen, receivesOf } = require('../record/messages');
 const { count } = require('../batch/report');
 const { isReadOnly, isUnstorable, reason, withFix } = require('../ground/errors');
 const { first, fromHex, literal, schema } = require('../ground/sql');
-const { mayHold } = require('../batch/turns');
+const { mayPostpone } = require('../batch/turns');
 const { noteMismatch } = require('../batch/invocation');
 const { isPastClaim } = require('../record/state');
 
@@ -23,7 +23,7 @@ const { isPastClaim } = require('../record/state');
  * Asks, outside of any transaction, about the messages that have run and are not proven to have committed.
  * @type {(invocation: PostgresInvocation, messages: Message[]) => Promise<void>}
  */
-async function settle(invocation, messages) {
+async function confirmCommits(invocation, messages) {
   for (const { state } of messages) state.acceptIfDeclined();
   // If the database's encoding lacks a character of a key, it refuses the question, and so only the claim may find out.
   const asked = messages.filter(({ state }) => state.isUnproven).flatMap((it) => questionOf(it, isPastClaim(it.state.attempt)));
@@ -53,7 +53,7 @@ async function findDuplicates(invocation, messages, areProbablyNew = false) {
     }
   };
   const [together, singly] = /** @type {Question[][]} */ ([[], []]);
-  const needsAll = mayHold(messages) && !messages[0].item;
+  const needsAll = mayPostpone(messages) && !messages[0].item;
   for (const message of messages.filter(isOpen)) {
     const plain = questionOf(message, false);
     together.push(...plain);
@@ -86,7 +86,7 @@ async function ask(invocation, questions) {
   if (!questions.length) return;
   const rows = questions.map((question, position) => `(${position}, ${answerSql(invocation, question)})`);
   const sql = `SELECT string_agg(left(answer, 1), '' ORDER BY position) FROM (VALUES ${rows.join(', ')}) AS message (position, answer)`;
-  const answers = String(await insist(invocation, sql));
+  const answers = String(await queryWithRetry(invocation, sql));
   if (answers.length !== questions.length || /[^ndm]/.test(answers))
     throw new TypeError("the function `query` must return the query's result");
   questions.forEach(({ message }, position) => {
@@ -118,14 +118,14 @@ function answerSql({ consumer, form }, { message, key }) {
 async function canCompareBodies(invocation) {
   /** @param {string} name */
   const mayRun = (name) => `has_function_privilege(to_regproc(${literal(`${schema()}.${name}`)}), 'EXECUTE')`;
-  return (await insist(invocation, `SELECT CAST(${mayRun('look_up')} AND ${mayRun('claim_message')} AS text)`)) === 'true';
+  return (await queryWithRetry(invocation, `SELECT CAST(${mayRun('look_up')} AND ${mayRun('claim_message')} AS text)`)) === 'true';
 }
 
 /**
  * The first value of a query. Asks twice, because the connection may have died.
  * @type {(invocation: PostgresInvocation, sql: string, fix?: string) => Promise<unknown>}
  */
-async function insist({ consumer, form }, sql, fix) {
+async function queryWithRetry({ consumer, form }, sql, fix) {
   try {
     try {
       return first(await form.query(sql));
@@ -152,4 +152,4 @@ function endProcess({ log }, error) {
   process.exit(1);
 }
 
-module.exports = { canCompareBodies, endProcess, findDuplicates, insist, settle };
+module.exports = { canCompareBodies, endProcess, findDuplicates, queryWithRetry, confirmCommits };

@@ -71,7 +71,7 @@ class Steps {
    * @template T
    * @param {() => PromiseLike<T>} begin
    */
-  async insist(begin) {
+  async claimWithRetry(begin) {
     const { attempt } = this;
     for (let tries = 1; ; tries += 1) {
       try {

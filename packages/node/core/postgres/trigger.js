@@ -5,7 +5,7 @@
 const { count } = require('../batch/report');
 const { literal, schema } = require('../ground/sql');
 const { accessSql } = require('./checks');
-const { insist } = require('./look-up');
+const { queryWithRetry } = require('./look-up');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
 
@@ -25,7 +25,7 @@ function triggerCheck() {
     const fires = "tgenabled = 'A' OR tgenabled = 'O' AND current_setting('session_replication_role') <> 'replica'";
     const ours = `tgrelid = CAST(${literal(`${schema()}.inbox`)} AS regclass) AND tgname = 'inbox_commit'`;
     const sql = `SELECT coalesce((SELECT coalesce((${accessSql()}), '') FROM pg_trigger WHERE ${ours} AND (${fires})), 'missing')`;
-    const answer = await insist(invocation, sql);
+    const answer = await queryWithRetry(invocation, sql);
     isThere = answer !== 'missing';
     if (isThere) return String(answer ?? '');
     count(consumer, ['outages']);

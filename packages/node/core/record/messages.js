@@ -53,8 +53,8 @@ const RESERVE_MS = 1000;
 const OUTSIDE_OF_LAMBDA_MS = 30_000;
 
 /**
- * The messages of an event from any source. `isWhole` if the source takes no single record back.
- * @type {(event: any, reading: Reading) => { messages: Message[], isWhole: boolean }}
+ * The messages of an event from any source. `isStream` if the source takes no single record back.
+ * @type {(event: any, reading: Reading) => { messages: Message[], isStream: boolean }}
  */
 function read(event, reading) {
   // Most functions read only SQS, and need not load the other sources.
@@ -62,7 +62,7 @@ function read(event, reading) {
   const items = isFromSqs ? undefined : require('../source/events').itemsOf(event, reading.partitionOrder);
   if (items) {
     require('../source/middleware').checkItems(items, reading);
-    return { messages: items.map((item, position) => readItem(item, position, reading)), isWhole: true };
+    return { messages: items.map((item, position) => readItem(item, position, reading)), isStream: true };
   }
   /** @type {SqsRecord[]} */
   const records = event?.Records;
@@ -78,7 +78,7 @@ function read(event, reading) {
     const areKnown = messages.every(({ record }) => record.attributes?.MessageGroupId != null);
     for (const message of messages) message.group = areKnown ? String(message.record.attributes.MessageGroupId) : '';
   }
-  return { messages, isWhole: false };
+  return { messages, isStream: false };
 }
 
 /** @type {(item: Item, position: number, reading: Reading) => Message} */

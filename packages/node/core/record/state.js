@@ -45,7 +45,7 @@ class State {
   /** @type {Error | undefined} */
   #mismatch;
   #isDone = false;
-  #isHeld = false;
+  #isPostponed = false;
   #isInDoubt = false;
 
   /** It can never run, for example because it has no key. @param {string} why */
@@ -54,8 +54,8 @@ class State {
   }
 
   /** It must not start, so that finished messages of its batch are acknowledged first. */
-  hold() {
-    this.#isHeld = true;
+  postpone() {
+    this.#isPostponed = true;
   }
 
   /** @param {Attempt} attempt */
@@ -96,7 +96,7 @@ class State {
 
   /** Whether it still waits for its attempt, and may have it. */
   get canRun() {
-    return !(this.#isDone || this.#isHeld || this.#attempt || this.#defect || this.#mismatch);
+    return !(this.#isDone || this.#isPostponed || this.#attempt || this.#defect || this.#mismatch);
   }
 
   /** Whether it has run, and only the store can say if it has committed. */
@@ -117,8 +117,8 @@ class State {
     return Boolean(this.#mismatch);
   }
 
-  get isHeld() {
-    return this.#isHeld;
+  get isPostponed() {
+    return this.#isPostponed;
   }
 
   get isInDoubt() {

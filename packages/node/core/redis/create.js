@@ -9,10 +9,10 @@ const { OUTSIDE_OF_LAMBDA_MS, READING_OPTIONS, read, readingOf } = require('../r
 const { mismatchOf, tracerOf, warnOfVariables } = require('../settings');
 const { RedisBatch } = require('./engine');
 const { spansOf } = require('../batch/invocation');
-const { count, warnOfLastingId, warnOfNil } = require('../batch/report');
-const { responseOf } = require('../batch/response');
+const { count, warnOfLastingId, warnAboutNilIds } = require('../batch/report');
+const { partialBatchResponse } = require('../batch/response');
 const { metricsOf } = require('../outcome/outcomes');
-const { GROUP_BLOCKED, HELD, ifInboxCommits, judgeBatch } = require('../outcome/verdict');
+const { GROUP_BLOCKED, POSTPONED, ifInboxCommits, judgeBatch } = require('../outcome/verdict');
 
 /** @import { Level } from '../ground/log.js' */
 /** @import { Verdict } from '../outcome/outcomes.js' */
@@ -40,8 +40,8 @@ function onceOnRedis(consumer, client, handler, options = {}) {
   warnOfVariables(['CONCURRENCY', 'RETENTION', 'MISMATCH_POLICY', 'REDIS_URL'], log);
 
   return async (event, context) => {
-    const { messages, isWhole } = read(event, reading);
-    if (isWhole) throw new TypeError('the inbox on Redis supports only events of SQS; other sources need exactlyOnce and Postgres');
+    const { messages, isStream } = read(event, reading);
+    if (isStream) throw new TypeError('the inbox on Redis supports only events of SQS; other sources need exactlyOnce and Postgres');
     const time = context?.getRemainingTimeInMillis?.() ?? OUTSIDE_OF_LAMBDA_MS;
     const spans = spansOf({ consumer, tracer, log });
     const batch = new RedisBatch(
@@ -49,7 +49,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
       messages,
       time,
     );
-    warnOfNil(consumer, messages);
+    warnAboutNilIds(consumer, messages);
     const judged = await spans.batch(messages, async () => {
       await batch.run();
       const all = judgeBatch(messages, ifInboxCommits);
@@ -77,7 +77,7 @@ function onceOnRedis(consumer, client, handler, options = {}) {
       console.error(`lambda-inbox: ${consumer} ends, and the whole batch comes again${why}`);
       process.exit(1);
     }
-    return responseOf(judged);
+    return partialBatchResponse(judged);
   };
 }
 
@@ -91,7 +91,7 @@ function sentence({ state }, { outcome, reason = '' }) {
   if (outcome === 'mismatch') return ['warn', `is a mismatch, and IS SKIPPED; set mismatch: 'report' to keep such messages: ${reason}`];
   if (outcome === 'poison') return ['error', `can never be processed: ${reason}`];
   if (reason === GROUP_BLOCKED) return ['info', `was not started, and comes back: ${reason}`];
-  if (outcome === 'not_started') return ['info', `was not started, and comes back${state.isHeld ? `, ${HELD}` : ''}`];
+  if (outcome === 'not_started') return ['info', `was not started, and comes back${state.isPostponed ? `, ${POSTPONED}` : ''}`];
   if (outcome === 'busy') return ['info', reason];
   return state.isDone ? ['debug', outcome] : ['error', reason];
 }

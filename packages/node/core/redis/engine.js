@@ -13,7 +13,7 @@ const { Permanent } = require('../source/item');
 const { Places } = require('./limiter');
 const { nameOf } = require('../key/expiring');
 const { ask } = require('./store');
-const { atOnce, hold, isPatient, lanesOf, mayHold, turnOf } = require('../batch/turns');
+const { atOnce, postpone, isPatient, lanesOf, mayPostpone, turnOf } = require('../batch/turns');
 const { endsWithin } = require('../ground/deadline');
 
 /** @import { RedisClient } from '../../index.js' */
@@ -78,10 +78,10 @@ class RedisBatch {
   async run() {
     const lanes = lanesOf(this.messages);
     const claims = this.#claimAll(lanes.flat());
-    if (mayHold(this.messages)) {
+    if (mayPostpone(this.messages)) {
       await endsWithin(Math.min(SLOW_MS, this.#left() / 4), Promise.all(claims.map(({ step }) => step)));
       for (const message of this.messages) this.#noteMark(message);
-      hold(this.messages, this.settings.log);
+      postpone(this.messages, this.settings.log);
     }
     await Promise.all(lanes.map((lane) => this.#runLane(lane).finally(() => this.places.leave(lane))));
 
@@ -121,7 +121,7 @@ class RedisBatch {
       await this.#awaitStep(lane, claim);
       // A message that has waited claims again, because a failover may have lost its claim.
       for (let isFresh = !hasWaited; claim.state === 'ours'; isFresh = true) {
-        if (message.state.isHeld || !this.#turn(message)) return;
+        if (message.state.isPostponed || !this.#turn(message)) return;
         hasWaited = true;
         if (isFresh && this.places.take(lane)) await this.#takeTurn(lane, message, claim);
         else await this.places.wait(lane, lane.length - position);

@@ -4,7 +4,7 @@
 
 const { judgeBatch } = require('../outcome/verdict');
 const { withoutStack } = require('../batch/report');
-const { responseOf } = require('../batch/response');
+const { partialBatchResponse } = require('../batch/response');
 
 /**
  * The answer is also printed, because a wrapper may replace the response.
@@ -12,13 +12,13 @@ const { responseOf } = require('../batch/response');
  * @param {import('../record/messages.js').Message[]} messages
  * @param {object} [warnings] The database's warnings about the deployment, if it was asked.
  */
-function answerVerify({ consumer, form }, messages, warnings) {
+function verifyResponse({ consumer, form }, messages, warnings) {
   const judged = judgeBatch(messages, form.judgeAttempt);
   const verdict = judged[0]?.verdict;
   const reason = verdict && withoutStack(verdict);
   const answer = { lambdaInbox: { consumer, engine: form.engine, records: messages.length, outcome: verdict?.outcome, reason, warnings } };
   process.stdout.write(`${JSON.stringify(answer)}\n`);
-  return Object.assign(responseOf(judged), answer);
+  return Object.assign(partialBatchResponse(judged), answer);
 }
 
-module.exports = { answerVerify };
+module.exports = { verifyResponse };

@@ -4,7 +4,7 @@
 
 const { printable } = require('../../ground/errors');
 const { literal, schema } = require('../../ground/sql');
-const { insist } = require('../../postgres/look-up');
+const { queryWithRetry } = require('../../postgres/look-up');
 
 /**
  * The sources whose stored and due records run now: those of the batch, or the one that a person wants. Undefined stands for all.
@@ -20,7 +20,7 @@ async function sourcesToRun({ invocation, knowsSources }, event, messages) {
   if (messages.length) return [...new Set(messages.flatMap(({ item }) => (item ? `${item.source.split(':')[0]}:${item.queue}` : [])))];
 
   const sql = `SELECT CAST(to_json(ARRAY(SELECT ${schema()}.waiting_sources(${literal(invocation.consumer)}))) AS text)`;
-  const waiting = JSON.parse(String(await insist(invocation, sql)));
+  const waiting = JSON.parse(String(await queryWithRetry(invocation, sql)));
   const sources = printable(waiting.join(', '));
   if (wanted ? !/^(kinesis|dynamodb|kafka|rabbitmq|activemq)(:|$)/.test(wanted) : waiting.length > 1) {
     throw new TypeError(

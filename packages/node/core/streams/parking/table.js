@@ -8,7 +8,7 @@ const { recordOf } = require('../../source/item');
 const { uuid5 } = require('../../key/key');
 const { isOpen, placeOf, readItem } = require('../../record/messages');
 const { State } = require('../../record/state');
-const { insist } = require('../../postgres/look-up');
+const { queryWithRetry } = require('../../postgres/look-up');
 const { patience } = require('../../settings');
 const { clock } = require('../../ground/clock');
 const { reason, sqlstate, withFix } = require('../../ground/errors');
@@ -75,7 +75,7 @@ class Parking {
       `SELECT concat('.', to_regproc(${literal(`${schema()}.take_from`)}) IS NOT NULL, ` +
       "string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) " +
       `FROM ${schema()}.failed_before(${literal(this.consumer)}, '{${asked}}')`;
-    const answer = String(await insist(this.invocation, sql, FIX));
+    const answer = String(await queryWithRetry(this.invocation, sql, FIX));
     if (!answer.startsWith('.')) throw new TypeError("the function `query` must return the query's result");
     this.knowsSources = answer.startsWith('.t');
     const rows = new Map(answer.split(',').map((row) => [row.split(' ')[0], row.split(' ')]));
@@ -98,7 +98,7 @@ class Parking {
     /** @param {Message} message */
     const callFor = ({ item, group }) => `${schema()}.is_group_waiting(${literal(this.consumer)}, ${bytes(item?.source)}, ${bytes(group)})`;
     const calls = [...new Set(grouped.map(callFor))];
-    const answer = String(await insist(this.invocation, `SELECT array_to_string(ARRAY[${calls}], '')`, FIX));
+    const answer = String(await queryWithRetry(this.invocation, `SELECT array_to_string(ARRAY[${calls}], '')`, FIX));
     const waiting = new Set(calls.filter((_, position) => answer[position] === 't'));
     for (const message of grouped) parkingOf(message).isBehind = waiting.has(callFor(message));
   }

@@ -51,8 +51,8 @@ class Form(ABC):
 
     # The name by which `inboxctl verify` knows it.
     engine = "postgres"
-    # Whether `settle` must follow a stop at once, because the only connection may be closed afterwards.
-    settles_after_stop = False
+    # Whether `confirm_commits` must follow a stop at once, because the only connection may be closed afterwards.
+    confirms_after_stop = False
     # Whether the tables in Postgres cannot compare bodies, because they were not migrated.
     has_old_tables = False
 
@@ -70,7 +70,7 @@ class Form(ABC):
     async def prepare(self, invocation: Invocation) -> None:
         """Runs before the first question about a key."""
 
-    async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
+    async def confirm_commits(self, invocation: Invocation, messages: list[Message]) -> None:
         """Asks the store about the attempts that do not prove their commit."""
 
     async def query(self, invocation: Invocation, sql: str) -> Any:
@@ -107,7 +107,7 @@ class Invocation:
         self.total: float = remaining() / 1000 if remaining else OUTSIDE_OF_LAMBDA
         self.ends = clock.now() + self.total
         # The response acknowledges those of them that are not open. Another source than SQS has them here only once none is open.
-        self.answers_for: list[Message] = []
+        self.response_messages: list[Message] = []
         self.has_counted_outage = False
         # The answer to the deployment check's first query, if that query was sent together with the trigger check.
         self.privileges: str | None = None
@@ -125,7 +125,7 @@ class Invocation:
 
     @property
     def acknowledges(self) -> bool:
-        return any(not message.is_open for message in self.answers_for)
+        return any(not message.is_open for message in self.response_messages)
 
     async def query(self, sql: str) -> Any:
         return await self.form.query(self, sql)

@@ -13,7 +13,7 @@ from .invocation import EarlyClaimWorker, Invocation, Worker
 from .turns import Turns, Waiting, at_once, in_order, is_patient, lanes_of
 
 # We ask the table after this many messages, so that the last question fits into the reserve.
-UNSETTLED_MAX = 500
+UNCONFIRMED_MAX = 500
 
 
 class Parking(Protocol):
@@ -41,8 +41,8 @@ class Lanes:
     def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None):
         self._invocation, self._form, self._messages, self._parking, self._watch = invocation, invocation.form, messages, parking, watch
         # An ordered source needs each outcome at once, because a group waits for it. So does one whose failures we must note.
-        self._settles_each = parking is not None or any(message.group is not None for message in messages)
-        self._unsettled: list[Message] = []
+        self._confirms_each = parking is not None or any(message.group is not None for message in messages)
+        self._unconfirmed: list[Message] = []
         unfinished = [message for message in messages if message.is_open and not message.is_behind]
         workers = 1 if self._watch else at_once(unfinished, invocation.settings.concurrency)
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
@@ -65,10 +65,10 @@ class Lanes:
                     raise error
         elif firsts:
             await self._work(firsts[0])
-        if not self._settles_each:
+        if not self._confirms_each:
             # A handler that was stopped may have committed since we asked.
-            last = {id(it) for it in self._unsettled}
-            await self._form.settle(self._invocation, [it for it in self._messages if _was_stopped(it) or id(it) in last])
+            last = {id(it) for it in self._unconfirmed}
+            await self._form.confirm_commits(self._invocation, [it for it in self._messages if _was_stopped(it) or id(it) in last])
 
     async def _work(self, lane: deque[Message]) -> None:
         worker = self._form.new_worker(self._invocation)
@@ -154,10 +154,10 @@ class Lanes:
     async def _conclude(self, message: Message) -> None:
         if message.state.is_done:
             return
-        self._unsettled.append(message)
-        if self._settles_each or (self._form.settles_after_stop and _was_stopped(message)) or len(self._unsettled) >= UNSETTLED_MAX:
-            unsettled, self._unsettled = self._unsettled, []
-            await self._form.settle(self._invocation, unsettled)
+        self._unconfirmed.append(message)
+        if self._confirms_each or (self._form.confirms_after_stop and _was_stopped(message)) or len(self._unconfirmed) >= UNCONFIRMED_MAX:
+            unconfirmed, self._unconfirmed = self._unconfirmed, []
+            await self._form.confirm_commits(self._invocation, unconfirmed)
         if self._parking and message.row and not message.state.is_done:
             await self._parking.note_failures([message])
 

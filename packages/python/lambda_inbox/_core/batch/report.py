@@ -109,7 +109,7 @@ def warn_of_lasting_id(message: Message, log: Log) -> None:
         log("warn", text, {"message_id": message.record["messageId"], "key": message.key.id})
 
 
-def warn_of_nil(consumer: str, messages: list[Message], log: Log | None = None) -> None:
+def warn_about_nil_ids(consumer: str, messages: list[Message], log: Log | None = None) -> None:
     for advice in dict.fromkeys(message.key.advice for message in messages if message.key and message.key.advice):
         (log or log_of(consumer))("warn", advice)
 

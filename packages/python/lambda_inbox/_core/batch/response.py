@@ -14,7 +14,7 @@ Function = Callable[[dict[str, Any], Any], dict[str, Any]]
 async def respond(invocation: Invocation, judged: Judged) -> dict[str, Any]:
     """Tells SQS which messages to deliver again, and when."""
     if failed := dict.fromkeys(message.record["messageId"] for message, _ in judged if message.is_open):
-        from ..pause.retry import pause_failed
+        from ..pause.retry import apply_backoff
 
-        await pause_failed(judged, invocation.ends, invocation.settings, invocation.log, invocation.is_async)
+        await apply_backoff(judged, invocation.ends, invocation.settings, invocation.log, invocation.is_async)
     return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}

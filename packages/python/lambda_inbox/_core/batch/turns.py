@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from ..ground.log import Log
-from ..outcome.verdict import WHY_HELD
+from ..outcome.verdict import WHY_POSTPONED
 from ..record.messages import Message
 from .invocation import RESERVE
 
@@ -106,7 +106,7 @@ def in_order(messages: list[Message]) -> list[Message]:
     return messages if all(it.receives == 1 for it in messages) else [it for lane in lanes_of(messages) for it in lane]
 
 
-def hold(messages: list[Message], log: Log) -> None:
+def postpone(messages: list[Message], log: Log) -> None:
     """For SQS, before any handler runs. Marks the messages that must not start, so that finished ones are acknowledged first.
 
     Even receives hold nobody, because a program that fails its invocation for any open message would otherwise never run them.
@@ -114,11 +114,11 @@ def hold(messages: list[Message], log: Log) -> None:
     highest = max((it.receives for it in _beginnings(messages, lambda it: it.state.is_done) if not it.state.is_mismatch), default=0)
     if highest < SUSPECT or highest % 2 == 0:
         return
-    held = [it for it in messages if it.state.can_run and it.receives > 1]
-    for message in held:
-        message.state.hold()
-    if held:
-        log("warn", f"holds back {len(held)} redelivered message(s), {WHY_HELD}")
+    postponed = [it for it in messages if it.state.can_run and it.receives > 1]
+    for message in postponed:
+        message.state.postpone()
+    if postponed:
+        log("warn", f"holds back {len(postponed)} redelivered message(s), {WHY_POSTPONED}")
 
 
 class Waiting:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from ..batch.invocation import Invocation, note_mismatch
 from ..key.key import is_plain
+from ..postgres.look_up import find_duplicates, query_with_retry
 from ..record.messages import Message
 from ..record.released_keys import former_keys
-from ..postgres.look_up import find_duplicates, insist
 from .sql import look_up_sql
 
 
-async def skip_known(invocation: Invocation, messages: list[Message], are_probably_new: bool) -> None:
+async def find_duplicates_in_bulk(invocation: Invocation, messages: list[Message], are_probably_new: bool) -> None:
     """Finds the messages that have committed before this batch. If all are probably new, their claim does that."""
     unfinished = [it for it in messages if it.is_open]
     keyed = [it for it in unfinished if it.key]
@@ -23,7 +23,7 @@ async def skip_known(invocation: Invocation, messages: list[Message], are_probab
 
 async def look_up(invocation: Invocation, members: list[Message]) -> None:
     """Marks each mismatch, and each message that has committed."""
-    answers = await insist(invocation, look_up_sql(invocation.consumer, members)) or ""
+    answers = await query_with_retry(invocation, look_up_sql(invocation.consumer, members)) or ""
     if len(answers) != len(members) or answers.strip("ndm"):
         raise TypeError("`query` must return the query's result")
     for message, answer in zip(members, answers):

@@ -132,17 +132,17 @@ class Sets:
                 message.state.note_attempt(attempt)
             raise _Unserved
         self._has_claimed |= attempt.is_past_claim
-        await self._settle(attempt, members)
+        await self._note_results(attempt, members)
         rest = [it for it in members if _can_share(it)]
         if len(rest) == len(members):
             return self._halve(part, attempt)
         smaller = part._replace(members=rest, namings=part.namings + isinstance(attempt.error, SomeFailed))
         return self._halve(smaller, attempt) if smaller.namings >= NAMINGS_MAX and len(rest) > 1 else [smaller]
 
-    async def _settle(self, attempt: Attempt, members: list[Message]) -> None:
+    async def _note_results(self, attempt: Attempt, members: list[Message]) -> None:
         """Notes what the attempt has shown about each member."""
         if attempt.has_tried_to_commit:
-            await self._settle_commit(attempt, members)
+            await self._confirm_commit(attempt, members)
         elif attempt.stage == "known":
             await look_up(self._invocation, members)
         elif attempt.stage == "opening":
@@ -152,7 +152,7 @@ class Sets:
             for message, error in attempt.error.failed:
                 _fail(message, attempt, error)
 
-    async def _settle_commit(self, attempt: Attempt, members: list[Message]) -> None:
+    async def _confirm_commit(self, attempt: Attempt, members: list[Message]) -> None:
         if attempt.stage != "committed":
             try:
                 # One key would prove nothing about the others, because another delivery may have stored it.

@@ -28,8 +28,8 @@ from ..outcome.actions import STAYS_OPEN
 from ..postgres.checks import own_names
 from ..postgres.engine import Engine
 from ..postgres.lease import Lease, answer_time
-from ..postgres.look_up import settle
-from ..postgres.look_up_policy import Streak
+from ..postgres.look_up import confirm_commits
+from ..postgres.look_up_policy import LookUpPolicy
 from ..postgres.transaction import Handling
 from ..postgres.trigger import Trigger
 from ..postgres.worker import TransactionWorker
@@ -82,7 +82,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         watch_from_the_start(self._client.shared)
         if self._settings.is_strict and not self._client.can_be_watched:
             self._settings.log("warn", STRICT_CANNOT_WATCH)
-        self._schema, self._is_json, self._streak = schema, json, Streak()
+        self._schema, self._is_json, self._streak = schema, json, LookUpPolicy()
         self._outbox = Outbox(**self._settings.senders, log=self._settings.log, is_traced=self._settings.tracer is not None)
         if self._client.is_async is False:
             self._settings.check_concurrency(is_async=False)
@@ -313,8 +313,8 @@ class _InboxCommits(Form):
     def new_worker(self, invocation: Invocation) -> Worker:
         return TransactionWorker(invocation, self._handling)
 
-    async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
-        await settle(invocation, messages)
+    async def confirm_commits(self, invocation: Invocation, messages: list[Message]) -> None:
+        await confirm_commits(invocation, messages)
 
     async def query(self, invocation: Invocation, sql: str) -> Any:
         # Each query has a connection and a transaction of its own, so there is nothing to roll back.

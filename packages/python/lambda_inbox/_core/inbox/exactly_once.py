@@ -18,7 +18,7 @@ from ..outcome.outcomes import Verdict
 from ..outcome.verdict import if_handler_commits
 from ..postgres.checks import own_names
 from ..postgres.engine import Engine
-from ..postgres.look_up import can_compare_bodies, settle
+from ..postgres.look_up import can_compare_bodies, confirm_commits
 from ..postgres.own_transaction import Handler, HandlerWorker, Shared, find_strays
 from ..postgres.trigger import Trigger
 from ..record.messages import Message
@@ -120,7 +120,7 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
 
 class _HandlerCommits(Form):
     engine = "own-transaction"
-    settles_after_stop = True
+    confirms_after_stop = True
 
     def __init__(self, shared: Shared, tables: _Tables):
         self._shared, self._tables = shared, tables
@@ -137,8 +137,8 @@ class _HandlerCommits(Form):
         self.has_old_tables = await self._tables.are_old(invocation)
         await self._tables.trigger.check(invocation)
 
-    async def settle(self, invocation: Invocation, messages: list[Message]) -> None:
-        await settle(invocation, messages)
+    async def confirm_commits(self, invocation: Invocation, messages: list[Message]) -> None:
+        await confirm_commits(invocation, messages)
         await find_strays(invocation, messages)
 
     async def query(self, invocation: Invocation, sql: str) -> Any:

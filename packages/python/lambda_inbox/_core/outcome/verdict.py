@@ -13,8 +13,8 @@ from .outcomes import Judged, Outcome, Verdict
 # What an attempt means depends on who sends the COMMIT.
 JudgeAttempt = Callable[[Message, Attempt], Verdict]
 
-WHY_HELD = "so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed"
-HELD = f"it was not started, {WHY_HELD}"
+WHY_POSTPONED = "so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed"
+POSTPONED = f"it was not started, {WHY_POSTPONED}"
 IN_THE_TABLE = "an earlier delivery has parked it, or stored it"
 BUSY = "another delivery of the same message is in progress, or another transaction locks the inbox's table"
 BEHIND = "it waits behind an earlier record of its group, and runs after it"
@@ -82,7 +82,7 @@ def judge(message: Message, judge_attempt: JudgeAttempt, why_not_started: str = 
         return DUPLICATE
     if state.error is not None:
         return Verdict("poison", str(state.error))
-    return Verdict("not_started", HELD if state.is_held else why_not_started)
+    return Verdict("not_started", POSTPONED if state.is_postponed else why_not_started)
 
 
 def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:

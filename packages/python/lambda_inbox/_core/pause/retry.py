@@ -39,7 +39,7 @@ class RetryAfter(Exception):
         return str(self.args[1])
 
 
-async def pause_failed(judged: Judged, ends: float | None, settings: Settings, log: Log, is_async: bool) -> None:
+async def apply_backoff(judged: Judged, ends: float | None, settings: Settings, log: Log, is_async: bool) -> None:
     """Hides the failed messages of a batch from SQS for as long as each should wait. It never raises."""
     try:
         going_back = [(it, verdict) for it, verdict in judged if not it.state.is_done and it.record.get("receiptHandle")]

@@ -6,19 +6,19 @@ from typing import TYPE_CHECKING, Any
 
 from ..batch.invocation import Invocation
 from ..batch.lanes import Lanes, Watch
-from ..batch.report import report, warn_of_nil
+from ..batch.report import report, warn_about_nil_ids
 from ..batch.response import respond
-from ..batch.turns import hold
-from ..verify.response import answer_verify, question_of
+from ..batch.turns import postpone
 from ..ground.errors import printable
 from ..outcome.outcomes import Judged
 from ..record.messages import Message, read_event
+from ..verify.response import question_of, verify_response
 from .checks import check_deployment, warnings_now
-from .look_up import count_outage, find_duplicates, insist
+from .look_up import count_outage, find_duplicates, query_with_retry
 
 if TYPE_CHECKING:
     from ..streams.parking.table import Parking
-    from .look_up_policy import Streak
+    from .look_up_policy import LookUpPolicy
 
 
 class Incomplete(Exception):
@@ -28,41 +28,41 @@ class Incomplete(Exception):
 class Engine:
     """`is_bulk` if the handler takes many messages at once."""
 
-    def __init__(self, invocation: Invocation, streak: Streak | None = None, is_bulk: bool = False):
+    def __init__(self, invocation: Invocation, streak: LookUpPolicy | None = None, is_bulk: bool = False):
         self._invocation, self._streak, self._is_bulk = invocation, streak, is_bulk
 
     async def answer(self, event: object) -> dict[str, Any]:
-        messages, is_whole = read_event(event, self._invocation.settings.reading)
+        messages, is_stream = read_event(event, self._invocation.settings.reading)
         with self._invocation.spans.batch(messages):
-            return await self._answer(event, messages, is_whole)
+            return await self._answer(event, messages, is_stream)
 
-    async def _answer(self, event: object, messages: list[Message], is_whole: bool) -> dict[str, Any]:
+    async def _answer(self, event: object, messages: list[Message], is_stream: bool) -> dict[str, Any]:
         invocation, streak = self._invocation, self._streak
 
         if invocation.is_a_test:
-            await invocation.context.check_database(lambda: insist(invocation, "SELECT CAST(current_database() AS text)"))
-        if is_whole or any(message.key for message in messages):
+            await invocation.context.check_database(lambda: query_with_retry(invocation, "SELECT CAST(current_database() AS text)"))
+        if is_stream or any(message.key for message in messages):
             await invocation.form.prepare(invocation)
         if question_of(event) == "look-up":
             await find_duplicates(invocation, messages, False)
-            return answer_verify(invocation, messages)
+            return verify_response(invocation, messages)
         # With several workers, a timeout may only mean that the pool is busy, so they rely on the look-up.
         has_one_worker = min(len(messages), invocation.settings.concurrency) == 1
         can_claim_ahead = has_one_worker and invocation.form.supports_early_claim and not self._is_bulk
         are_probably_new = streak is not None and streak.begin_batch(messages, can_claim_ahead)
         # Only SQS takes single messages back.
-        if is_whole:
+        if is_stream:
             return await self._answer_whole(event, messages)
 
-        await self._skip_known(messages, are_probably_new)
-        invocation.answers_for = messages
-        hold(messages, invocation.log)
+        await self._find_duplicates_in_bulk(messages, are_probably_new)
+        invocation.response_messages = messages
+        postpone(messages, invocation.log)
         await self._run_handlers(messages, claims_ahead=are_probably_new and can_claim_ahead)
         if streak and are_probably_new:
             await streak.check_for_outage(invocation, messages)
         judged = await self._report(messages)
         if question_of(event) == "probe":
-            return answer_verify(invocation, messages, await warnings_now(invocation, messages))
+            return verify_response(invocation, messages, await warnings_now(invocation, messages))
         self._fail_in_an_outage(messages)
         if streak:
             streak.end_batch(messages)
@@ -79,7 +79,7 @@ class Engine:
         starts = Starts(parking)
 
         are_due = await parking.look_up(messages)
-        await self._skip_known(messages)
+        await self._find_duplicates_in_bulk(messages)
         await starts.open(self._invocation.consumer, messages)
         await self._run_handlers(messages, parking, starts if starts.is_watched else None)
         await parking.close()
@@ -88,7 +88,7 @@ class Engine:
         self._fail_in_an_outage(messages)
         _check_whole(self._invocation.consumer, messages)
         # From here on, an outage must not end the process before it has acknowledged them.
-        self._invocation.answers_for = messages
+        self._invocation.response_messages = messages
         if are_due:
             for source in await sources_to_run(self._invocation, event, messages, parking.knows_sources):
                 await self._run_due(parking, source)
@@ -97,7 +97,7 @@ class Engine:
     async def _run_due(self, parking: Parking, source: str | None) -> None:
         """Runs the stored records, and those that a person has retried. The table itself counts how often they end the process."""
         while self._invocation.left > 0 and (due := await parking.take_due(source)):
-            await self._skip_known(due)
+            await self._find_duplicates_in_bulk(due)
             await self._run_handlers(due, parking)
             await parking.close()
             await self._report(due)
@@ -105,14 +105,14 @@ class Engine:
             if not any(message.state.is_done or message.place == "parked" for message in due):
                 return
 
-    async def _skip_known(self, messages: list[Message], are_probably_new: bool = False) -> None:
+    async def _find_duplicates_in_bulk(self, messages: list[Message], are_probably_new: bool = False) -> None:
         """What has committed before needs no handler. The look-up also replaces a connection that died during a freeze."""
         invocation = self._invocation
-        warn_of_nil(invocation.consumer, messages, invocation.log)
+        warn_about_nil_ids(invocation.consumer, messages, invocation.log)
         if self._is_bulk:
-            from ..bulk.look_up import skip_known
+            from ..bulk.look_up import find_duplicates_in_bulk
 
-            await skip_known(invocation, messages, are_probably_new)
+            await find_duplicates_in_bulk(invocation, messages, are_probably_new)
         else:
             await find_duplicates(invocation, messages, are_probably_new)
         if messages:

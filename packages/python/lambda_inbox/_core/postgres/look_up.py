@@ -15,7 +15,7 @@ from ..record.released_keys import FormerKey, former_keys
 from .claim_sql import answer_sql, answers_sql, can_compare_sql
 
 
-async def settle(invocation: Invocation, messages: list[Message]) -> None:
+async def confirm_commits(invocation: Invocation, messages: list[Message]) -> None:
     """Asks, outside of any transaction, about the messages that have run and are not proven to have committed."""
     for message in messages:
         message.state.accept_if_declined()
@@ -70,7 +70,7 @@ async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | Form
     if not questions:
         return
     sql = answers_sql([answer_sql(invocation.consumer, key, it.fingerprint, not invocation.form.has_old_tables) for it, key in questions])
-    answers = str(await insist(invocation, sql, query=query))
+    answers = str(await query_with_retry(invocation, sql, query=query))
     if len(answers) != len(questions) or answers.strip("ndm"):
         raise TypeError("`query` must return the query's result")
     for (message, _), answer in zip(questions, answers):
@@ -84,7 +84,7 @@ async def _ask(invocation: Invocation, questions: list[tuple[Message, Key | Form
 
 
 async def can_compare_bodies(invocation: Invocation) -> bool:
-    return bool(await insist(invocation, can_compare_sql()) == "true")
+    return bool(await query_with_retry(invocation, can_compare_sql()) == "true")
 
 
 def count_outage(invocation: Invocation) -> None:
@@ -93,7 +93,7 @@ def count_outage(invocation: Invocation) -> None:
         _count(invocation.consumer, ["outages"])
 
 
-async def insist(invocation: Invocation, sql: str, fix: str = FIX, query: Any = None) -> Any:
+async def query_with_retry(invocation: Invocation, sql: str, fix: str = FIX, query: Any = None) -> Any:
     """The first value of a query. Asks twice, because the connection may have died."""
     query = query or invocation.query
     try:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from ..batch.invocation import Invocation
 from ..ground import clock
 from ..record.messages import Message
-from .look_up import insist
+from .look_up import query_with_retry
 
 # After a longer pause, in seconds, a connection may be dead. The look-up or the early claim must detect that before a turn begins.
 PAUSE_MAX = 5.0
 
 
-class Streak:
+class LookUpPolicy:
     """A run of batches whose messages were all new, and have committed. It is only for handlers that start after their claim."""
 
     _is_broken = False
@@ -31,7 +31,7 @@ class Streak:
         if not has_answered and any(
             it.state.attempt and it.state.attempt.claim_error and not it.state.attempt.is_outage for it in messages
         ):
-            await insist(invocation, "SELECT 'up'")
+            await query_with_retry(invocation, "SELECT 'up'")
 
     def end_batch(self, messages: list[Message]) -> None:
         states = (it.state for it in messages)

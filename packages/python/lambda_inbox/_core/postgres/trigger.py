@@ -6,7 +6,7 @@ from ..batch.invocation import Invocation
 from ..ground.errors import Outage
 from ..ground.sql import _literal, _schema
 from .checks import privileges_sql
-from .look_up import count_outage, insist
+from .look_up import count_outage, query_with_retry
 
 MISSING = "the trigger of the inbox's table is missing or disabled, so messages could be lost: run `python -m lambda_inbox migrate`"
 
@@ -23,7 +23,7 @@ class Trigger:
         # If the table itself is missing, the next query says so.
         cases = f"CASE WHEN inbox IS NULL THEN 'unknown' WHEN EXISTS (SELECT FROM {ours}) THEN 'fires' ELSE 'missing' END"
         column = f"concat({cases}, ' ', ({privileges_sql()}))" if with_privileges else cases
-        answer = await insist(invocation, f"SELECT {column} FROM to_regclass({_literal(f'{_schema()}.inbox')}) AS inbox")
+        answer = await query_with_retry(invocation, f"SELECT {column} FROM to_regclass({_literal(f'{_schema()}.inbox')}) AS inbox")
         if with_privileges:
             answer, _, invocation.privileges = str(answer).partition(" ")
         if answer == "missing":

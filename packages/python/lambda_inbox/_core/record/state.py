@@ -79,7 +79,7 @@ class State:
     can_run = True
     attempt: Attempt | None = None
     is_mismatch = False
-    is_held = False
+    is_postponed = False
     is_in_doubt = False
     # Its defect, or its mismatch.
     _problem: Exception | None = None
@@ -88,9 +88,9 @@ class State:
         """It can never run, for example because it has no key."""
         self._problem, self.can_run = ValueError(why), False
 
-    def hold(self) -> None:
+    def postpone(self) -> None:
         """It must not start, so that finished messages of its batch are acknowledged first."""
-        self.is_held, self.can_run = True, False
+        self.is_postponed, self.can_run = True, False
 
     def note_attempt(self, attempt: Attempt) -> None:
         self.attempt, self.can_run = attempt, False

@@ -8,14 +8,14 @@ from logging import ERROR, INFO, WARNING
 from typing import TYPE_CHECKING, Any, Literal
 
 from ..batch.invocation import OUTSIDE_OF_LAMBDA, end_process, spans_of
-from ..batch.report import _count, warn_of_lasting_id, warn_of_nil
+from ..batch.report import _count, warn_about_nil_ids, warn_of_lasting_id
 from ..batch.response import Function
 from ..ground.errors import printable
 from ..ground.log import log, log_of
 from ..key.expiring import kept_ms
 from ..key.key import check_consumer
 from ..outcome.outcomes import Verdict, metrics_of
-from ..outcome.verdict import GROUP_BLOCKED, HELD, if_inbox_commits, judge_batch
+from ..outcome.verdict import GROUP_BLOCKED, POSTPONED, if_inbox_commits, judge_batch
 from ..record.messages import Message, read_event
 from ..record.reading import Envelope, reading_of
 from ..settings import mismatch_of, tracer_of, warn_of_variables
@@ -68,11 +68,11 @@ def once_on_redis(
     def decorate(handler: RedisHandler) -> Function:
         @wraps(handler)
         def function(event: dict[str, Any], context: Any) -> dict[str, Any]:
-            messages, is_whole = read_event(event, reading)
-            if is_whole:
+            messages, is_stream = read_event(event, reading)
+            if is_stream:
                 raise TypeError("the inbox on Redis supports only events of SQS; other sources need exactly_once and Postgres")
             total = context.get_remaining_time_in_millis() / 1000 if context else OUTSIDE_OF_LAMBDA
-            warn_of_nil(consumer, messages)
+            warn_about_nil_ids(consumer, messages)
             spans = spans_of(consumer, tracer, log_of(consumer))
             with spans.batch(messages):
                 problem = RedisBatch(consumer, client, messages, kept, policy or "skip", total, spans.around).run(handler, log_of(consumer))
@@ -110,6 +110,6 @@ def _sentence(message: Message, verdict: Verdict) -> tuple[int, str] | None:
         "duplicate": (INFO, "was processed before, and is skipped"),
         "mismatch": (ERROR, f"is a mismatch and comes back: {why}"),
         "poison": (ERROR, f"can never be processed: {why}"),
-        "not_started": (INFO, f"comes back: {HELD}" if state.is_held else f"was not started, and comes back{behind}"),
+        "not_started": (INFO, f"comes back: {POSTPONED}" if state.is_postponed else f"was not started, and comes back{behind}"),
         "busy": (INFO, why),
     }.get(verdict.outcome, None if state.is_done else (ERROR, why))

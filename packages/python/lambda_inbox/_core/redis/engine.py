@@ -14,7 +14,7 @@ from typing import Any
 
 from ..batch.invocation import RESERVE
 from ..batch.report import _text
-from ..batch.turns import Turns, Waiting, hold, in_order, is_patient
+from ..batch.turns import Turns, Waiting, in_order, is_patient, postpone
 from ..ground import clock
 from ..ground.deadline import Stopped, _stopped_after, clean_up_after, time_to_clean_up
 from ..ground.driver import _finish
@@ -104,7 +104,7 @@ class RedisBatch:
         claims = list({claim.name: claim for claim in self._claims.values()}.values())
         self._step([], claims)
         self._note_marks()
-        hold(self._messages, log)
+        postpone(self._messages, log)
         self._run_each(handler, [message for message in self._messages if not message.state.is_done])
         self._step([it for it in claims if it.state in ("succeeded", "failed", "ours", "asked")], [], is_last=True)
         self._note_marks()
@@ -179,7 +179,7 @@ class RedisBatch:
     def _can_run(self, message: Message) -> bool:
         """If a node has failed, each further success with a key on it could run again."""
         claim = self._claims.get(id(message))
-        return claim is not None and claim.state == "ours" and not message.state.is_held and self._store.is_usable(claim.name)
+        return claim is not None and claim.state == "ours" and not message.state.is_postponed and self._store.is_usable(claim.name)
 
     def _has_passed(self, message: Message, *states: str) -> bool:
         """A mismatch that we report goes back to the queue, and holds up its group."""

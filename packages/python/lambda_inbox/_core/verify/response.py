@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from ..batch.invocation import Invocation
 from ..outcome.verdict import judge
 from ..record.messages import Message
 from ..source.middleware import as_sent
-from ..batch.invocation import Invocation
 
 
 def question_of(event: object) -> object:
@@ -16,7 +16,7 @@ def question_of(event: object) -> object:
     return as_sent(event).get("lambdaInbox")
 
 
-def answer_verify(invocation: Invocation, messages: list[Message], warnings: object = None) -> dict[str, Any]:
+def verify_response(invocation: Invocation, messages: list[Message], warnings: object = None) -> dict[str, Any]:
     """The answer is also printed, because a wrapper may replace the response."""
     fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine, "records": len(messages)}
     if warnings is not None:

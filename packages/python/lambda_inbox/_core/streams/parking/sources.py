@@ -9,8 +9,8 @@ from typing import Any
 from ...batch.invocation import Invocation
 from ...ground.errors import printable
 from ...ground.sql import _literal, _schema
+from ...postgres.look_up import query_with_retry
 from ...record.messages import Message
-from ...postgres.look_up import insist
 
 
 async def sources_to_run(invocation: Invocation, event: Any, messages: list[Message], knows_sources: bool) -> Iterable[str | None]:
@@ -24,7 +24,7 @@ async def sources_to_run(invocation: Invocation, event: Any, messages: list[Mess
         return dict.fromkeys(f"{it.item.source.partition(':')[0]}:{it.item.queue}" for it in messages if it.item)
 
     sql = f"SELECT CAST(to_json(ARRAY(SELECT {_schema()}.waiting_sources({_literal(invocation.consumer)}))) AS text)"
-    waiting: list[str] = json.loads(await insist(invocation, sql))
+    waiting: list[str] = json.loads(await query_with_retry(invocation, sql))
     sources = printable(", ".join(waiting))
     is_malformed = wanted.partition(":")[0] not in ("kinesis", "dynamodb", "kafka", "rabbitmq", "activemq")
     if is_malformed if wanted else len(waiting) > 1:

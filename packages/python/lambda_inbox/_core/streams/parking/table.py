@@ -16,10 +16,10 @@ from ...ground.sql import _literal, _schema, utf8
 from ...ground.trace_context import untraced
 from ...outcome.outcomes import Outcome
 from ...outcome.verdict import judge, why_behind
+from ...postgres.look_up import query_with_retry
 from ...record.messages import Message, ParkingState, read_item
 from ...settings import _switch, _variable
 from ...source.item import Item, record_of
-from ...postgres.look_up import insist
 from .crashes import STARTS_MAX, start_row
 from .note import blame_of, expiring, is_expiring, is_given_up_soon, parking_of, weigh_stop
 
@@ -75,7 +75,7 @@ class Parking:
             "string_agg(concat(',', id, ' ', failures, ' ', is_parked), '')) "
             f"FROM {_schema()}.failed_before({_literal(self._consumer)}, '{{{asked}}}')"
         )
-        answer = str(await insist(self._invocation, sql, FIX))
+        answer = str(await query_with_retry(self._invocation, sql, FIX))
         if not answer.startswith("."):
             raise TypeError("`query` must return the query's result")
         self.knows_sources = answer.startswith(".t")
@@ -102,7 +102,7 @@ class Parking:
         if not groups:
             return
         calls = [f"{_schema()}.is_group_waiting({_literal(self._consumer)}, {utf8(source)}, {utf8(group)})" for source, group in groups]
-        answers = await insist(self._invocation, f"SELECT array_to_string(ARRAY[{', '.join(calls)}], '')", FIX)
+        answers = await query_with_retry(self._invocation, f"SELECT array_to_string(ARRAY[{', '.join(calls)}], '')", FIX)
         for messages, answer in zip(groups.values(), answers):
             for message in messages:
                 parking_of(message).is_behind = answer == "t"
