@@ -128,7 +128,7 @@ class Install(unittest.TestCase):
 
 class Pages(unittest.TestCase):
     def test_the_address_is_set_in_one_place_and_no_page_installs_from_a_checkout(self):
-        pages = "".join(page.read_text() for page in [*ROOT.glob("docs/guide/*.md"), *ROOT.glob("packages/*/README.md")]) + README
+        pages = "".join(page.read_text() for page in [*ROOT.glob("docs/*/*.md"), *ROOT.glob("packages/*/README.md")]) + README
         self.assertEqual(pages.count("INBOX_REPO="), 1)
         self.assertEqual(re.findall(r".*(?:install --path|\.\./lambda-inbox/).*", pages), [])
 

@@ -28,7 +28,7 @@ class Guide(unittest.TestCase):
     def test_it_lists_exactly_the_doctors_codes(self):
         source = "".join(file.read_text() for file in (ROOT / "crates/inboxctl/src/doctor").rglob("*.rs"))
         codes = set(re.findall(f'"({CODE})"', re.sub(r"(?m)^ *//.*", "", source))) - NO_CODES
-        self.assertEqual(set(re.findall(f"`({CODE})`", first_cells(page("doctor.md")))), codes)
+        self.assertEqual(set(re.findall(f"`({CODE})`", first_cells(page("../reference/doctor.md")))), codes)
 
     def test_each_alarm_leads_to_numbered_steps(self):
         text = page("operating.md")
@@ -86,6 +86,8 @@ class Guide(unittest.TestCase):
             "other-sources.md": ["A key from the content"],
             "parking.md": ["After a bad release", "Parked records"],
             "deploying.md": ["Another source", "A broker's network", "Changing a broker's mapping", "The time-ordered layout"],
+            "../../deploy/README.md": ["Another source", "Deletion"],
+            "../reference/deployment.md": ["Another source", "Deletion"],
         }
         for name, headings in named.items():
             self.assertEqual(set(headings) - set(re.findall(r"(?m)^#+ (.*)", page(name))), set(), name)

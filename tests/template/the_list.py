@@ -249,7 +249,7 @@ ALARMS_PAGE = """\
 
 <!-- `make generate` writes this page from template.yaml. -->
 
-Generated projects, the CDK construct and the Terraform module create these alarms for you. If you deploy with another tool, create the ones that apply to your source. [Operating](../docs/guide/operating.md#the-alarms) explains what to do when one fires.
+Generated projects, the CDK construct and the Terraform module create these alarms for you. If you deploy with another tool, create the ones that apply to your source. [Operating](../guide/operating.md#the-alarms) explains what to do when one fires.
 
 "2 of 3 x 300 s" means that the alarm fires if two of the last three 300-second periods meet the condition.
 
@@ -257,7 +257,7 @@ Generated projects, the CDK construct and the Terraform module create these alar
 |---|---|---|---|---|---|---|---|
 {rows}
 
-MSK and Amazon MQ also need {brokers}, which are defined under `brokerAlarms` in [alarms-and-rights.json](alarms-and-rights.json).
+MSK and Amazon MQ also need {brokers}, which are defined under `brokerAlarms` in [`alarms-and-rights.json`](deployment.md#what-every-deployment-has).
 
 - Without a relay, `Outbox` watches the hourly prune, with 1 of 1 x 300 s and `ignore`. It covers all outbox messages in the schema, including those of other consumers.
 - The periods of `Failures` and `ConsumerErrors` must cover three visibility timeouts, because a single failing message fails once in each. Add periods if your visibility timeout is over 300 seconds.

@@ -1,5 +1,6 @@
 """Which pages there are, and what is on them."""
 
+import functools
 import os
 import re
 import subprocess
@@ -7,7 +8,6 @@ from pathlib import Path
 
 README = Path("README.md")
 CONTENTS = Path("docs/README.md")
-GUIDE = Path("docs/guide")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 BLOCK = re.compile(r"^ *```(?P<language>\w*).*\n(?P<code>(?:.*\n)*?) *```$", re.MULTILINE)
 
@@ -26,3 +26,9 @@ def parts() -> dict[str, list[Path]]:
     """The manual's pages, by the title of their part."""
     sections = (section.partition("\n") for section in CONTENTS.read_text().split("\n## ")[1:])
     return {title: [Path(os.path.normpath(CONTENTS.parent / link)) for link in LINK.findall(text)] for title, _, text in sections}
+
+
+@functools.cache
+def user_pages() -> set[Path]:
+    """The manual's pages, except those for contributors."""
+    return {page for title, pages in parts().items() if title != "Contributing" for page in pages}

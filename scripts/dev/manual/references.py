@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .pages import CONTENTS, GUIDE, LINK, files, parts, prose
+from .pages import CONTENTS, LINK, files, parts, prose, user_pages
 
 PAGES_AND_PICTURES = (".md", ".png", ".svg")
 # These READMEs are also shown on npm, PyPI or crates.io.
@@ -24,7 +24,9 @@ def wrong_links(page: Path) -> Iterator[str]:
             yield f"{page}: {link}: there is no such file"
         elif anchor and target.suffix == ".md" and anchor not in headings(target):
             yield f"{page}: {link}: the page has no such heading"
-        elif page.parent == GUIDE and target.is_file() and target.suffix not in PAGES_AND_PICTURES:
+        elif page in user_pages() and "tests" in Path(path).parts:
+            yield f"{page}: {link}: this is in a test folder; put the fact in the manual, or name a tested example without a link"
+        elif page in user_pages() and target.is_file() and target.suffix not in PAGES_AND_PICTURES:
             yield f"{page}: {link}: this is a source file; put the fact on the page, or name a file to copy without a link"
 
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .pages import BLOCK, GUIDE, README
+from .pages import BLOCK, README, user_pages
 
 LANGUAGES = {"ts", "typescript", "js", "javascript", "py", "python", "rs", "rust"}
 MARK = re.compile(r" *<!-- (from|run by): (\S+) -->")
@@ -18,7 +18,7 @@ MARK = re.compile(r" *<!-- (from|run by): (\S+) -->")
 
 def wrong_snippets(page: Path) -> Iterator[str]:
     text = page.read_text()
-    needs_marks = page == README or page.parent == GUIDE
+    needs_marks = page == README or page in user_pages()
     for block in BLOCK.finditer(text):
         before = ["", *text[: block.start()].splitlines()]
         place = f"{page}:{len(before)}"
