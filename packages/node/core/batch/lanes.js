@@ -20,11 +20,12 @@ const HEAD_START = 50;
 const UNCONFIRMED_MAX = 500;
 
 /**
- * What the lanes tell the table of parked records.
+ * What the lanes and a bulk handler's sets tell the table of parked records.
  * @typedef {object} Parking
  * @property {boolean} runsDue Whether the messages are from that table.
  * @property {(message: Message, limit: number, isHurried: boolean) => void} noteStop `isHurried` if a later delivery has more time.
  * @property {(messages: Message[]) => Promise<void>} noteFailures
+ * @property {(message: Message, reason: string) => Promise<void>} noteTry
  */
 
 /**

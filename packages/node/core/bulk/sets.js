@@ -18,7 +18,7 @@ const { setsOf, tiesOf, wavesOf } = require('./plan');
 const { claimOf } = require('./sql');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
-/** @import { Watch } from '../batch/lanes.js' */
+/** @import { Parking, Watch } from '../batch/lanes.js' */
 /** @import { Message } from '../record/messages.js' */
 /** @import { Attempt } from '../record/state.js' */
 
@@ -51,7 +51,7 @@ class Sets {
   /**
    * @param {PostgresInvocation} invocation
    * @param {Message[]} messages
-   * @param {{ parking?: InstanceType<typeof import('../streams/parking/table.js').Parking>, watch?: Watch }} options
+   * @param {{ parking?: Parking, watch?: Watch }} options
    */
   constructor(invocation, messages, { parking, watch }) {
     this.invocation = invocation;

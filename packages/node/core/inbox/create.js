@@ -13,12 +13,13 @@ const { here } = require('../ground/place');
 const { schemaName } = require('../ground/sql');
 const { ifInboxCommits } = require('../outcome/verdict');
 const { ownNames } = require('../postgres/checks');
-const { Engine } = require('../postgres/engine');
+const { PostgresEngine } = require('../postgres/engine');
 const { endProcess, confirmCommits } = require('../postgres/look-up');
 const { LookUpPolicy } = require('../postgres/look-up-policy');
 const { workerOf } = require('../postgres/transaction');
 const { triggerCheck } = require('../postgres/trigger');
 const { messageOf } = require('../record/inbox-message');
+const { route } = require('../router');
 const { POSTGRES_OPTIONS, patience, settingsOf, whole } = require('../settings');
 const { checkSchema, decode } = require('../source/body');
 const { handlerOf } = require('./handler');
@@ -57,7 +58,7 @@ function createInbox(consumer, db, options = {}) {
   const publications = new Publications(db, client, settings.outbox);
   ownNames.add(consumer);
   const checkTrigger = triggerCheck();
-  const streak = new LookUpPolicy();
+  const lookUpPolicy = new LookUpPolicy();
   /** @param {number} [ends] */
   const send = (ends) => settings.outbox.send((work, ms) => inATransaction(client, work, ms), ends);
 
@@ -69,16 +70,17 @@ function createInbox(consumer, db, options = {}) {
    */
   const functionOf = (call, { isBulk }) => {
     const handler = handlerOf({ client, rules, publications, level }, call, { isBulk, origin: here() });
+    const Engine = isBulk ? require('../bulk/engine').BulkEngine : PostgresEngine;
     /** @type {ReturnType<typeof functionOf>} */
     const invoke = async (event, context) => {
       // The client may have a new pool, which we must watch before we take a connection from it.
       watch(client, false);
       const invocation = invocationOf(settings, context, client, handler);
       // The test helper never sends.
-      const sendInTime = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
+      const sendOutbox = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
       const canClaimAhead = isDriver(client) && !handler.needsAdapter && !isBulk;
-      const prepare = () => checkTrigger(invocation);
-      return new Engine(invocation, { prepare, streak, canClaimAhead, isBulk, send: sendInTime }).answer(event);
+      const checkTables = () => checkTrigger(invocation);
+      return route(new Engine(invocation, { checkTables, lookUpPolicy, canClaimAhead, sendOutbox }), event);
     };
     return async (event, context) =>
       unwatched(() => (joins ? require('../clients/join/index').oneAtATime(() => invoke(event, context)) : invoke(event, context)));

@@ -6,11 +6,12 @@ const { begin } = require('../batch/invocation');
 const { Late } = require('../ground/deadline');
 const { ifHandlerCommits } = require('../outcome/verdict');
 const { ownNames } = require('../postgres/checks');
-const { Engine } = require('../postgres/engine');
+const { PostgresEngine } = require('../postgres/engine');
 const { canCompareBodies, endProcess, confirmCommits } = require('../postgres/look-up');
 const { findStrays, runHandler } = require('../postgres/own-transaction');
 const { Guard } = require('../postgres/stopped-handlers');
 const { triggerCheck } = require('../postgres/trigger');
+const { route } = require('../router');
 const { POSTGRES_OPTIONS, settingsOf } = require('../settings');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
@@ -43,7 +44,7 @@ function exactlyOnce(consumer, query, handler, options = {}) {
   const checkTrigger = triggerCheck();
 
   /** The function must go on working if the package is upgraded before the tables. @param {PostgresInvocation} invocation */
-  const prepare = async (invocation) => {
+  const checkTables = async (invocation) => {
     await checkTrigger(invocation);
     if (comparesBodies || Date.now() < askAt) return;
     comparesBodies = await canCompareBodies(invocation);
@@ -71,7 +72,7 @@ function exactlyOnce(consumer, query, handler, options = {}) {
       rollBack: () => guard.rollBack(invocation.ends),
       hasOldTables: () => !comparesBodies,
     });
-    return new Engine(invocation, { prepare: () => prepare(invocation) }).answer(event);
+    return route(new PostgresEngine(invocation, { checkTables: () => checkTables(invocation) }), event);
   };
 }
 

@@ -1,181 +1,129 @@
 'use strict';
 
-// One invocation on Postgres: read the event, skip what is known, run the rest, and answer the source.
+// The steps of one invocation on Postgres. service.js calls them in order for an SQS event.
 
 const { Lanes } = require('../batch/lanes');
 const { count, report, warnAboutNilIds } = require('../batch/report');
-const { partialBatchResponse } = require('../batch/response');
-const { postpone } = require('../batch/turns');
-const { clock } = require('../ground/clock');
-const { isReadOnly, printable } = require('../ground/errors');
-const { applyBackoff } = require('../pause/retry');
-const { RESERVE_MS, isOpen, mayStillCommit, placeOf, read } = require('../record/messages');
-const { checkDeployment, warningsNow } = require('./checks');
+const { isReadOnly } = require('../ground/errors');
+const { checkDeployment } = require('./checks');
 const { findDuplicates, queryWithRetry } = require('./look-up');
 
-/** @import { Response } from '../../index.js' */
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
-/** @import { Watch } from '../batch/lanes.js' */
+/** @import { Parking, Watch } from '../batch/lanes.js' */
 /** @import { Message } from '../record/messages.js' */
 
-/** @typedef {InstanceType<typeof import('../streams/parking/table.js').Parking>} Parking */
+/** @typedef {PostgresEngine} Engine */
 
 /**
- * The steps that not every function has.
- * @typedef {object} Extras
- * @property {() => Promise<string | void>} [prepare] Runs before the first question about a key. It may return the result of `accessSql`.
- * @property {InstanceType<typeof import('./look-up-policy.js').LookUpPolicy>} [streak]
- * @property {boolean} [canClaimAhead] Whether the workers have `claimAhead`, and the handler takes single messages.
- * @property {boolean} [isBulk] Whether the handler takes many messages at once.
- * @property {() => Promise<void>} [send] Sends what the handlers have published.
+ * What `createInbox` or `exactlyOnce` provides to the engine.
+ * @typedef {object} EngineOptions
+ * @property {() => Promise<string | void>} checkTables May return the role's privileges (see `accessSql`), which saves a query later.
+ * @property {InstanceType<typeof import('./look-up-policy.js').LookUpPolicy>} [lookUpPolicy] Without it, every batch is looked up.
+ * @property {boolean} [canClaimAhead] Whether a worker can claim its first message before that message's time limit starts.
+ * @property {() => Promise<void>} [sendOutbox]
  */
 
-class Engine {
+class PostgresEngine {
+  #options;
   /** @type {string | undefined} */
-  #access;
+  #privileges;
+  #claimsAhead = false;
 
   /**
    * @param {PostgresInvocation} invocation
-   * @param {Extras} extras
+   * @param {EngineOptions} options
    */
-  constructor(invocation, extras) {
+  constructor(invocation, options) {
     this.invocation = invocation;
-    this.extras = extras;
+    this.lookUpPolicy = options.lookUpPolicy;
+    this.#options = options;
   }
 
-  /** @type {(event: unknown) => Promise<Response>} */
-  async answer(event) {
-    const { messages, isStream } = read(event, this.invocation.settings.reading);
-    return this.invocation.spans.batch(messages, () => this.#answer(event, messages, isStream));
-  }
-
-  /** @type {(event: any, messages: Message[], isStream: boolean) => Promise<Response>} */
-  async #answer(event, messages, isStream) {
-    const { invocation } = this;
-    const { settings, context, log, ends } = invocation;
-    const { prepare, streak, send } = this.extras;
-    // With several workers, a timeout may only mean that the pool is busy, so they rely on the look-up.
-    const canClaimAhead = Boolean(this.extras.canClaimAhead) && Math.min(messages.length, settings.concurrency) === 1;
-
-    await context?.lambdaInbox?.checkDatabase?.(() => queryWithRetry(invocation, 'SELECT CAST(current_database() AS text)'));
-    if (isStream || messages.some(({ key }) => key)) this.#access = (await prepare?.()) ?? undefined;
-    if (event.lambdaInbox === 'look-up') {
-      await findDuplicates(invocation, messages);
-      return require('../verify/response').verifyResponse(invocation, messages);
-    }
-    const areProbablyNew = streak?.beginBatch(messages, canClaimAhead);
-    // Only SQS takes single messages back.
-    if (isStream) return this.#answerWhole(event, messages).finally(send);
-
-    await this.#findDuplicatesInBulk(messages, areProbablyNew);
-    postpone(messages, log);
-    await this.#runHandlers(messages, { claimsAhead: areProbablyNew && canClaimAhead });
-    const judged = await this.#report(messages);
-    if (event.lambdaInbox === 'probe') {
-      return require('../verify/response').verifyResponse(invocation, messages, await warningsNow(invocation, messages));
-    }
-    checkOutage(invocation, messages);
-    streak?.endBatch(messages);
-    await Promise.all([send?.(), applyBackoff(settings, log, judged, ends)]);
-    return partialBatchResponse(judged);
+  /** Throws unless the inbox's tables are safe to use. Call it before the first query for a key. */
+  async checkTables() {
+    this.#privileges = (await this.#options.checkTables()) ?? undefined;
   }
 
   /**
-   * The other sources take no single record back, so this throws unless each has committed or is parked. An empty list of failures
-   * means success to every mapping, with or without ReportBatchItemFailures.
-   * @param {unknown} event
+   * Marks the messages whose keys have already committed, and logs any warnings about the keys and
+   * the deployment. The look-up may be omitted, because the claim also detects a duplicate.
    * @param {Message[]} messages
    */
-  async #answerWhole(event, messages) {
-    const parking = new (require('../streams/parking/table').Parking)(this.invocation);
-    const starts = new (require('../streams/parking/crashes').Starts)(parking);
+  async skipDuplicates(messages) {
+    const { consumer, settings, log } = this.invocation;
+    // Without a look-up, the first claim must detect a dead connection. That requires a single
+    // worker, because with several, a timeout may only mean that the pool is busy.
+    const hasOneWorker = Math.min(messages.length, settings.concurrency) === 1;
+    const canClaimAhead = hasOneWorker && Boolean(this.#options.canClaimAhead);
+    const areProbablyNew = this.lookUpPolicy?.beginBatch(messages, canClaimAhead) ?? false;
+    this.#claimsAhead = areProbablyNew && canClaimAhead;
 
-    const areDue = await parking.lookUp(messages);
-    await this.#findDuplicatesInBulk(messages);
-    await starts.open(this.invocation.consumer, messages);
-    await this.#runHandlers(messages, { parking, watch: starts.isWatched ? starts : undefined });
-    await parking.close();
-    await starts.close(messages);
-    const judged = await this.#report(messages);
-    checkOutage(this.invocation, messages);
-    checkWhole(this.invocation, messages);
-    const response = partialBatchResponse(judged);
-    const sources = areDue ? await require('../streams/parking/sources').sourcesToRun(parking, event, messages) : [];
-    for (const source of sources) await this.#runDue(parking, source);
-    return response;
+    warnAboutNilIds(consumer, messages, log);
+    await this.lookUp(messages, areProbablyNew);
+    await checkDeployment(this.invocation, messages, this.#privileges);
   }
 
   /**
-   * Runs the stored records, and those that a person has retried. The table itself counts how often they end the process.
-   * @param {Parking} parking
-   * @param {string | undefined} source
+   * @protected
+   * @param {Message[]} messages
+   * @param {boolean} areProbablyNew
    */
-  async #runDue(parking, source) {
-    while (clock.now() < this.invocation.ends - RESERVE_MS) {
-      const due = await parking.takeDue(source);
-      if (!due.length) return;
-      await this.#findDuplicatesInBulk(due);
-      await this.#runHandlers(due, { parking });
-      await parking.close();
-      await this.#report(due);
-      // If none is done or parked, the next round would get the same records.
-      if (due.every((it) => isOpen(it) || placeOf(it) === 'stored') || due.some(mayStillCommit)) return;
-    }
+  lookUp(messages, areProbablyNew) {
+    return findDuplicates(this.invocation, messages, areProbablyNew);
   }
 
   /**
-   * What has committed before needs no handler. If connections have died while the function was frozen, this notices it.
+   * Claims, handles and settles each remaining message. A lane is a list of messages that must run
+   * in order, such as a FIFO group, and a worker runs one lane after the other. If the result of a
+   * COMMIT is unknown, the message counts as failed unless `confirmCommits` finds its key.
+   * @param {Message[]} messages
+   * @param {{ parking?: Parking, watch?: Watch }} [streamHooks] They record the failures and crashes of stream records.
+   */
+  runHandlers(messages, streamHooks = {}) {
+    return new Lanes(this.invocation, messages, { ...streamHooks, claimsAhead: this.#claimsAhead }).run();
+  }
+
+  /**
+   * Determines each message's verdict, and writes the logs, the metrics and the failure log.
    * @param {Message[]} messages
    */
-  async #findDuplicatesInBulk(messages, areProbablyNew = false) {
-    const { invocation } = this;
-    warnAboutNilIds(invocation.consumer, messages, invocation.log);
-    await (this.extras.isBulk ? require('../bulk/look-up').findDuplicatesInBulk : findDuplicates)(invocation, messages, areProbablyNew);
-    await checkDeployment(invocation, messages, this.#access);
+  async reportVerdicts(messages) {
+    const verdicts = report(this.invocation, messages);
+    if (this.invocation.settings.failureLog) await require('./failure-log').writeFailureLog(this.invocation, verdicts);
+    return verdicts;
   }
 
-  /** @type {(messages: Message[], options: { parking?: Parking, watch?: Watch, claimsAhead?: boolean }) => Promise<void>} */
-  #runHandlers(messages, options) {
-    const Loop = this.extras.isBulk ? require('../bulk/sets').Sets : Lanes;
-    return new Loop(this.invocation, messages, options).run();
+  /**
+   * Fails the invocation if the database was unusable, unless a message is done. Only a response
+   * can acknowledge that message, so the outage is then left for the next invocation to report.
+   * @param {Message[]} messages
+   */
+  failOnOutage(messages) {
+    const attempts = messages.map(({ state }) => state.attempt);
+    const outage = attempts.find((attempt) => attempt?.obstacle?.isOutage || isReadOnly(attempt?.claimError));
+    // A stream cannot acknowledge individual records, so its skipped duplicates do not count.
+    const madeProgress = messages.some(({ state, item: streamRecord }) => state.isDone && (!streamRecord || state.attempt));
+    if (!outage || madeProgress) return;
+    count(this.invocation.consumer, ['outages']);
+    this.invocation.form.giveUp(outage.claimError);
   }
 
-  /** @param {Message[]} messages */
-  async #report(messages) {
-    const judged = report(this.invocation, messages);
-    if (this.invocation.settings.failureLog) await require('./failure-log').writeFailureLog(this.invocation, judged);
-    return judged;
+  /**
+   * Lets the next batch omit its look-up if all of these messages were new and have committed.
+   * @param {Message[]} messages
+   */
+  updateLookUpPolicy(messages) {
+    this.lookUpPolicy?.endBatch(messages);
   }
-}
 
-/**
- * If a message is done, the response must acknowledge it, and the next invocation meets the outage.
- * @type {(invocation: PostgresInvocation, messages: Message[]) => void}
- */
-function checkOutage({ consumer, form }, messages) {
-  const unserved = messages.map(({ state }) => state.attempt).find((it) => it?.obstacle?.isOutage || isReadOnly(it?.claimError));
-  // The other sources acknowledge no single record, so their duplicates must not hide it.
-  if (!unserved || messages.some(({ state, item }) => state.isDone && (!item || state.attempt))) return;
-  count(consumer, ['outages']);
-  form.giveUp(unserved.claimError);
-}
-
-/** @type {(invocation: PostgresInvocation, messages: Message[]) => void} */
-function checkWhole({ consumer, log }, messages) {
-  if (process.env.AWS_LAMBDA_FUNCTION_NAME && messages.some(mayStillCommit)) {
-    // Otherwise it could keep its claim for ever, or commit after its group has gone on. We do not end its session instead,
-    // because postgres.js 3 may connect again and run the rest of the handler outside of any transaction.
-    log('error', 'ends, and the whole batch comes again, because a stopped handler could still commit');
-    process.exit(1);
+  /** Sends the messages that handlers have published. */
+  sendOutbox() {
+    return this.#options.sendOutbox?.();
   }
-  const open = messages.filter(isOpen);
-  if (open.length) {
-    const id = printable(open[0].record.messageId);
-    const text =
-      `consumer ${consumer}: ${open.length} record(s) are not done, so the whole batch comes again; the others will be skipped as ` +
-      `duplicates, and one that goes on failing will be parked; the first is ${id}, and the log says why`;
-    throw Object.assign(new Error(text), { name: 'LambdaInbox.Incomplete' });
+
+  databaseName() {
+    return queryWithRetry(this.invocation, 'SELECT CAST(current_database() AS text)');
   }
 }
 
-module.exports = { Engine };
+module.exports = { PostgresEngine };

@@ -1,6 +1,7 @@
 'use strict';
 
-// Saves the round trip that looks a batch's keys up. Each claim finds a duplicate anyway, as it does after a race.
+// Decides whether a batch can omit the query that looks up its keys, which saves a round trip. That
+// is safe if each handler starts after its claim, because the claim also detects a duplicate.
 
 const { clock } = require('../ground/clock');
 const { receivesOf } = require('../record/messages');
@@ -8,32 +9,48 @@ const { hasTriedToCommit } = require('../record/state');
 
 /** @import { Message } from '../record/messages.js' */
 
-/** After a longer pause, a connection may have died. The look-up or the first claim must find that out before a message's turn begins. */
-const PAUSE_MAX_MS = 5000;
+/**
+ * A connection that has been idle for longer may be dead. The look-up or the first claim must detect
+ * that before a message's time limit starts.
+ */
+const IDLE_MAX_MS = 5000;
 
-/** A run of batches whose messages were all new, and have committed. It is only for handlers that start after their claim. */
+/** Expects new messages at first, and after each batch whose messages were all new and committed. */
 class LookUpPolicy {
   #lastEnded = -Infinity;
-  #isUnbroken = true;
+  #expectsNew = true;
 
   /**
-   * Returns whether the batch can skip the look-up. The streak is broken until `endBatch`.
+   * Returns whether this batch can omit the look-up.
    * @param {Message[]} messages
-   * @param {boolean} canClaimAhead Whether the first claim can find a dead connection.
+   * @param {boolean} canClaimAhead Whether the first claim can detect a dead connection.
    */
   beginBatch(messages, canClaimAhead) {
-    const maySkip = this.#isUnbroken && (canClaimAhead || clock.now() - this.#lastEnded < PAUSE_MAX_MS);
-    this.#isUnbroken = false;
-    // In a group, a claim that gets no answer would hold up all messages behind it.
-    return maySkip && messages.every((it) => !it.item && it.group === undefined && it.state.canRun && receivesOf(it) === 1);
+    const mayOmit = this.#expectsNew && (canClaimAhead || clock.now() - this.#lastEnded < IDLE_MAX_MS);
+    // A batch that fails its invocation never reaches `endBatch`.
+    this.requireLookUp();
+    return mayOmit && messages.every(needsNoLookUp);
   }
 
   /** @param {Message[]} messages */
   endBatch(messages) {
     const wereNew = messages.every(({ state }) => state.isDone && hasTriedToCommit(state.attempt) && !state.error);
-    this.#isUnbroken = messages.length > 0 && wereNew;
+    this.#expectsNew = messages.length > 0 && wereNew;
     this.#lastEnded = clock.now();
   }
+
+  requireLookUp() {
+    this.#expectsNew = false;
+  }
+}
+
+/**
+ * Returns whether this is a first delivery from a standard queue. In a FIFO group, a claim that gets
+ * no response would block all messages behind it.
+ * @param {Message} message
+ */
+function needsNoLookUp(message) {
+  return !message.item && message.group === undefined && message.state.canRun && receivesOf(message) === 1;
 }
 
 module.exports = { LookUpPolicy };

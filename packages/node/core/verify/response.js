@@ -1,6 +1,6 @@
 'use strict';
 
-// Answers the direct invocations of `inboxctl verify`. tests/conformance/README.md has their form.
+// Builds the response to a direct invocation by `inboxctl verify`, as tests/conformance/README.md specifies it.
 
 const { judgeBatch } = require('../outcome/verdict');
 const { withoutStack } = require('../batch/report');

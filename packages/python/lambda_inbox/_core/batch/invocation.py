@@ -58,7 +58,7 @@ class Form(ABC):
 
     @property
     def supports_early_claim(self) -> bool:
-        """Whether its workers are EarlyClaimWorkers, on connections that we can replace. This is known only after `prepare`."""
+        """Whether its workers are EarlyClaimWorkers, on connections that we can replace. This is known only after `check_tables`."""
         return False
 
     @abstractmethod
@@ -67,7 +67,7 @@ class Form(ABC):
     def judge_attempt(self, message: Message, attempt: Attempt) -> Verdict:
         return if_inbox_commits(message, attempt)
 
-    async def prepare(self, invocation: Invocation) -> None:
+    async def check_tables(self, invocation: Invocation) -> None:
         """Runs before the first question about a key."""
 
     async def confirm_commits(self, invocation: Invocation, messages: list[Message]) -> None:

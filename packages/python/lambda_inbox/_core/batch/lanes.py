@@ -17,7 +17,7 @@ UNCONFIRMED_MAX = 500
 
 
 class Parking(Protocol):
-    """What the lanes tell the table of parked records."""
+    """What the lanes and a bulk handler's sets tell the table of parked records."""
 
     # Whether the messages are from that table.
     runs_due: bool
@@ -26,6 +26,7 @@ class Parking(Protocol):
         """`is_hurried` if a later delivery has more time."""
 
     async def note_failures(self, messages: list[Message]) -> None: ...
+    async def note_try(self, message: Message, why: str) -> None: ...
 
 
 class Watch(Protocol):

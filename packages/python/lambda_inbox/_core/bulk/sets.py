@@ -7,10 +7,10 @@ must wait for it. So only the lanes decide about a single message's time, and ab
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..batch.invocation import Invocation
-from ..batch.lanes import Lanes, Watch
+from ..batch.lanes import Lanes, Parking, Watch
 from ..batch.turns import TURNS_MAX
 from ..ground.errors import Outage, first_line
 from ..outcome.verdict import is_busy
@@ -20,9 +20,6 @@ from .handler import SomeFailed
 from .look_up import has_a_plain_key, look_up
 from .plan import sets_of, ties_of, waves_of
 from .sql import claim_of
-
-if TYPE_CHECKING:
-    from ..streams.parking.table import Parking
 
 # How long the claim of a part waits while we search for the keys that another delivery holds.
 PART_WAIT_MS = 5

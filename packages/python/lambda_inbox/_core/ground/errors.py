@@ -150,6 +150,10 @@ class Duplicate(Exception):
     """Raised by `claim`, so that your transaction is rolled back."""
 
 
+class Incomplete(Exception):
+    """Raised when a stream or broker record has not finished. Let it reach Lambda, or the failed records are lost."""
+
+
 class Unconfirmed(ConnectionError):
     def __init__(self) -> None:
         super().__init__("the wait for the synchronous standby was cancelled, so the standby may lack the commit")

@@ -26,7 +26,7 @@ from ..key.key import system_attribute
 from ..outbox.outbox import Outbox
 from ..outcome.actions import STAYS_OPEN
 from ..postgres.checks import own_names
-from ..postgres.engine import Engine
+from ..postgres.engine import PostgresEngine
 from ..postgres.lease import Lease, answer_time
 from ..postgres.look_up import confirm_commits
 from ..postgres.look_up_policy import LookUpPolicy
@@ -35,6 +35,7 @@ from ..postgres.trigger import Trigger
 from ..postgres.worker import TransactionWorker
 from ..record.inbox_message import InboxMessage, message_for
 from ..record.messages import Message
+from ..router import route
 from ..settings import POSTGRES_OPTIONS, Offer, Settings, check_variables
 from ..source.body import check_schema, decode
 from .preload import preload
@@ -82,7 +83,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         watch_from_the_start(self._client.shared)
         if self._settings.is_strict and not self._client.can_be_watched:
             self._settings.log("warn", STRICT_CANNOT_WATCH)
-        self._schema, self._is_json, self._streak = schema, json, LookUpPolicy()
+        self._schema, self._is_json, self._look_up_policy = schema, json, LookUpPolicy()
         self._outbox = Outbox(**self._settings.senders, log=self._settings.log, is_traced=self._settings.tracer is not None)
         if self._client.is_async is False:
             self._settings.check_concurrency(is_async=False)
@@ -125,7 +126,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
             _trace.set(system_attribute(message.record, "AWSTraceHeader") or None)
             return call(message_for(message, body, invocation), tx)
 
-        return self._function(handler, run, is_bulk=False)
+        return self._function(handler, run, PostgresEngine)
 
     @overload
     def bulk_handler(self: Inbox[Body, Tx, Literal[False]], handler: Callable[[list[InboxMessage[Body]], Tx], None]) -> InboxFunction: ...
@@ -142,10 +143,11 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         raises, the list is split in half and retried, down to single messages. Raise `BulkError` with `(message, error)` pairs to identify
         the failed messages directly. Lists run one at a time, regardless of `concurrency`.
         """
+        from ..bulk.engine import BulkEngine
         from ..bulk.handler import run_set
 
         call = self._with_tx(handler, is_bulk=True)
-        return self._function(handler, partial(run_set, call, partial(decode, schema=self._schema, json=self._is_json)), is_bulk=True)
+        return self._function(handler, partial(run_set, call, partial(decode, schema=self._schema, json=self._is_json)), BulkEngine)
 
     def _with_tx(self, handler: Any, is_bulk: bool) -> Any:
         if self._settings.joins and _takes(handler, 1) and not (_takes(handler, 2) and _takes(inspect.unwrap(handler), 2)):
@@ -159,7 +161,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
             check_can_join(self._client)
 
-    def _function(self, handler: Any, run: Callable[[Message, Any, Invocation], Any], is_bulk: bool) -> Any:
+    def _function(self, handler: Any, run: Callable[[Message, Any, Invocation], Any], engine_class: type[PostgresEngine]) -> Any:
         is_async = is_async_def(handler)
         if self._client.is_async not in (None, is_async):
             raise Unusable.by_mode(not is_async)
@@ -174,14 +176,14 @@ class Inbox(Generic[Body, Tx, IsAsync]):
             # An asynchronous handler is not stopped by our signal, so it may rely on the process's own.
             alarm = nullcontext() if is_async else application_alarm_suspended()
             with _joined if self._settings.joins else nullcontext(), alarm, within(None):
-                return await answer(event, context)
+                return await process(event, context)
 
-        async def answer(event: Any, context: Any) -> Any:
+        async def process(event: Any, context: Any) -> Any:
             # A worker that waited for a connection would use up its message's time.
             self._settings.concurrency = min(self._settings.concurrency, self._client.size or self._settings.concurrency)
             invocation = Invocation(self._settings, context, is_async, form)
             try:
-                return await Engine(invocation, self._streak, is_bulk).answer(event)
+                return await route(engine_class(invocation, self._look_up_policy), event)
             finally:
                 _trace.set(None)
                 if not invocation.is_a_test:
@@ -301,7 +303,7 @@ class _InboxCommits(Form):
     def supports_early_claim(self) -> bool:
         return self._handling.client.supports_early_claim
 
-    async def prepare(self, invocation: Invocation) -> None:
+    async def check_tables(self, invocation: Invocation) -> None:
         await self._trigger.check(invocation, with_privileges=True)
 
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:

@@ -17,12 +17,13 @@ from ..outcome.actions import STAYS_OPEN
 from ..outcome.outcomes import Verdict
 from ..outcome.verdict import if_handler_commits
 from ..postgres.checks import own_names
-from ..postgres.engine import Engine
+from ..postgres.engine import PostgresEngine
 from ..postgres.look_up import can_compare_bodies, confirm_commits
 from ..postgres.own_transaction import Handler, HandlerWorker, Shared, find_strays
 from ..postgres.trigger import Trigger
 from ..record.messages import Message
 from ..record.state import Attempt
+from ..router import route
 from ..settings import POSTGRES_OPTIONS, Offer, Settings
 
 if TYPE_CHECKING:
@@ -92,7 +93,7 @@ def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Calla
             invocation = Invocation(settings, context, is_async, _HandlerCommits(shared, tables))
             was_in_doubt, shared.has_failed = shared.is_in_doubt, False
             try:
-                return await Engine(invocation).answer(event)
+                return await route(PostgresEngine(invocation), event)
             finally:
                 if was_in_doubt and shared.is_in_doubt and shared.has_failed and not invocation.acknowledges:
                     end_process(invocation.log, BROKEN)
@@ -124,7 +125,7 @@ class _HandlerCommits(Form):
 
     def __init__(self, shared: Shared, tables: _Tables):
         self._shared, self._tables = shared, tables
-        # Until `prepare` has asked, we use only what all tables have.
+        # Until `check_tables` has asked, we use only what all tables have.
         self.has_old_tables = True
 
     def new_worker(self, invocation: Invocation) -> Worker:
@@ -133,7 +134,7 @@ class _HandlerCommits(Form):
     def judge_attempt(self, message: Message, attempt: Attempt) -> Verdict:
         return if_handler_commits(message, attempt)
 
-    async def prepare(self, invocation: Invocation) -> None:
+    async def check_tables(self, invocation: Invocation) -> None:
         self.has_old_tables = await self._tables.are_old(invocation)
         await self._tables.trigger.check(invocation)
 

@@ -1,40 +1,42 @@
-"""Saves the round trip that looks a batch's keys up. Each claim finds a duplicate anyway, as it does after a race."""
+"""Decides whether a batch can omit the query that looks up its keys, which saves a round trip. That
+is safe if each handler starts after its claim, because the claim also detects a duplicate."""
 
 from __future__ import annotations
 
-from ..batch.invocation import Invocation
 from ..ground import clock
 from ..record.messages import Message
-from .look_up import query_with_retry
 
-# After a longer pause, in seconds, a connection may be dead. The look-up or the early claim must detect that before a turn begins.
-PAUSE_MAX = 5.0
+# A connection that has been idle for more seconds than this may be dead. The look-up or the first
+# claim must detect that before a message's time limit starts.
+IDLE_MAX = 5.0
 
 
 class LookUpPolicy:
-    """A run of batches whose messages were all new, and have committed. It is only for handlers that start after their claim."""
+    """Expects new messages at first, and after each batch whose messages were all new and committed."""
 
-    _is_broken = False
-    # By the wall clock, which goes on while the environment is frozen.
+    _expects_new = True
+    # Wall-clock time, which also advances while the execution environment is frozen.
     _last_ended = float("-inf")
 
     def begin_batch(self, messages: list[Message], can_claim_ahead: bool) -> bool:
-        """Returns whether the batch can skip the look-up. The streak is broken until `end_batch`."""
-        continues = not self._is_broken and (can_claim_ahead or clock.wall_time() - self._last_ended < PAUSE_MAX)
-        self._is_broken = True
-        # In a group, a claim that gets no answer would hold up all messages behind it.
-        return continues and all(not it.item and it.group is None and it.state.can_run and it.receives == 1 for it in messages)
-
-    async def check_for_outage(self, invocation: Invocation, messages: list[Message]) -> None:
-        """Without the look-up, nothing else would fail the invocation in an outage."""
-        has_answered = any(it.state.is_done or it.state.is_past_claim for it in messages)
-        if not has_answered and any(
-            it.state.attempt and it.state.attempt.claim_error and not it.state.attempt.is_outage for it in messages
-        ):
-            await query_with_retry(invocation, "SELECT 'up'")
+        """Returns whether this batch can omit the look-up."""
+        may_omit = self._expects_new and (can_claim_ahead or clock.wall_time() - self._last_ended < IDLE_MAX)
+        # A batch that fails its invocation never reaches `end_batch`.
+        self.require_look_up()
+        return may_omit and all(map(_needs_no_look_up, messages))
 
     def end_batch(self, messages: list[Message]) -> None:
-        states = (it.state for it in messages)
-        if messages and all(it.is_done and it.attempt and it.attempt.has_tried_to_commit and it.error is None for it in states):
-            self._is_broken = False
+        states = (message.state for message in messages)
+        were_new = all(state.is_done and state.attempt and state.attempt.has_tried_to_commit and state.error is None for state in states)
+        if messages and were_new:
+            self._expects_new = True
             self._last_ended = clock.wall_time()
+
+    def require_look_up(self) -> None:
+        self._expects_new = False
+
+
+def _needs_no_look_up(message: Message) -> bool:
+    """Returns whether this is a first delivery from a standard queue. In a FIFO group, a claim that
+    gets no response would block all messages behind it."""
+    return not message.item and message.group is None and message.state.can_run and message.receives == 1

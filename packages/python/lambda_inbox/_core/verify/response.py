@@ -1,4 +1,4 @@
-"""Answers the direct invocations of `inboxctl verify`. tests/conformance/README.md has their form."""
+"""Builds the response to a direct invocation by `inboxctl verify`, as tests/conformance/README.md specifies it."""
 
 from __future__ import annotations
 
@@ -8,12 +8,6 @@ from typing import Any
 from ..batch.invocation import Invocation
 from ..outcome.verdict import judge
 from ..record.messages import Message
-from ..source.middleware import as_sent
-
-
-def question_of(event: object) -> object:
-    """It is "look-up" or "probe" if the event is from `inboxctl verify`."""
-    return as_sent(event).get("lambdaInbox")
 
 
 def verify_response(invocation: Invocation, messages: list[Message], warnings: object = None) -> dict[str, Any]:

@@ -1,0 +1,93 @@
+'use strict';
+
+// Processes the events of Kinesis, DynamoDB Streams, Kafka and Amazon MQ.
+//
+// These sources cannot redeliver an individual record, so the invocation fails unless every record
+// has committed or is in the table `inbox_parked`. There, a record is either stored, and is retried
+// automatically, or parked, and waits for an operator.
+
+const { partialBatchResponse } = require('../batch/response');
+const { clock } = require('../ground/clock');
+const { printable } = require('../ground/errors');
+const { RESERVE_MS, isOpen, mayStillCommit, placeOf } = require('../record/messages');
+const { Starts } = require('./parking/crashes');
+const { Parking } = require('./parking/table');
+
+/** @import { Response } from '../../index.js' */
+/** @import { PostgresInvocation } from '../batch/invocation.js' */
+/** @import { Engine } from '../postgres/engine.js' */
+/** @import { Message } from '../record/messages.js' */
+
+/** @typedef {InstanceType<typeof Parking>} ParkingTable */
+
+/**
+ * Processes the event's records, and then those in the table that are due. The response lists no
+ * failures, which every event source mapping takes as success, even without ReportBatchItemFailures.
+ * @type {(engine: Engine, event: unknown, messages: Message[]) => Promise<Response>}
+ */
+async function processStreamBatch(engine, event, messages) {
+  engine.lookUpPolicy?.requireLookUp();
+  try {
+    const parking = new Parking(engine.invocation);
+    const hasDueRecords = await parking.lookUp(messages);
+    const response = await processRecords(engine, parking, messages);
+    const sources = hasDueRecords ? await require('./parking/sources').sourcesToRun(parking, event, messages) : [];
+    for (const source of sources) await processDueRecords(engine, parking, source);
+    return response;
+  } finally {
+    await engine.sendOutbox();
+  }
+}
+
+/** @type {(engine: Engine, parking: ParkingTable, messages: Message[]) => Promise<Response>} */
+async function processRecords(engine, parking, messages) {
+  const crashDetector = new Starts(parking);
+  await engine.skipDuplicates(messages);
+  await crashDetector.open(engine.invocation.consumer, messages);
+  await engine.runHandlers(messages, { parking, watch: crashDetector.isWatched ? crashDetector : undefined });
+  await parking.close();
+  await crashDetector.close(messages);
+  const verdicts = await engine.reportVerdicts(messages);
+  engine.failOnOutage(messages);
+  failIfIncomplete(engine.invocation, messages);
+  return partialBatchResponse(verdicts);
+}
+
+/**
+ * Processes the stored records, and the parked records that an operator has retried. They need no
+ * crash detector, because the table counts how often each was taken without finishing.
+ * @type {(engine: Engine, parking: ParkingTable, source: string | undefined) => Promise<void>}
+ */
+async function processDueRecords(engine, parking, source) {
+  while (clock.now() < engine.invocation.ends - RESERVE_MS) {
+    const due = await parking.takeDue(source);
+    if (!due.length) return;
+    await engine.skipDuplicates(due);
+    await engine.runHandlers(due, { parking });
+    await parking.close();
+    await engine.reportVerdicts(due);
+    // If no record is done or parked, the next iteration would get the same records.
+    if (due.every((message) => isOpen(message) || placeOf(message) === 'stored') || due.some(mayStillCommit)) return;
+  }
+}
+
+/** @type {(invocation: PostgresInvocation, messages: Message[]) => void} */
+function failIfIncomplete({ consumer, log }, messages) {
+  if (process.env.AWS_LAMBDA_FUNCTION_NAME && messages.some(mayStillCommit)) {
+    // A handler that timed out could hold its claim forever, or commit after later records of its
+    // group. Terminating its session would be unsafe, because postgres.js 3 may reconnect and run
+    // the rest of the handler outside of any transaction.
+    log('error', 'ends, and the whole batch comes again, because a stopped handler could still commit');
+    process.exit(1);
+  }
+  const unfinished = messages.filter(isOpen);
+  if (unfinished.length) {
+    const id = printable(unfinished[0].record.messageId);
+    const text =
+      `consumer ${consumer}: ${unfinished.length} record(s) are not done, so the whole batch comes again; the others will be skipped as ` +
+      `duplicates, and one that goes on failing will be parked; the first is ${id}, and the log says why`;
+    throw Object.assign(new Error(text), { name: 'LambdaInbox.Incomplete' });
+  }
+}
+
+module.exports = { processStreamBatch };
