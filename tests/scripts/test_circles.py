@@ -90,6 +90,19 @@ class Border(unittest.TestCase):
         result = check(main_crate(batch=""))
         self.assertEqual((result.returncode, result.stderr), (0, ""))
 
+    def test_in_a_package_the_router_may_import_an_extra_but_the_core_must_not(self):
+        for root, extension, code in [
+            ("packages/node/core", "js", "const load = () => require('./{}/part');"),
+            ("packages/python/lambda_inbox/_core", "py", "def load():\n    from .{}.part import Part"),
+        ]:
+            for extra in "streams", "bulk", "verify":
+                with self.subTest(root=root, extra=extra):
+                    router, service, part = (f"{root}/{name}.{extension}" for name in ("router", "service", f"{extra}/part"))
+                    self.assertEqual(check({part: "", router: code.format(extra)}).returncode, 0)
+                    result = check({part: "", service: code.format(extra)})
+                    self.assertEqual(result.returncode, 1)
+                    self.assertIn(f"the core imports an extra: {service} imports {part}\n", result.stderr)
+
 
 if __name__ == "__main__":
     unittest.main()
