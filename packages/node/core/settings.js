@@ -73,7 +73,7 @@ function settingsOf(offer, consumer, options) {
 function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 'json', ...offer }, consumer, options) {
   checkConsumer(consumer);
   for (const option in options) {
-    if (!known.includes(option)) throw new TypeError(`${name} has no option "${option}"; it has ${known.join(', ')}`);
+    if (!known.includes(option)) throw new TypeError(`${name} has no option "${option}"; the valid options are ${known.join(', ')}`);
   }
   const { sqs, logger } = options;
   for (const option of RETRY_OPTIONS) {
@@ -100,7 +100,7 @@ function sharedSettings({ name, known, defaultMismatch = 'report', defaultLog = 
 /** @type {(option: any) => import('../index.js').Tracer | undefined} */
 function tracerOf(option) {
   if (option == null || typeof option.startActiveSpan === 'function') return option;
-  throw new TypeError("the option tracer takes a tracer of OpenTelemetry: trace.getTracer('orders') of @opentelemetry/api");
+  throw new TypeError("the tracer option takes a tracer of OpenTelemetry: trace.getTracer('orders') from @opentelemetry/api");
 }
 
 /**

@@ -111,8 +111,7 @@ class Lanes {
         continue;
       }
       const [own, limit] = [lane, this.#limitOf(message)];
-      if (!limit)
-        return invocation.log('warn', 'is running out of time, so the remaining messages are not started and will be redelivered');
+      if (!limit) return invocation.log('warn', 'the function is running out of time, so the remaining messages will be redelivered');
       own.shift();
       invocation.progress.unstarted = this.waiting + own.length;
       if (canRun(message)) await this.#attempt(worker, message, limit, peek);

@@ -89,8 +89,8 @@ function sentence(message, { outcome, reason: why = '', isBug }) {
 function warnOfLastingId({ key, record }, log) {
   if (key?.source !== 'outbox' || !key.id.startsWith('ffff')) return;
   const text =
-    'a message from an outbox is skipped, because its id is known. This is expected after a retry or a restore. If the sender is a clone, or ' +
-    'its producer uses keys again, it may be a new event: see "Copies and restores" in the guide "The outbox"';
+    'skipped an outbox message because its id was already processed. This is expected after a retry or a restore. If the sender is a ' +
+    'clone, or its producer reuses keys, it may be a new event: see "Copies and restores" in the guide "The outbox"';
   log('warn', text, { message_id: record.messageId, key: key.id });
 }
 

@@ -90,7 +90,8 @@ class Spans {
     try {
       return call();
     } catch (error) {
-      if (!this.#hasWarned) this.settings.log('warn', 'loses spans, because its tracer has failed', { reason: reason(error, 0) });
+      if (!this.#hasWarned)
+        this.settings.log('warn', 'the inbox is dropping spans because its tracer has failed', { reason: reason(error, 0) });
       this.#hasWarned = true;
       return undefined;
     }

@@ -121,7 +121,7 @@ function messagesToPostpone(messages) {
 function postpone(messages, log) {
   const postponed = messagesToPostpone(messages);
   for (const message of postponed) message.state.postpone();
-  if (postponed.length) log('warn', `holds back ${postponed.length} redelivered message(s), ${POSTPONED}`);
+  if (postponed.length) log('warn', `postponed ${postponed.length} redelivered message(s), ${POSTPONED}`);
 }
 
 /**

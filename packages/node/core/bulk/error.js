@@ -8,7 +8,7 @@ class BulkError extends Error {
 
   /** @param {Iterable<readonly [import('../../index.js').InboxMessage<unknown>, unknown]>} failed */
   constructor(failed) {
-    super('the handler named no message of its set as failed');
+    super("the handler's BulkError lists none of the messages that the handler received");
     const pairs = failed?.[Symbol.iterator] && [...failed];
     if (!pairs?.every((pair) => pair?.[0]?.key && pair[1])) {
       throw new TypeError("BulkError takes pairs of a message and its error: new BulkError([[message, new Error('no such item')]])");

@@ -15,7 +15,7 @@ const { setValues } = require('./sql');
 class SomeFailed extends Error {
   /** @param {[Message, unknown][]} failed */
   constructor(failed) {
-    super('other messages of its set have failed');
+    super('other messages in the same transaction failed');
     this.failed = failed;
     // An ORM may log the error with its fields.
     Object.defineProperty(this, 'failed', { enumerable: false });
@@ -84,7 +84,7 @@ async function runSet({ consumer, context }, standIn, options, handle) {
 
 /** Otherwise a handler that reads `event.Records ?? []` would finish each message without its effect. */
 function isNoEvent() {
-  throw new TypeError('a bulk handler takes (messages, tx), not (event, context): it gets a list of messages');
+  throw new TypeError('a bulk handler takes (messages, tx), not (event, context): it receives a list of messages');
 }
 
 module.exports = { SomeFailed, runSet };

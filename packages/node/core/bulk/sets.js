@@ -69,7 +69,7 @@ class Sets {
     } catch (error) {
       if (!this.#hasClaimed) throw error;
       // What is proven stays done.
-      return log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
+      return log('error', 'the inbox cannot ask the database which messages have committed', { reason: reason(error, 0) });
     }
     if (this.#isOutage) return;
     const rest = this.messages.filter(isOpen);
@@ -185,7 +185,10 @@ class Sets {
     if (!wasBusy) {
       // If each part succeeds, nothing else tells of it.
       if (!this.#failedIn.size)
-        this.invocation.log('warn', 'a set has failed, and is retried in two halves', { count: members.length, reason: why(attempt) });
+        this.invocation.log('warn', 'a bulk transaction has failed, so its messages are retried in two halves', {
+          count: members.length,
+          reason: why(attempt),
+        });
       for (const message of members) this.#failedIn.set(message, { size: members.length, attempt });
     }
     const middle = Math.floor(members.length / 2);
@@ -206,7 +209,7 @@ class Sets {
     const [message] = unjudged.filter((it) => this.#failedIn.has(it));
     const set = this.#failedIn.get(message);
     if (!set) return;
-    const text = `its set of ${set.size} has failed, and too little time was left to find the cause: ${why(set.attempt)}`;
+    const text = `a bulk transaction of ${set.size} message(s) has failed, and too little time was left to find the cause: ${why(set.attempt)}`;
     if (canShare(message)) message.state.noteAttempt(hindered('aborted', text));
     const counted = receivesOf(unjudged[0]) > receivesOf(message) ? unjudged[0] : message;
     if (counted.parking?.row) await this.parking?.noteTry(counted, text);
@@ -222,6 +225,6 @@ function fail({ state }, ofSet, error = ofSet.error) {
 }
 
 /** @param {Attempt} attempt */
-const why = ({ error }) => (error ? reason(error, 0) : 'it has not committed');
+const why = ({ error }) => (error ? reason(error, 0) : 'the transaction did not commit');
 
 module.exports = { Sets };

@@ -36,7 +36,7 @@ function deadline(ends = Infinity, reserve = 0) {
  */
 async function call(client, address, operation, input, until) {
   const left = Math.floor(until - clock.now());
-  if (left <= 0) throw new Error('the time was up');
+  if (left <= 0) throw new Error('the time limit was reached');
   const abortSignal = clock.timeoutSignal(left);
   try {
     // The signal ends a request, but not the SDK's search for credentials, nor its pauses between attempts.
@@ -95,7 +95,7 @@ async function loadSns() {
 
 /** @param {string} service */
 function notFound(service) {
-  return new Error(`lambda-inbox cannot load AWS's SDK: give it \`new ${service}()\` in place of \`new ${service}Client()\``);
+  return new Error(`lambda-inbox cannot load the AWS SDK: pass \`new ${service}()\` in place of \`new ${service}Client()\``);
 }
 
 /**

@@ -7,7 +7,8 @@ const FIX =
   'the schema, SELECT and INSERT on its inbox table and EXECUTE on its functions';
 
 const AUTHORITY_FIX =
-  "the database's authority is unknown: name its PEM file in LAMBDA_INBOX_DB_CA if you use lambda-inbox/connect, or else in NODE_EXTRA_CA_CERTS";
+  "the database's certificate authority is unknown: name its PEM file in LAMBDA_INBOX_DB_CA if you use lambda-inbox/connect, or else " +
+  'in NODE_EXTRA_CA_CERTS';
 
 /** No such schema, table, function or column; no right. */
 const SQLSTATES = ['3F000', '42P01', '42883', '42703', '42501'];

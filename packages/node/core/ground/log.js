@@ -26,7 +26,7 @@ function jsonLog(consumer) {
 /** @type {(consumer: string, logger: Logger) => Log} */
 function usersLog(consumer, logger) {
   if (!LEVELS.slice(1).every((level) => typeof logger?.[/** @type {Level} */ (level)] === 'function')) {
-    throw new TypeError('logger needs the methods debug, info, warn and error, as console, Powertools, pino and winston have them');
+    throw new TypeError('logger needs the methods debug, info, warn and error, like console, Powertools, pino or winston');
   }
   // pino takes the fields first.
   const isPino = 'bindings' in logger;

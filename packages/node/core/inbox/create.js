@@ -48,7 +48,7 @@ function createInbox(consumer, db, options = {}) {
   const level = checkLevel(options.isolationLevel);
   if (options.schema !== undefined) checkSchema(options.schema);
   const isStrict = flag(options.strict, 'strict');
-  if (joins && settings.concurrency > 1) throw new TypeError('with join, one message runs at a time: remove the option concurrency');
+  if (joins && settings.concurrency > 1) throw new TypeError('with join, one message runs at a time: remove the concurrency option');
   // A worker that waited for a connection would use up its message's time.
   if (isDriver(client)) settings.concurrency = Math.min(settings.concurrency, client.size);
 
@@ -125,7 +125,7 @@ function invocationOf(settings, context, client, handler) {
     confirmCommits: (messages) =>
       confirmCommits(invocation, messages).catch((error) => {
         // What is proven stays done.
-        settings.log('error', 'cannot ask the database what has committed', { reason: reason(error, 0) });
+        settings.log('error', 'the inbox cannot ask the database which messages have committed', { reason: reason(error, 0) });
       }),
     query: (sql) => query(client, sql, answerLimit(invocation.ends)),
     giveUp(error) {

@@ -26,7 +26,7 @@ const OFFER = { name: 'exactlyOnce', known: POSTGRES_OPTIONS, defaultMismatch: '
 const ASK_EVERY_MS = 600_000;
 
 const OLD_TABLES =
-  'the tables cannot compare bodies: run the migrations (`npx lambda-inbox migrate`), and grant the role EXECUTE on the functions ' +
+  'the inbox cannot compare bodies: run the migrations (`npx lambda-inbox migrate`), and grant the role EXECUTE on the functions ' +
   'claim_message and look_up';
 
 /**

@@ -26,7 +26,7 @@ const { checkResult } = require('./result');
  * @property {string} [level]
  */
 
-const LATE = 'a query of tx came after its message had committed, and HAS NOT RUN: await all work that the handler starts';
+const LATE = 'a query on tx came after its message had committed, and HAS NOT RUN: await all work that the handler starts';
 
 /** `origin` is where the handler was given to us. @type {(inbox: Inbox, call: Call, kind: { isBulk: boolean, origin: Error }) => Handler} */
 function handlerOf({ client, rules, publications, level }, call, { isBulk, origin }) {
@@ -75,7 +75,7 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
 
 /** @type {(asked: string, actual: unknown) => string} */
 const weakerLevel = (asked, actual) =>
-  `a nested transaction asks for ${asked}, but runs as ${actual}, like its message's transaction: ` +
+  `a nested transaction requests ${asked}, but runs as ${actual}, like its message's transaction: ` +
   `call createInbox with the option isolationLevel: '${asked}'`;
 
 module.exports = { handlerOf };

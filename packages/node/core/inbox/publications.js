@@ -8,9 +8,10 @@ const { first } = require('../ground/sql');
 
 /** @import { Run } from '../clients/run.js' */
 
-const PUBLISHED_LATE = 'a publication came after its handler had ended, and was not stored: await the code that calls publish';
+const PUBLISHED_LATE =
+  'a call to publish came after its handler had ended, so the message was not stored: await the code that calls publish';
 const PUBLISH_TAKES_TX =
-  'publish takes the transaction first, so that the message is sent only if that commits: inbox.publish(tx, queue, body)';
+  'publish takes the transaction first, so that the message is sent only if the transaction commits: inbox.publish(tx, queue, body)';
 
 /**
  * A promise that knows whether anybody waits for it. A publication without `await` must still be stored before the COMMIT.

@@ -13,37 +13,40 @@ const { Permanent } = require('../source/item');
 
 /** @typedef {(message: Message, attempt: Attempt) => Verdict} JudgeAttempt What an attempt means depends on who sends the COMMIT. */
 
-const POSTPONED = 'so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed';
-const BUSY = "another delivery of the same message is in progress, or another transaction locks the inbox's table";
+const POSTPONED = 'so that finished messages in the batch are acknowledged first; an earlier invocation probably timed out or crashed';
+const BUSY = "another delivery of the same message is in progress, or another transaction has locked the inbox's table";
 const NO_TIME = 'too little time was left to start it';
-const GROUP_BLOCKED = 'an earlier message of its group did not finish, so it waits to preserve the order';
-const BEHIND = 'it waits behind an earlier record of its group, and runs after it';
-const KEEPS_ENDING = 'its batch keeps crashing the process, and its broker would soon discard it';
-const IN_THE_TABLE = 'an earlier delivery has parked it, or stored it';
+const GROUP_BLOCKED = 'an earlier message of its group did not finish, so this message waits to preserve the order';
+const BEHIND = 'the record is queued behind an earlier record of its group';
+const KEEPS_ENDING = 'the batch keeps crashing the process, and the broker would soon discard this record';
+const IN_THE_TABLE = 'an earlier delivery has parked it or stored it for a retry';
 
 const SWALLOWED =
-  'an SQL statement failed, and the handler continued; let the error propagate, or if it may fail use ON CONFLICT DO NOTHING or a nested transaction';
+  'an SQL statement failed, and the handler continued; let the error propagate, or if the failure is expected, use ON CONFLICT DO ' +
+  'NOTHING or a nested transaction';
 const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
 const UNGUARDED =
-  "the handler has ended the transaction itself, and yet its key is stored. If the inbox's trigger is off, ONLY A PART OF ITS WORK " +
-  'MAY HAVE COMMITTED: check its effect, and run the migrations';
-const LEVEL = 'the transaction has begun before the handler; to set its isolation level, call createInbox with the option isolationLevel';
+  "the handler has ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART OF " +
+  'ITS WORK MAY HAVE COMMITTED: check its effect, and run the migrations';
+const LEVEL = 'the transaction begins before the handler runs; to set its isolation level, call createInbox with the option isolationLevel';
 
-const ONE_EACH = 'make one function for each database, as the guide "Several databases" shows';
+const ONE_EACH = 'use one function for each database (see the guide "Several databases")';
 const UNCOMMITTED =
-  'the transaction has ended without an error, but has not committed; await each query of the handler. If the client chooses between ' +
+  'the transaction has ended without an error, but has not committed; await each query in the handler. If the client chooses between ' +
   `several databases, the inbox queried the wrong one: ${ONE_EACH}`;
-const KEY_GONE = `the claim has found its key, but the next query has not. If that repeats, the client chooses between several databases or reads a replica: ${ONE_EACH}`;
+const KEY_GONE =
+  "the claim found the message's key, but the next query did not. If this keeps happening, the client chooses between several " +
+  `databases or reads a replica: ${ONE_EACH}`;
 const ELSEWHERE =
-  'comes back, because the handler has claimed it in another database than the one that `query` asks, so its commit is never seen: ' +
-  `let both use the same primary, or ${ONE_EACH}`;
+  'comes back, because the handler has claimed it in another database than the one that `query` uses, so the inbox never sees the ' +
+  `commit: connect both to the same primary, or ${ONE_EACH}`;
 
 const UNCLAIMED =
   'comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: await it first in the ' +
   'transaction, or call claim.nothing() if there is nothing to do';
 const CLAIM_UNCOMMITTED =
   'comes back, because its claim has not committed although the handler returned: is a COMMIT or an await missing, ' +
-  'or was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN';
+  'or was an SQL error ignored? If the work ran on a different connection from the claim, IT HAPPENS AGAIN';
 
 /** @type {Record<Obstacle['kind'], Outcome>} */
 const BY_OBSTACLE = { unserved: 'not_started', contended: 'busy', aborted: 'failed', unconfirmed: 'unknown' };
@@ -73,7 +76,10 @@ function judge(message, judgeAttempt, whyNotStarted = NO_TIME) {
   if (attempt) return judgeAttempt(message, attempt);
   if (state.isDone) return DUPLICATE;
   if (state.error) return { outcome: 'poison', reason: state.error.message };
-  return { outcome: 'not_started', reason: state.isPostponed ? `it was not started, ${POSTPONED}` : whyNotStarted };
+  return {
+    outcome: 'not_started',
+    reason: state.isPostponed ? `the message is postponed to its next delivery, ${POSTPONED}` : whyNotStarted,
+  };
 }
 
 /** @type {JudgeAttempt} */
@@ -82,7 +88,9 @@ function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
   if (isDone) {
     if (hasState(error, /^2D000$/)) return { outcome: 'duplicate', reason: UNGUARDED, isBug: true };
     if (!hasTriedToCommit(attempt)) return DUPLICATE;
-    return isIgnored ? { outcome: 'ignored', reason: "a probe or S3's test message: there is nothing to do" } : { outcome: 'processed' };
+    return isIgnored
+      ? { outcome: 'ignored', reason: "this is a probe or S3's test message, so there is nothing to process" }
+      : { outcome: 'processed' };
   }
   /** @type {(why: string) => Verdict} */
   const violation = (why) => ({
@@ -101,7 +109,7 @@ function ifInboxCommits({ state: { isDone, isInDoubt }, isIgnored }, attempt) {
   if (hasState(error, /^25001$/)) return { outcome: 'failed', reason: `${LEVEL}: ${reason(error)}` };
   if (stage === 'known' && !isInDoubt) return { outcome: 'unknown', reason: KEY_GONE, isBug: true };
   if (stage === 'known' || (stage === 'committing' && (isInDoubt || isCutOff))) {
-    const why = error ? reason(error, 0) : 'the database could not say what has committed';
+    const why = error ? reason(error, 0) : 'the database could not confirm the commit';
     return { outcome: 'unknown', reason: `${why}; the next delivery will check` };
   }
   if (!error) return violation(UNCOMMITTED);
@@ -118,7 +126,7 @@ function ifHandlerCommits({ state }, attempt) {
     }
     if (stage !== 'claimed') return DUPLICATE;
     if (!error) return { outcome: 'processed' };
-    return { outcome: 'processed', reason: `has committed, and failed afterwards: ${reason(error)}`, isBug: true };
+    return { outcome: 'processed', reason: `has committed, but the handler failed afterwards: ${reason(error)}`, isBug: true };
   }
   /** @type {(why: string) => Verdict} */
   const violation = (why) => ({ outcome: 'failed', reason: why, isBug: true, metrics: ['boundary_violations'] });

@@ -25,7 +25,7 @@ async function hide({ sqs, retryPauseMaxSeconds, poisonRetrySeconds }, failed, e
   const until = deadline(ends);
   const queue = addressOf(failed[0].record.eventSourceARN);
   if (queue?.service !== 'sqs') throw new Error("the records' eventSourceARN is not the ARN of a queue");
-  if ((await sqs.config.region()) !== queue.region) throw new Error(`give the option sqs a client for ${queue.region}`);
+  if ((await sqs.config.region()) !== queue.region) throw new Error(`the sqs option needs a client for ${queue.region}`);
   const all = pauses(failed, await rulesOf(sqs, queue, until), retryPauseMaxSeconds, poisonRetrySeconds);
   const entries = all.map(([ReceiptHandle, VisibilityTimeout], place) => ({ Id: String(place), ReceiptHandle, VisibilityTimeout }));
   const requests = [];

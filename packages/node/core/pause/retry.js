@@ -18,7 +18,8 @@ class RetryAfter extends Error {
    * @param {{ cause?: unknown }} [options]
    */
   constructor(seconds, message = `the handler requested a retry delay of ${seconds} s`, options = undefined) {
-    if (typeof seconds !== 'number' || !(seconds >= 0)) throw new TypeError('RetryAfter takes a number of seconds first, 0 or more');
+    if (typeof seconds !== 'number' || !(seconds >= 0))
+      throw new TypeError('RetryAfter takes a number of seconds (0 or more) as its first argument');
     super(message, options);
     this.seconds = seconds;
   }
@@ -40,7 +41,12 @@ async function applyBackoff(settings, log, judged, ends) {
     if (retriesPoison || (wantsBackoff && settings.retryPauseMaxSeconds)) await require('./hide').hide(settings, failed, ends);
   } catch (error) {
     const reason = require('../ground/aws').textOf(error);
-    log('warn', "some failed messages will be redelivered after the queue's visibility timeout, not when they should", { reason });
+    log(
+      'warn',
+      "could not set the retry delay of some failed messages, so they will be redelivered after the queue's visibility timeout, not " +
+        'when they should be',
+      { reason },
+    );
   }
 }
 

@@ -12,8 +12,8 @@ const { Steps, claimSqlOf } = require('./steps');
 /** @import { Handler } from './steps.js' */
 
 const CANNOT_DISCARD =
-  'the adapter cannot discard the connection of a handler that was stopped, so the pool lacks it until that handler ends; give the ' +
-  'adapter a function `discard`';
+  'the adapter cannot discard the connection of a handler that was stopped, so the connection is unavailable until that handler ' +
+  'finishes; add a `discard` function to the adapter';
 
 /**
  * That its transaction resolves proves nothing, so the table is asked afterwards.

@@ -147,8 +147,10 @@ async function queryWithRetry({ consumer, form }, sql, fix) {
  */
 function endProcess({ log }, error) {
   if (!process.env.AWS_LAMBDA_FUNCTION_NAME) return;
-  const what = isReadOnly(error) ? 'cannot replace its connections to a read-only database' : 'cannot ask the database what has committed';
-  log('error', `${what}, and ends`, { reason: reason(error) });
+  const what = isReadOnly(error)
+    ? 'the inbox cannot replace its connections to a read-only database'
+    : 'the inbox cannot ask the database which messages have committed';
+  log('error', `${what}, and ends the process`, { reason: reason(error) });
   process.exit(1);
 }
 

@@ -20,7 +20,7 @@ const { isPastClaim } = require('../record/state');
 /** @typedef {(record: any, claim: ClaimOfMessage) => unknown} Handler */
 /** @typedef {InstanceType<typeof import('./stopped-handlers.js').Guard>} Guard */
 
-const CROWDED = 'another handler runs on the same connection, so this one cannot claim its message';
+const CROWDED = 'another handler is running on the same connection, so this one cannot claim its message';
 
 /** @type {(invocation: PostgresInvocation, guard: Guard, message: Message, handler: Handler, limit: number) => Promise<Attempt>} */
 async function runHandler(invocation, guard, message, handler, limit) {
@@ -96,7 +96,7 @@ async function runHandler(invocation, guard, message, handler, limit) {
   try {
     await Promise.race([guard.watch(attempt, record.messageId, () => context?.lambdaInbox?.aroundHandler?.(handle) ?? handle()), late]);
   } catch (error) {
-    attempt.error = error ?? new Error('it was rejected without a reason');
+    attempt.error = error ?? new Error("the handler's promise was rejected without a reason");
   }
   cancelTimer();
   if (isRefused) [attempt.obstacle, attempt.error] = [{ kind: 'unserved', reason: CROWDED }, undefined];

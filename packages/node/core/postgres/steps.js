@@ -144,7 +144,7 @@ class Steps {
 
   /** @param {unknown} error */
   logHook(error) {
-    const why = error instanceof Late ? "it has not ended within the function's time" : reason(error);
+    const why = error instanceof Late ? "the hook did not finish before the function's deadline" : reason(error);
     this.invocation.log('error', 'a hook after the commit has failed', { message_id: this.message.record.messageId, reason: why });
   }
 
@@ -181,7 +181,9 @@ class Steps {
     } catch (error) {
       if (error instanceof Duplicate) return;
       if (attempt.stage === 'committed') return this.logHook(error);
-      attempt.error = (attempt.stage === 'committing' ? withFix(error, PROOF_FIX) : error) ?? new Error('it was rejected without a reason');
+      attempt.error =
+        (attempt.stage === 'committing' ? withFix(error, PROOF_FIX) : error) ??
+        new Error("the handler's promise was rejected without a reason");
     } finally {
       this.#run?.decide(hasTriedToCommit(attempt) && !attempt.error);
     }

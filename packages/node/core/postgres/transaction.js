@@ -20,7 +20,8 @@ const { driverWorker } = require('./driver-worker');
 const CONFLICT_PAUSES_MS = [10, 20, 40];
 
 const NOT_LENT =
-  'the client begins its transactions in a way that the inbox does not know, so it now runs them on connections of its own, which is slower';
+  'the client begins its transactions in a way that the inbox does not know, so the inbox now runs them on connections of its own, ' +
+  'which is slower';
 
 /** @type {(client: Client, invocation: PostgresInvocation, handler: Handler) => Worker} */
 function workerOf(client, invocation, handler) {
@@ -52,7 +53,7 @@ function workerOf(client, invocation, handler) {
         const again = await once(message, ends - clock.now(), next);
         // The COMMIT had worked, and the next message's claim behind it had failed.
         if (attempt.stage === 'committing' && again.stage === 'known') break;
-        invocation.log('info', 'it has run again after a conflict', {
+        invocation.log('info', 'the transaction was run again after a conflict', {
           message_id: message.record.messageId,
           reason: reason(attempt.error, 0),
         });

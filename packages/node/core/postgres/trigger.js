@@ -10,7 +10,8 @@ const { queryWithRetry } = require('./look-up');
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
 
 const MISSING =
-  "the trigger inbox_commit on the inbox's table was dropped or disabled, so messages could be lost: `npx lambda-inbox migrate` restores it";
+  "the inbox_commit trigger on the inbox's table was dropped or disabled, so messages could be lost: run `npx lambda-inbox migrate` to " +
+  'restore it';
 
 /**
  * Makes a check that asks until it has once found the trigger. To save a round trip, it also returns the result of `accessSql`.

@@ -77,15 +77,15 @@ function failIfIncomplete({ consumer, log }, messages) {
     // A handler that timed out could hold its claim forever, or commit after later records of its
     // group. Terminating its session would be unsafe, because postgres.js 3 may reconnect and run
     // the rest of the handler outside of any transaction.
-    log('error', 'ends, and the whole batch comes again, because a stopped handler could still commit');
+    log('error', 'a stopped handler could still commit, so the process is exiting and the whole batch will be redelivered');
     process.exit(1);
   }
   const unfinished = messages.filter(isOpen);
   if (unfinished.length) {
     const id = printable(unfinished[0].record.messageId);
     const text =
-      `consumer ${consumer}: ${unfinished.length} record(s) are not done, so the whole batch comes again; the others will be skipped as ` +
-      `duplicates, and one that goes on failing will be parked; the first is ${id}, and the log says why`;
+      `consumer ${consumer}: ${unfinished.length} record(s) are not done, so the whole batch comes again (finished records will be ` +
+      `skipped as duplicates, and records that keep failing will be parked); the first is ${id}, and its reason is in the log`;
     throw Object.assign(new Error(text), { name: 'LambdaInbox.Incomplete' });
   }
 }

@@ -55,7 +55,7 @@ class Settings:
             raise ValueError('isolation_level must be "read committed", "repeatable read" or "serializable"')
         self.joins, self.is_strict = _flag("join", options), _flag("strict", options)
         if self.joins and self.concurrency > 1:
-            raise TypeError("with the option join, one message runs at a time: remove the option concurrency")
+            raise TypeError("with join, one message runs at a time: remove the concurrency option")
         sends = _switch("SEND_OUTBOX")
         self.sends_outbox = sends is not False
         self.senders = {name: options[name] for name in ("sqs", "sns") if options.get(name) is not None}
@@ -71,7 +71,7 @@ class Settings:
         """The settings that Postgres and DynamoDB share."""
         check_consumer(consumer)
         for name in options.keys() - offer.known:
-            raise TypeError(f'{offer.name} has no option "{name}"; it has {", ".join(offer.known)}')
+            raise TypeError(f'{offer.name} has no option "{name}"; the valid options are {", ".join(offer.known)}')
         self.consumer, self.default_mismatch, self.mismatch = consumer, offer.default_mismatch, mismatch_of(options.get("mismatch"))
         reading = {name: options[name] for name in READING_OPTIONS if name in options}
         self.reading = reading_of(**reading, mismatch=self.mismatch, needs_text=offer.decodes_bodies)
@@ -99,7 +99,7 @@ def mismatch_of(option: object) -> str | None:
 
 def tracer_of(option: object) -> object:
     if option is not None and not hasattr(option, "start_as_current_span"):
-        raise TypeError('the option tracer takes a tracer of OpenTelemetry: opentelemetry.trace.get_tracer("orders")')
+        raise TypeError('the tracer option takes a tracer of OpenTelemetry: opentelemetry.trace.get_tracer("orders")')
     return option
 
 

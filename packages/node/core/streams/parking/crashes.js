@@ -19,9 +19,10 @@ const { hindered } = require('../../record/state');
  * @property {(rows: string[]) => Promise<boolean>} deleteUnlessParked Returns whether that has worked.
  */
 
-const BATCH_BEGAN = 'its batch has begun in a new process, and has not ended';
+const BATCH_BEGAN = "the record's batch started in a new process and has not ended";
 const NEVER_ENDED =
-  'it has started alone and has not ended: it may hang, block the thread, or kill the process as by running out of memory';
+  'the record has started alone and has not ended: it may hang, block the thread, or kill the process, for example by running out of ' +
+  'memory';
 
 /** After so many starts that have not ended, a record has failed. A broker that gives up soon leaves time for one less. */
 const STARTS_MAX = 3;

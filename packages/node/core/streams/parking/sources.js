@@ -15,7 +15,7 @@ const { queryWithRetry } = require('../../postgres/look-up');
  */
 async function sourcesToRun({ invocation, knowsSources }, event, messages) {
   const wanted = event.lambdaInbox === 'parked' ? String(event.source ?? '').trim() : '';
-  if (!knowsSources && wanted) throw new Error('the tables are too old to run the records of one source; run the migrations');
+  if (!knowsSources && wanted) throw new Error('the tables are too old to reprocess the records of a single source; run the migrations');
   if (!knowsSources) return [undefined];
   if (messages.length) return [...new Set(messages.flatMap(({ item }) => (item ? `${item.source.split(':')[0]}:${item.queue}` : [])))];
 
@@ -24,11 +24,12 @@ async function sourcesToRun({ invocation, knowsSources }, event, messages) {
   const sources = printable(waiting.join(', '));
   if (wanted ? !/^(kinesis|dynamodb|kafka|rabbitmq|activemq)(:|$)/.test(wanted) : waiting.length > 1) {
     throw new TypeError(
-      `consumer ${invocation.consumer}: nothing has run, because the event names none of the sources whose records wait: ${sources}; ` +
-        'name one, as in {"lambdaInbox": "parked", "source": "SOURCE"}',
+      `consumer ${invocation.consumer}: nothing was processed, because the event does not specify one of the sources whose records ` +
+        `wait: ${sources}; specify one, as in {"lambdaInbox": "parked", "source": "SOURCE"}`,
     );
   }
-  if (wanted && !waiting.includes(wanted)) invocation.log('warn', "no record of the event's source waits, but of others", { sources });
+  if (wanted && !waiting.includes(wanted))
+    invocation.log('warn', 'the requested source has no waiting records, but other sources do', { sources });
   return wanted ? [wanted] : waiting;
 }
 

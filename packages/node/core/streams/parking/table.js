@@ -115,7 +115,10 @@ class Parking {
     const values = `${literal(this.consumer)}, ${seconds}, ${this.#isRepeat}, ${this.patience}`;
     const due = source ? `${schema()}.take_from(${bytes(source)}, ${values})` : `${schema()}.take_records(${values})`;
     const rows = "string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality)";
-    const answer = await this.#change(`SELECT ${rows} FROM ${due} WITH ORDINALITY`, 'parked records are due, and could not be read');
+    const answer = await this.#change(
+      `SELECT ${rows} FROM ${due} WITH ORDINALITY`,
+      'could not read the parked records that are due for a retry',
+    );
     this.#batch = (answer ? answer.split(',') : []).map((line, position) => {
       const [row, record] = line.split(' ');
       const parking = { row, hadRow: true };
@@ -159,7 +162,10 @@ class Parking {
   async noteStart(message, row, text, before) {
     const cause = before < STARTS_MAX - Number(isGivenUpSoon(message)) ? 'started' : 'failed';
     await this.form.rollBack?.();
-    const status = await this.#change(`SELECT ${this.#call(message, row, cause, text, this.#neighbours())}`, 'a start could not be noted');
+    const status = await this.#change(
+      `SELECT ${this.#call(message, row, cause, text, this.#neighbours())}`,
+      'the start of an attempt could not be noted in the parking table',
+    );
     if (status && status !== 'failing') setStatus(message, status);
     return Boolean(placeOf(message));
   }
@@ -170,7 +176,7 @@ class Parking {
     const failing = `SELECT id FROM ${schema()}.inbox_parked WHERE id = ANY ('{${rows}}') AND status = 'failing' FOR UPDATE`;
     await this.form.rollBack?.();
     const sql = `SELECT 1 FROM ${schema()}.release_records(ARRAY(${failing}), '{}')`;
-    return Boolean(await this.#change(sql, '`inboxctl parked` may list a start that has ended'));
+    return Boolean(await this.#change(sql, 'could not update the parking table, so `inboxctl parked` may list an attempt that has ended'));
   }
 
   /** After a batch: deletes the rows of records that have committed after all, and gives back or notes those that did not run. */
@@ -180,7 +186,7 @@ class Parking {
     const notRun = messages.filter(({ state, parking }) => this.runsDue && !state.isDone && !parking?.isNoted);
     if (committed.length || notRun.length) {
       const sql = `SELECT 1 FROM ${schema()}.release_records(${ids(committed)}, ${ids(notRun)})`;
-      await this.#change(sql, '`inboxctl parked` may list records that have committed');
+      await this.#change(sql, 'could not update the parking table, so `inboxctl parked` may list records that have committed');
     }
     if (this.runsDue) return;
     await this.#note(expiring(messages), (it) => ['not_run', why(it, 'too little time was left to start it')]);
@@ -189,7 +195,7 @@ class Parking {
     const open = messages.filter(isOpen);
     if (open.every(({ parking }) => !parking?.row)) await this.noteFailures(open);
     const count = messages.filter((it) => placeOf(it) === 'stored').length;
-    if (count) this.log('warn', 'records are stored, and run again by themselves: see `inboxctl parked`', { count });
+    if (count) this.log('warn', 'records are stored and will be retried automatically: see `inboxctl parked`', { count });
   }
 
   /** Stores the records whose group waits in the table. */
@@ -214,7 +220,7 @@ class Parking {
     await this.form.rollBack?.();
     const answer = await this.#change(
       `SELECT array_to_string(ARRAY[${calls}], ',')`,
-      'a failure could not be noted, so its record is not parked yet',
+      'a failure could not be noted in the parking table, so the record is not parked yet',
     );
     if (answer) answer.split(',').forEach((status, position) => setStatus(messages[position], status));
   }

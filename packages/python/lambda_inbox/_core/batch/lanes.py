@@ -85,9 +85,7 @@ class Lanes:
                     self._stop_group_if_failed(message, lane)
                     continue
                 if (limit := self._turn_of(message)) is None:
-                    self._invocation.log(
-                        "warn", "is running out of time, so the remaining messages are not started and will be redelivered"
-                    )
+                    self._invocation.log("warn", "the function is running out of time, so the remaining messages will be redelivered")
                     return
                 await self._run_first(worker, lane, limit)
                 if message.state.attempt and message.state.attempt.is_outage:

@@ -103,8 +103,8 @@ def warn_of_lasting_id(message: Message, log: Log) -> None:
     """For a duplicate. Its sender cannot tell a new event from a second run if both have the same key and body."""
     if message.key and message.key.source == "outbox" and message.key.id.startswith("ffff"):
         text = (
-            "a message from an outbox is skipped, because its id is known. This is expected after a retry or a restore. If the sender is a "
-            'clone, or its producer uses keys again, it may be a new event: see "Copies and restores" in the guide "The outbox"'
+            "skipped an outbox message because its id was already processed. This is expected after a retry or a restore. If the "
+            'sender is a clone, or its producer reuses keys, it may be a new event: see "Copies and restores" in the guide "The outbox"'
         )
         log("warn", text, {"message_id": message.record["messageId"], "key": message.key.id})
 

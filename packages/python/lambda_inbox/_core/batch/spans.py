@@ -96,7 +96,7 @@ class Spans:
             yield
         except Exception as error:  # noqa: BLE001 - a faulty tracer must not change an outcome
             if not self._has_warned:
-                self._log("warn", "loses spans, because its tracer has failed", {"reason": first_line(error)})
+                self._log("warn", "the inbox is dropping spans because its tracer has failed", {"reason": first_line(error)})
             self._has_warned = True
 
 

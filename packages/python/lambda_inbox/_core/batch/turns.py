@@ -118,7 +118,7 @@ def postpone(messages: list[Message], log: Log) -> None:
     for message in postponed:
         message.state.postpone()
     if postponed:
-        log("warn", f"holds back {len(postponed)} redelivered message(s), {WHY_POSTPONED}")
+        log("warn", f"postponed {len(postponed)} redelivered message(s), {WHY_POSTPONED}")
 
 
 class Waiting:

@@ -19,7 +19,7 @@ class BulkError(Exception):
     """Raise this with a `(message, error)` pair for each failed message. The bulk handler is then called again with the others."""
 
     def __init__(self, failed: Iterable[tuple[InboxMessage[Any], Exception]]):
-        super().__init__("the handler named no message of its set as failed")
+        super().__init__("the handler's BulkError lists none of the messages that the handler received")
         self.failed = list(failed)
         for pair in self.failed:
             if not (isinstance(pair, (tuple, list)) and len(pair) == 2 and isinstance(pair[0], InboxMessage) and isinstance(pair[1], Exception)):
@@ -30,7 +30,7 @@ class SomeFailed(Exception):
     """These members of a set have failed, and the others may still succeed."""
 
     def __init__(self, failed: list[tuple[Message, Exception]]):
-        super().__init__("other messages of its set have failed")
+        super().__init__("other messages in the same transaction failed")
         self.failed = failed
 
 

@@ -72,7 +72,7 @@ class Sets:
             if not self._has_claimed:
                 raise
             # What is proven stays done.
-            invocation.log("error", "cannot ask the database what has committed", {"reason": str(error)})
+            invocation.log("error", "the inbox cannot ask the database which messages have committed", {"reason": str(error)})
             return
         rest = [it for it in self._messages if it.is_open]
         for message in filter(_can_share, rest):
@@ -178,7 +178,9 @@ class Sets:
             # If each part succeeds, nothing else tells of it.
             if not self._failed_in:
                 self._invocation.log(
-                    "warn", "a set has failed, and is retried in two halves", {"count": len(members), "reason": _why(attempt)}
+                    "warn",
+                    "a bulk transaction has failed, so its messages are retried in two halves",
+                    {"count": len(members), "reason": _why(attempt)},
                 )
             self._failed_in.update(dict.fromkeys(map(id, members), _Failed(len(members), attempt)))
         middle = len(members) // 2
@@ -191,7 +193,7 @@ class Sets:
         if not (message := max((it for it in unjudged if id(it) in self._failed_in), key=lambda it: it.receives, default=None)):
             return
         size, attempt = self._failed_in[id(message)]
-        why = f"its set of {size} has failed, and too little time was left to find the cause: {_why(attempt)}"
+        why = f"a bulk transaction of {size} message(s) has failed, and too little time was left to find the cause: {_why(attempt)}"
         if message.state.can_run:
             message.state.note_attempt(hindered("aborted", why))
         counted = max([message, *unjudged], key=lambda it: it.receives)
@@ -210,4 +212,4 @@ def _fail(message: Message, of_set: Attempt, error: BaseException | None) -> Non
 
 
 def _why(attempt: Attempt) -> str:
-    return "it has not committed" if attempt.error is None else first_line(attempt.error)
+    return "the transaction did not commit" if attempt.error is None else first_line(attempt.error)

@@ -37,7 +37,7 @@ def client_of(service: str, region: str) -> Any:
         import boto3
         from botocore.config import Config
     except ImportError:
-        raise RuntimeError(f"calling {service} needs boto3, which Lambda's runtime has; elsewhere run `pip install boto3`") from None
+        raise RuntimeError(f"calling {service} needs boto3, which Lambda provides; elsewhere run `pip install boto3`") from None
     return boto3.client(service, region, config=Config(connect_timeout=WAIT_MAX, read_timeout=5, retries={"total_max_attempts": 2}))
 
 

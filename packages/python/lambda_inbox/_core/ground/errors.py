@@ -24,7 +24,7 @@ class BoundaryViolation(Exception):
     def late(cls) -> BoundaryViolation:
         return cls(
             "the message's transaction has ended, so this code can no longer use its tx or cursors: create a new cursor for each message, "
-            "and let the handler wait for its threads and tasks"
+            "and make the handler wait for its threads and tasks"
         )
 
     @classmethod

@@ -72,7 +72,7 @@ def values_at(tree: Any, names: tuple[str, ...]) -> list[Any]:
             break
         if isinstance(value := values[0], tuple):
             if not is_object(value):
-                raise ValueError("a name has half of a surrogate pair")
+                raise ValueError("a field name contains an unpaired surrogate")
             values = [it for field, it in value if field == name]
         else:
             values = value[int(name) :][:1] if isinstance(value, list) and re.fullmatch("0|[1-9][0-9]*", name) else []

@@ -21,7 +21,7 @@ class Log(Protocol):
 
 def log_of(consumer: str, logger: Any = None, is_json: bool = False) -> Log:
     if logger is not None and not all(callable(getattr(logger, name, None)) for name in ("debug", "info", "warning", "error")):
-        raise TypeError("`logger` needs the methods debug, info, warning and error, as a logging.Logger has them")
+        raise TypeError("`logger` needs the methods debug, info, warning and error, like a logging.Logger")
 
     def write(level: str, message: str, fields: dict[str, Any] | None = None, /) -> None:
         given = {name: value for name, value in (fields or {}).items() if value is not None}

@@ -70,11 +70,11 @@ class Begun:
             if is_open and (task._log_traceback or _holds(task.get_stack(), self._handles)):
                 task.result()
         if self._holders():
-            raise BoundaryViolation("the handler returned while a task that has its tx was still running: await that task")
+            raise BoundaryViolation("the handler returned while a task that uses its tx was still running: await that task")
         if any(it.cr_frame for it in self._publications):
-            raise BoundaryViolation("the handler returned before its publication was stored: write `await inbox.publish(...)`")
+            raise BoundaryViolation("the handler returned before the published message was stored: write `await inbox.publish(...)`")
         if self._dropped:
-            raise BoundaryViolation(f"a call of {self._dropped[0]} has never run: write `await` before it")
+            raise BoundaryViolation(f"a call to {self._dropped[0]} has never run: write `await` before it")
 
     async def stop(self, waits_for_all: bool) -> None:
         """Cancels the tasks that have the transaction, such as the siblings in a `gather` that has failed. Their drivers then cancel

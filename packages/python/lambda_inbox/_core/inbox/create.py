@@ -309,7 +309,11 @@ class _InboxCommits(Form):
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
         """A pool replaces a dead connection by itself, but keeps one that is silent or leads to a reader."""
         if not self._can_replace and not invocation.acknowledges and (isinstance(error, TimeoutError) or sqlstate(error) in STAYS_OPEN):
-            end_process(invocation.log, "cannot use its database, and ends to get new connections", {"reason": first_line(error)})
+            end_process(
+                invocation.log,
+                "the inbox cannot use its database, and ends the process to get new connections",
+                {"reason": first_line(error)},
+            )
         super().give_up(invocation, error)
 
     def new_worker(self, invocation: Invocation) -> Worker:
@@ -343,6 +347,6 @@ def _check(handler: Any, is_bulk: bool) -> None:
         raise TypeError(f"a handler takes two arguments: {gets}, and its transaction{fix}") from None
     if [*signature.parameters][1:2] in (["context"], ["ctx"], ["_context"], ["lambda_context"]):
         raise TypeError(
-            f"a handler takes ({first}, tx), not (event, context): it gets {gets} and its transaction, and Lambda's context is "
+            f"a handler takes ({first}, tx), not (event, context): it receives {gets} and its transaction, and Lambda's context is "
             f"message.context. Put middleware for the whole event above @inbox.{decorator}"
         )

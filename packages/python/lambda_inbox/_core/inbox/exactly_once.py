@@ -38,11 +38,11 @@ OFFER = Offer("exactly_once", POSTGRES_OPTIONS, default_mismatch="skip", default
 ASK_EVERY = 600
 
 OLD_TABLES = (
-    "the tables cannot compare bodies: run the migrations (`python -m lambda_inbox migrate`), and grant the role EXECUTE on the "
+    "the inbox cannot compare bodies: run the migrations (`python -m lambda_inbox migrate`), and grant the role EXECUTE on the "
     "functions claim_message and look_up"
 )
 
-BROKEN = "ends, because each handler has failed since one was stopped; that stop may have broken a connection"
+BROKEN = "the process is exiting because every handler has failed since one was stopped, which may have broken a connection"
 
 
 def exactly_once(consumer: str, query: Any, **options: Unpack[Options]) -> Callable[[Handler], Function]:
@@ -148,10 +148,16 @@ class _HandlerCommits(Form):
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
         """We cannot replace a connection, so on Lambda the process ends, unless we have messages to acknowledge first."""
         if sqlstate(error) in STAYS_OPEN and not invocation.acknowledges:
-            end_process(invocation.log, "cannot use its database, and ends to get new connections", {"reason": _text(error)})
+            end_process(
+                invocation.log, "the inbox cannot use its database, and ends the process to get new connections", {"reason": _text(error)}
+            )
         if invocation.acknowledges or sqlstate(error) in STAYS_OPEN:
             super().give_up(invocation, error)
-        end_process(invocation.log, "cannot ask the database what has committed, and ends", {"reason": _text(error)})
+        end_process(
+            invocation.log,
+            "the inbox cannot ask the database which messages have committed, and ends the process",
+            {"reason": _text(error)},
+        )
         raise error
 
 

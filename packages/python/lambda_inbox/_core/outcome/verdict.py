@@ -13,31 +13,31 @@ from .outcomes import Judged, Outcome, Verdict
 # What an attempt means depends on who sends the COMMIT.
 JudgeAttempt = Callable[[Message, Attempt], Verdict]
 
-WHY_POSTPONED = "so that finished messages of its batch are acknowledged first; an earlier invocation has probably timed out or crashed"
-POSTPONED = f"it was not started, {WHY_POSTPONED}"
-IN_THE_TABLE = "an earlier delivery has parked it, or stored it"
-BUSY = "another delivery of the same message is in progress, or another transaction locks the inbox's table"
-BEHIND = "it waits behind an earlier record of its group, and runs after it"
-KEEPS_ENDING = "its batch keeps crashing the process, and its broker would soon discard it"
+WHY_POSTPONED = "so that finished messages in the batch are acknowledged first; an earlier invocation probably timed out or crashed"
+POSTPONED = f"the message is postponed to its next delivery, {WHY_POSTPONED}"
+IN_THE_TABLE = "an earlier delivery has parked it or stored it for a retry"
+BUSY = "another delivery of the same message is in progress, or another transaction has locked the inbox's table"
+BEHIND = "the record is queued behind an earlier record of its group"
+KEEPS_ENDING = "the batch keeps crashing the process, and the broker would soon discard this record"
 NO_TIME = "too little time was left to start it"
-GROUP_BLOCKED = "an earlier message of its group did not finish, so it waits to preserve the order"
+GROUP_BLOCKED = "an earlier message of its group did not finish, so this message waits to preserve the order"
 
 UNGUARDED = (
-    "the handler has ended the transaction itself, and yet its key is stored. If the inbox's trigger is off, ONLY A PART OF ITS WORK "
-    "MAY HAVE COMMITTED: check its effect, and run the migrations"
+    "the handler has ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART "
+    "OF ITS WORK MAY HAVE COMMITTED: check its effect, and run the migrations"
 )
-ONE_EACH = 'make one function for each database, as the guide "Several databases" shows'
+ONE_EACH = 'use one function for each database (see the guide "Several databases")'
 UNCOMMITTED = (
     "BoundaryViolation: the transaction has ended without an error, but has not committed; does the adapter commit? If the client chooses "
     f"between several databases, the inbox queried the wrong one: {ONE_EACH}"
 )
 KEY_GONE = (
-    "the claim has found its key, but the next query has not. If that repeats, the client chooses between several databases or reads "
-    f"a replica: {ONE_EACH}"
+    "the claim found the message's key, but the next query did not. If this keeps happening, the client chooses between several "
+    f"databases or reads a replica: {ONE_EACH}"
 )
 ELSEWHERE = (
-    "comes back, because the handler has claimed it in another database than the one that `query` asks, so its commit is never seen: "
-    f"let both use the same primary, or {ONE_EACH}"
+    "comes back, because the handler has claimed it in another database than the one that `query` uses, so the inbox never sees the "
+    f"commit: connect both to the same primary, or {ONE_EACH}"
 )
 UNCLAIMED = (
     "comes back AND ITS EFFECT HAPPENS AGAIN, because the handler did not call claim, or did not await it: call it first in the "
@@ -45,7 +45,7 @@ UNCLAIMED = (
 )
 CLAIM_UNCOMMITTED = (
     "comes back, because its claim has not committed although the handler returned: is a COMMIT, an await or autocommit missing, or "
-    "was an SQL error ignored? If the work ran on another connection than the claim, IT HAPPENS AGAIN"
+    "was an SQL error ignored? If the work ran on a different connection from the claim, IT HAPPENS AGAIN"
 )
 
 BY_OBSTACLE: dict[Obstacle, Outcome] = {"unserved": "not_started", "contended": "busy", "aborted": "failed", "unconfirmed": "unknown"}
@@ -93,7 +93,7 @@ def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
         if not attempt.has_tried_to_commit:
             return DUPLICATE
         if message.is_ignored:
-            return Verdict("ignored", "a probe or S3's test message: there is nothing to do")
+            return Verdict("ignored", "this is a probe or S3's test message, so there is nothing to process")
         # On a connection that we hold, the error is that of the next claim. Otherwise it may be from a hook of the user's.
         is_ours = attempt.is_chained or attempt.was_stopped or (is_disconnect(error) and not isinstance(error, OSError))
         return PROCESSED if error is None or is_ours else _failed_afterwards(error)
@@ -106,7 +106,7 @@ def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
     if stage == "known" and not state.is_in_doubt:
         return Verdict("unknown", KEY_GONE, is_bug=True)
     if stage == "known" or (attempt.has_tried_to_commit and (state.is_in_doubt or attempt.was_stopped or is_disconnect(error))):
-        why = "the database could not say what has committed" if error is None else first_line(error)
+        why = "the database could not confirm the commit" if error is None else first_line(error)
         return Verdict("unknown", f"{why}; the next delivery will check")
     if error is None:
         return _violation(UNCOMMITTED, "failed")
@@ -158,4 +158,4 @@ def _violation(why: str, *other_metrics: str) -> Verdict:
 
 
 def _failed_afterwards(error: BaseException) -> Verdict:
-    return Verdict("processed", f"has committed, and failed afterwards: {first_line(error)}", is_bug=True, has_frames=True)
+    return Verdict("processed", f"has committed, but the handler failed afterwards: {first_line(error)}", is_bug=True, has_frames=True)

@@ -28,9 +28,9 @@ async def hide(settings: Settings, arn: object, failed: list[Failed], ends: floa
     if not queue or queue.service != "sqs":
         raise ValueError("the records' eventSourceARN is not the ARN of a queue")
     if sqs.meta.region_name != queue.region:
-        raise ValueError(f"give the option sqs a client for {queue.region}")
+        raise ValueError(f"the sqs option needs a client for {queue.region}")
     if until <= clock.now():
-        raise TimeoutError("the function's time was up")
+        raise TimeoutError("the function ran out of time")
     rules = await _rules_of(sqs, queue, until, is_async)
     wanted = pauses(failed, rules, settings.retry_pause_max_seconds, settings.poison_retry_seconds)
     entries = [{"Id": str(place), "ReceiptHandle": receipt, "VisibilityTimeout": pause} for place, (receipt, pause) in enumerate(wanted)]

@@ -30,7 +30,7 @@ class RetryAfter(Exception):
 
     def __init__(self, seconds: float, message: str | None = None) -> None:
         if not isinstance(seconds, (int, float)) or not seconds >= 0:
-            raise TypeError("RetryAfter takes a number of seconds first, 0 or more")
+            raise TypeError("RetryAfter takes a number of seconds (0 or more) as its first argument")
         # With both as its arguments, it can be copied and pickled.
         super().__init__(seconds, message or f"the handler requested a retry delay of {seconds} s")
         self.seconds = seconds
@@ -63,7 +63,8 @@ async def apply_backoff(judged: Judged, ends: float | None, settings: Settings, 
         reason = str(error).partition("\n")[0]
         log(
             "warn",
-            "some failed messages will be redelivered after the queue's visibility timeout, not when they should",
+            "could not set the retry delay of some failed messages, so they will be redelivered after the queue's visibility timeout, "
+            "not when they should be",
             {"reason": reason},
         )
 

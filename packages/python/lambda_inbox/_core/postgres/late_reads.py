@@ -16,7 +16,7 @@ from .lease import Lease
 
 ONLY_CONNECTION = (
     "a query was refused, because the handler that started its thread or job has failed, and the next message needs the pool's only "
-    "connection: start a lasting thread in inbox.outside, with a larger pool"
+    "connection: start long-lived threads in inbox.outside, and use a larger pool"
 )
 
 

@@ -25,7 +25,7 @@ async def confirm_commits(invocation: Invocation, messages: list[Message]) -> No
         await _ask(invocation, [*asked], invocation.query)
     except Outage as error:
         # What is proven stays done.
-        invocation.log("error", "cannot ask the database what has committed", {"reason": str(error)})
+        invocation.log("error", "the inbox cannot ask the database which messages have committed", {"reason": str(error)})
         for message, _ in asked:
             message.state.note_doubt()
 

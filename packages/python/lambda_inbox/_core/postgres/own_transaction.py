@@ -204,7 +204,10 @@ class HandlerWorker:
         """Waits for a stopped handler that goes on. The next handler might share its connection, and end its transaction."""
         while running := [task for task in tasks if not task.done()]:
             if self._invocation.left < -RESERVE / 2:
-                why = "ignores that it was cancelled, so the process ends and the whole batch comes again; let CancelledError propagate"
+                why = (
+                    "has a handler that ignores cancellation, so the process is exiting and the whole batch will be redelivered; let "
+                    "CancelledError propagate"
+                )
                 end_process(self._invocation.log, why, {"message_id": message.record["messageId"]})
                 # Outside of Lambda we wait only for the handler itself, because another task may never end.
                 if tasks[0].done():

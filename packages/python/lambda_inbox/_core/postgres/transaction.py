@@ -56,19 +56,19 @@ PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that
 LEVEL_FIX = "; if the handler needs another isolation level, call create_inbox with the option isolation_level"
 LISTENER_FIX = "; a listener has run a query before the level could be set, so set isolation_level on the engine instead"
 CURSOR_FIX = (
-    "; this function of psycopg2 takes neither `tx` nor a joined connection, so give it `tx.cursor()` or a cursor of that connection"
+    "; this psycopg2 function accepts neither `tx` nor a joined connection, so give it `tx.cursor()` or a cursor of that connection"
 )
 DURABLE_FIX = "; the handler runs within the inbox's `atomic`, so remove durable=True, or call create_inbox with the option join"
 LOCK_TIMEOUT_FIX = (
     "; with join, a lock timeout fails the message even if it is caught. To skip a step that is blocked, use NOWAIT, or SET LOCAL "
     "lock_timeout in that step's transaction"
 )
-THREAD_LEFT = "the handler has left a thread running, which has then failed or not ended. If that thread should write, wait for it"
+THREAD_LEFT = "the handler has left a thread running, and the thread failed or did not finish. If that thread should write, wait for it"
 HOOK_FAILED = "a hook after the commit has failed"
-IN_DOUBT = "it has not run, because the COMMIT was not confirmed; if the message has committed, it never will"
+IN_DOUBT = "the hook has not run, because the COMMIT was not confirmed; if the message did commit, the hook will never run"
 CANNOT_DISCARD = (
     "the adapter cannot discard the connection of a handler that was stopped or has left a task running, so its transaction stays "
-    "open until they end; give the adapter a method `discard`"
+    "open until that code finishes; add a `discard` method to the adapter"
 )
 
 
@@ -235,7 +235,7 @@ class Transaction:
             raise BoundaryViolation("the handler returned work that has not run: is an await missing, or does it have a yield?")
         # A handler that was written for whole batches reports its failure so.
         if isinstance(result, dict) and result.get("batchItemFailures"):
-            raise BoundaryViolation("the handler has returned batchItemFailures; raise an error instead")
+            raise BoundaryViolation("the handler returned batchItemFailures; raise an error instead")
         if failure := failure_in(result):
             if self._invocation.settings.is_strict or self._invocation.settings.joins:
                 raise RuntimeError(failure)
@@ -361,7 +361,7 @@ class Transaction:
             name_the_fix(error)
             if state == "2D000":
                 error = Unusable(
-                    "the client commits each query by itself: do not call create_inbox with an engine or adapter with autocommit"
+                    "the client commits each query separately: disable autocommit on the engine or adapter that you pass to create_inbox"
                 )
             if self.action in ("reconnect", "outage"):
                 attempt.is_outage = not attempt.was_stopped

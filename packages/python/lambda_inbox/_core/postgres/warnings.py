@@ -78,10 +78,10 @@ class Habit:
 
 def failure_in(result: object) -> str | None:
     """Says so if a handler's result looks like the report of a failure."""
-    fix = "but the message is only rolled back and retried if it raises an error"
+    fix = "but the message is only rolled back and retried if the handler raises an error"
     status = result.get("statusCode") if isinstance(result, dict) else None
     if isinstance(status, (int, str)) and re.fullmatch("[5-9][0-9]{2}", f"{status}"):
-        return f"the handler has returned the statusCode {status}, {fix}: raise one instead"
+        return f"the handler returned statusCode {status}, {fix}: raise one instead"
     if isinstance(result, (list, tuple)) and any(isinstance(it, BaseException) for it in result):
-        return f"the handler has returned a list with an exception, {fix}: raise it, or remove return_exceptions from gather"
+        return f"the handler returned a list with an exception, {fix}: raise it, or remove return_exceptions from gather"
     return None

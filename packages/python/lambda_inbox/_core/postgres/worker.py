@@ -51,7 +51,7 @@ class TransactionWorker:
             if before.attempt.has_tried_to_commit and last.attempt.stage in ("known", "opening"):
                 return before.attempt
             fields = {"message_id": message.record["messageId"], "reason": before.attempt.error and first_line(before.attempt.error)}
-            self._invocation.log("info", "it has run again after a conflict", fields)
+            self._invocation.log("info", "the transaction was run again after a conflict", fields)
         return last.attempt
 
     async def close(self) -> None:

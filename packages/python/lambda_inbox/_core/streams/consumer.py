@@ -61,6 +61,7 @@ async def _process_due_records(engine: PostgresEngine, parking: Parking, source:
 def _fail_if_incomplete(consumer: str, messages: list[Message]) -> None:
     if unfinished := [message.record["messageId"] for message in messages if message.is_open]:
         raise Incomplete(
-            f"consumer {consumer}: {len(unfinished)} record(s) are not done, so the whole batch comes again; the others will be skipped as "
-            f"duplicates, and one that goes on failing will be parked; the first is {printable(unfinished[0])}, and the log says why"
+            f"consumer {consumer}: {len(unfinished)} record(s) are not done, so the whole batch comes again (finished records will be "
+            f"skipped as duplicates, and records that keep failing will be parked); the first is {printable(unfinished[0])}, and its "
+            "reason is in the log"
         )

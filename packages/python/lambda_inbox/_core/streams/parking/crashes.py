@@ -13,8 +13,11 @@ from ...record.messages import Message
 from ...record.state import hindered
 from .note import is_given_up_soon, parking_of
 
-BATCH_BEGAN = "its batch has begun in a new process, and has not ended"
-NEVER_ENDED = "it has started alone and has not ended: it may hang, block the thread, or kill the process as by running out of memory"
+BATCH_BEGAN = "the record's batch started in a new process and has not ended"
+NEVER_ENDED = (
+    "the record has started alone and has not ended: it may hang, block the thread, or kill the process, for example by running out of "
+    "memory"
+)
 
 # After so many starts that have not ended, a record has failed. A broker that gives up soon leaves time for one less.
 STARTS_MAX = 3

@@ -17,7 +17,7 @@ async def sources_to_run(invocation: Invocation, event: Any, messages: list[Mess
     """The sources whose stored and due records run now: those of the batch, or the one that a person wants. None stands for all."""
     wanted = str(event["source"]).strip() if event.get("lambdaInbox") == "parked" and event.get("source") is not None else ""
     if not knows_sources and wanted:
-        raise RuntimeError("the tables are too old to run the records of one source; run the migrations")
+        raise RuntimeError("the tables are too old to reprocess the records of a single source; run the migrations")
     if not knows_sources:
         return [None]
     if messages:
@@ -29,9 +29,9 @@ async def sources_to_run(invocation: Invocation, event: Any, messages: list[Mess
     is_malformed = wanted.partition(":")[0] not in ("kinesis", "dynamodb", "kafka", "rabbitmq", "activemq")
     if is_malformed if wanted else len(waiting) > 1:
         raise TypeError(
-            f"consumer {invocation.consumer}: nothing has run, because the event names none of the sources whose records wait: {sources}; "
-            'name one, as in {"lambdaInbox": "parked", "source": "SOURCE"}'
+            f"consumer {invocation.consumer}: nothing was processed, because the event does not specify one of the sources whose "
+            f'records wait: {sources}; specify one, as in {{"lambdaInbox": "parked", "source": "SOURCE"}}'
         )
     if wanted and wanted not in waiting:
-        invocation.log("warn", "no record of the event's source waits, but of others", {"sources": sources})
+        invocation.log("warn", "the requested source has no waiting records, but other sources do", {"sources": sources})
     return [wanted] if wanted else waiting

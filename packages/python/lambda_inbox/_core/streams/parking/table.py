@@ -118,7 +118,7 @@ class Parking:
         values = f"{_literal(self._consumer)}, {seconds}, {self._is_repeat}, {self._patience}"
         due = f"take_from({utf8(source)}, {values})" if source else f"take_records({values})"
         sql = f"SELECT string_agg(concat(id, ' ', encode(record, 'hex')), ',' ORDER BY ordinality) FROM {_schema()}.{due} WITH ORDINALITY"
-        answer = await self._change(sql, "parked records are due, and could not be read")
+        answer = await self._change(sql, "could not read the parked records that are due for a retry")
         self._batch = []
         for position, line in enumerate(answer.split(",") if answer else []):
             row, _, record = line.partition(" ")
@@ -149,7 +149,10 @@ class Parking:
         """Returns whether it is now in the table."""
         cause = "started" if before < STARTS_MAX - is_given_up_soon(message.item) else "failed"
         await _roll_back(self._query)
-        status = await self._change(f"SELECT {self._call(message, row, cause, why, self._neighbours())}", "a start could not be noted")
+        status = await self._change(
+            f"SELECT {self._call(message, row, cause, why, self._neighbours())}",
+            "the start of an attempt could not be noted in the parking table",
+        )
         if status and status != "failing":
             _set_status(message, status)
         return message.place is not None
@@ -160,7 +163,7 @@ class Parking:
         failing = f"SELECT id FROM {_schema()}.inbox_parked WHERE id = ANY ('{{{','.join(rows)}}}') AND status = 'failing' FOR UPDATE"
         await _roll_back(self._query)
         sql = f"SELECT 1 FROM {_schema()}.release_records(ARRAY({failing}), '{{}}')"
-        return bool(await self._change(sql, "`inboxctl parked` may list a start that has ended"))
+        return bool(await self._change(sql, "could not update the parking table, so `inboxctl parked` may list an attempt that has ended"))
 
     async def close(self) -> None:
         """After a batch: deletes the rows of records that have committed after all, and gives back or notes those that did not run."""
@@ -169,17 +172,17 @@ class Parking:
         not_run = [message for message in messages if self.runs_due and not message.state.is_done and not message.is_noted]
         if committed or not_run:
             sql = f"SELECT 1 FROM {_schema()}.release_records({_ids(committed)}, {_ids(not_run)})"
-            await self._change(sql, "`inboxctl parked` may list records that have committed")
+            await self._change(sql, "could not update the parking table, so `inboxctl parked` may list records that have committed")
         if self.runs_due:
             return
-        await self._note([(it, "not_run") for it in expiring(messages)], "too little time was left for it")
+        await self._note([(it, "not_run") for it in expiring(messages)], "too little time was left to process the record")
         await self._store_behind(messages)
         # A record without a row's id gets a new row each time. So it is noted only if the batch then does not come again.
         left = [message for message in messages if message.is_open]
         if not any(message.row for message in left):
             await self.note_failures(left)
         if count := sum(message.place == "stored" for message in messages):
-            self._log("warn", "records are stored, and run again by themselves: see `inboxctl parked`", {"count": count})
+            self._log("warn", "records are stored and will be retried automatically: see `inboxctl parked`", {"count": count})
 
     async def _store_behind(self, messages: list[Message]) -> None:
         """Stores the records whose group waits in the table."""
@@ -200,7 +203,7 @@ class Parking:
         # A handler may have left its transaction open.
         await _roll_back(self._query)
         sql = f"SELECT array_to_string(ARRAY[{', '.join(calls)}], ' ')"
-        answer = await self._change(sql, "a failure could not be noted, so its record is not parked yet")
+        answer = await self._change(sql, "a failure could not be noted in the parking table, so the record is not parked yet")
         for (message, _), status in zip(causes, answer.split()):
             _set_status(message, status)
 
