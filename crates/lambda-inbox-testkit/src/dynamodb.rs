@@ -23,7 +23,7 @@ impl TestDynamoDb {
         let mut command = Command::new("python3");
         command.args(["-B", SERVER_SCRIPT]).stdin(Stdio::piped());
         let mut server = command.stdout(Stdio::piped()).spawn()?;
-        let failed = || io::Error::other("the emulator of DynamoDB did not start");
+        let failed = || io::Error::other("the DynamoDB emulator did not start");
         let mut lines = BufReader::new(server.stdout.take().ok_or_else(failed)?).lines();
         let url = spawn_blocking(move || lines.next()).await?;
         let url = url.ok_or_else(failed)??;

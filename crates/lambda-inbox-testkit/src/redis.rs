@@ -49,7 +49,8 @@ impl Redis {
     /// # Errors
     /// See [`Redis::start`].
     pub async fn start_with(arguments: &[&str], variables: &[(&str, &str)]) -> io::Result<Self> {
-        let missing = "neither redis-server nor valkey-server was found; install one, or name it in REDIS_SERVER";
+        let missing = "neither redis-server nor valkey-server was found; install one, or set \
+            REDIS_SERVER to its path";
         let program = find_program().ok_or_else(|| io::Error::other(missing))?;
         let mut log = String::new();
         for _ in 0..START_ATTEMPTS {
@@ -80,7 +81,7 @@ impl Redis {
                 Err(server_log) => log = server_log,
             }
         }
-        Err(io::Error::other(format!("Redis does not start:\n{log}")))
+        Err(io::Error::other(format!("Redis did not start:\n{log}")))
     }
 
     /// Returns the server's port on 127.0.0.1.

@@ -38,7 +38,7 @@ pub struct Identity {
 
 /// A certificate could not be created, for example because its name is invalid.
 #[derive(thiserror::Error)]
-#[error("the certificate could not be made")]
+#[error("could not create the certificate")]
 pub struct TlsError(#[from] rcgen::Error);
 
 lambda_inbox_connect::debug_is_text!(TlsError);

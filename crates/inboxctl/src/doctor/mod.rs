@@ -96,7 +96,7 @@ pub(crate) fn parse_accept(text: &str) -> Result<(String, String), String> {
         .ok()
         .filter(|(_, reason)| !reason.trim().is_empty());
     let code = text.split('=').next().unwrap_or_default();
-    parts.ok_or_else(|| format!("add a reason: --accept '{code}=why this is all right'"))
+    parts.ok_or_else(|| format!("add a reason: --accept '{code}=why this is acceptable'"))
 }
 
 impl Doctor {

@@ -88,7 +88,7 @@ where
                     Invocation::FunctionError(error)
                 }
                 Err(_elapsed) => {
-                    tracing::error!("the function did not end within {time_left:?}");
+                    tracing::error!("the function timed out after {time_left:?}");
                     Invocation::TimedOut
                 }
             }

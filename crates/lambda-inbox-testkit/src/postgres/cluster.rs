@@ -262,10 +262,10 @@ fn wait_until_ready(
             return Ok(());
         }
         if supervisor.has_server_exited() {
-            return Err(not_started("it ended"));
+            return Err(not_started("the server exited"));
         }
         if started_at.elapsed() > START_TIMEOUT {
-            return Err(not_started("it accepts no connection"));
+            return Err(not_started("timed out waiting for a connection"));
         }
         std::thread::sleep(POLL_INTERVAL);
     }

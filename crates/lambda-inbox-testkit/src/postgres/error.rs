@@ -57,8 +57,8 @@ pub enum PostgresError {
     /// The role lacks the privilege to create the test's database or role.
     #[error(
         "role {role:?} may not create databases and roles; as a superuser run ALTER ROLE {role:?} \
-         CREATEDB CREATEROLE, or let DATABASE_URL name a role that may, or unset it to test on a \
-         private cluster"
+         CREATEDB CREATEROLE, or use a role with these privileges in DATABASE_URL, or unset it to \
+         test on a private cluster"
     )]
     MayNotCreate {
         /// The role in `DATABASE_URL`.
@@ -69,7 +69,7 @@ pub enum PostgresError {
     /// The role cannot see other roles' sessions, so the list of open transactions would be
     /// incomplete.
     #[error(
-        "role {role:?} cannot see the transactions of others; as a superuser run GRANT \
+        "role {role:?} cannot see other roles' transactions; as a superuser run GRANT \
          pg_read_all_stats TO {role:?}"
     )]
     MayNotSee {
@@ -77,7 +77,7 @@ pub enum PostgresError {
         role: String,
     },
     /// Some terminated backends did not exit in time.
-    #[error("{count} backends are still there after being terminated")]
+    #[error("{count} backends are still running after being terminated")]
     StillThere {
         /// The number of remaining backends.
         count: i64,

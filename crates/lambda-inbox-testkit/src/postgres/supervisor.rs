@@ -85,7 +85,7 @@ impl Supervisor {
         let folder = PathBuf::from(line.trim_end_matches('\n'));
         let supervisor = Self { child, folder };
         if supervisor.folder.as_os_str().is_empty() {
-            return Err(io::Error::other("no temporary folder can be written"));
+            return Err(io::Error::other("cannot create a temporary directory"));
         }
         Ok(supervisor)
     }

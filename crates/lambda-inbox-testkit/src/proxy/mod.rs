@@ -66,7 +66,7 @@ impl Proxy {
     /// socket directory.
     pub async fn start(upstream_host: &str, port: u16) -> io::Result<Self> {
         if upstream_host.starts_with('/') {
-            let message = "the proxy cannot stand before a Unix socket";
+            let message = "the proxy cannot forward to a Unix socket; use a TCP host";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;

@@ -52,7 +52,7 @@ pub struct QueueConfig {
 #[non_exhaustive]
 pub enum ConfigError {
     /// The batch size must be 1 to 10 for a FIFO queue, or 1 to 10,000 for a standard queue.
-    #[error("batch size {batch_size} is not in 1 to {max}")]
+    #[error("batch size {batch_size} must be from 1 to {max}")]
     BatchSize {
         /// The configured batch size.
         batch_size: usize,
@@ -60,12 +60,13 @@ pub enum ConfigError {
         max: usize,
     },
     /// The function's timeout must be greater than zero and at most 30 minutes.
-    #[error("function timeout {0:?} is not in 0 (exclusive) to {max} s", max = facts::TIMEOUT_MAX.as_secs())]
+    #[error("function timeout {0:?} must be above 0 and at most {max} s", max = facts::TIMEOUT_MAX.as_secs())]
     FunctionTimeout(Duration),
     /// The visibility timeout must be between the function's timeout and 12 hours. Lambda rejects a
     /// mapping if the visibility timeout is shorter than the function's timeout.
     #[error(
-        "visibility timeout {visibility_timeout:?} is not in {function_timeout:?} (the function's) to 12 h"
+        "visibility timeout {visibility_timeout:?} must be from {function_timeout:?} (the \
+         function's timeout) to 12 h"
     )]
     VisibilityTimeout {
         /// The configured visibility timeout.
@@ -74,19 +75,19 @@ pub enum ConfigError {
         function_timeout: Duration,
     },
     /// The maximum receive count must be 1 to 1,000.
-    #[error("maximum receive count {0} is not in 1 to 1000")]
+    #[error("maximum receive count {0} must be from 1 to 1000")]
     MaxReceiveCount(u32),
     /// The retention period must be 60 seconds to 14 days.
-    #[error("retention {0:?} is not in 60 s to 14 days")]
+    #[error("retention {0:?} must be from 60 s to 14 days")]
     Retention(Duration),
     /// The duplicate rate must be between 0 and 1.
-    #[error("duplicate rate {0} is not in 0 to 1")]
+    #[error("duplicate rate {0} must be from 0 to 1")]
     DuplicateRate(f64),
     /// The maximum message size must be 1 KiB to 1 MiB.
-    #[error("maximum message size {0} is not in 1 KiB to 1 MiB")]
+    #[error("maximum message size {0} must be from 1 KiB to 1 MiB")]
     MaximumMessageSize(usize),
     /// The delay must be at most 15 minutes.
-    #[error("delay {0:?} is not in 0 to 900 s")]
+    #[error("delay {0:?} must be at most 900 s")]
     Delay(Duration),
     /// The batching window is too long, is too short for the batch size, or is set for a FIFO
     /// queue.

@@ -46,8 +46,8 @@ pub enum SendError {
     DeduplicationId(String),
     /// This attribute name is invalid.
     #[error(
-        "attribute name {0:?} must be 1 to {ATTRIBUTE_NAME_CHARS_MAX} letters, digits, `_` or `-`, with single \
-         points between them, and must not begin with `AWS.` or `Amazon.`"
+        "attribute name {0:?} must be 1 to {ATTRIBUTE_NAME_CHARS_MAX} letters, digits, `_` or `-`, \
+         with single periods between them, and must not begin with `AWS.` or `Amazon.`"
     )]
     AttributeName(String),
     /// This attribute has a string value, but its type is not `String` or `Number`.

@@ -138,7 +138,7 @@ fn router(state: Arc<ServerState>) -> Router {
 async fn next_invocation(State(state): State<Arc<ServerState>>) -> Response {
     state.init.send_replace(Init::Done);
     let Some(invocation) = state.queue.lock().await.recv().await else {
-        return error_response(StatusCode::FORBIDDEN, "ShuttingDown", "the runtime stops");
+        return error_response(StatusCode::FORBIDDEN, "ShuttingDown", "shutting down");
     };
     let request_id = Uuid::new_v4().to_string();
     let deadline = SystemTime::now() + invocation.time_left;
@@ -211,7 +211,7 @@ fn ack_response(is_known_request: bool) -> Response {
         error_response(
             StatusCode::BAD_REQUEST,
             "InvalidRequestID",
-            "no invocation with this request id is open",
+            "no invocation with this request id is in progress",
         )
     }
 }

@@ -41,7 +41,7 @@ pub enum StartError {
     #[error("initialisation failed: {0}")]
     Failed(String),
     /// The process exited before it requested an event.
-    #[error("process ended during initialisation ({})", status.map_or_else(|| "status unknown".to_owned(), |s| s.to_string()))]
+    #[error("process exited during initialisation ({})", status.map_or_else(|| "status unknown".to_owned(), |s| s.to_string()))]
     Ended {
         /// The exit status, if it is available.
         status: Option<ExitStatus>,

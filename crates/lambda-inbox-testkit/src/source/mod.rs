@@ -99,7 +99,7 @@ impl FromStr for Source {
         let mut all = Self::ALL.iter().copied();
         let found = all.find(|source| source.name().eq_ignore_ascii_case(name.trim()));
         found.ok_or_else(|| {
-            format!("{name:?} is no source; take kinesis, dynamodb, kafka, rabbitmq or activemq")
+            format!("unknown source {name:?}; use kinesis, dynamodb, kafka, rabbitmq or activemq")
         })
     }
 }

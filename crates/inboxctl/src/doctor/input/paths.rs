@@ -12,10 +12,10 @@ use std::sync::Arc;
 const SUPPORTED_FORMATS: &str = "The doctor reads:
   SAM and CloudFormation templates, in YAML or JSON
   the folder cdk.out, which `cdk synth` writes
-  Terraform's plans as JSON: terraform plan -out plan && terraform show -json plan > plan.json";
-const TERRAFORM_SOURCE_HINT: &str = "is Terraform's source. In its folder, run
+  Terraform plans as JSON: terraform plan -out plan && terraform show -json plan > plan.json";
+const TERRAFORM_SOURCE_HINT: &str = "is a Terraform source file. In its folder, run
   terraform plan -out plan && terraform show -json plan | inboxctl doctor -";
-const TERRAFORM_STATE_HINT: &str = "is Terraform's raw state. Run
+const TERRAFORM_STATE_HINT: &str = "is a raw Terraform state file. Run
   terraform show -json {} | inboxctl doctor -";
 const SERVERLESS_HINT: &str = "is for the Serverless Framework. In its folder, run
   serverless package && inboxctl doctor .serverless/cloudformation-template-update-stack.json";
@@ -51,8 +51,7 @@ pub(crate) fn read(
         } else if cloudformation::is_template(&file.root) || is_cdk_template(&file.path) {
             templates.push(file);
         } else {
-            let line =
-                "was not read: it is neither a template of CloudFormation nor a plan of Terraform";
+            let line = "was not read: it is neither a CloudFormation template nor a Terraform plan";
             skipped.push(path_message(&file.path, line));
         }
     }

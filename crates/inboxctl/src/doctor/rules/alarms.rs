@@ -89,14 +89,25 @@ pub(super) fn age_alarm_only(mapping: &Mapping, deployments: &[Deployment]) -> O
     let age_alarm = alarms().find(|alarm| {
         alarm.metric == "ApproximateAgeOfOldestMessage" && watches_queue(alarm, queue)
     })?;
-    (!queue.is_fifo? && !alarms().any(|alarm| watches_queue(alarm, dead_letter_queue))).then(|| Finding {
-        severity: Severity::Note,
-        code: "age-alarm-misses-failures",
-        subject: age_alarm.name.clone(),
-        location: age_alarm.declaration.locate("MetricName"),
-        seen: format!("The alarm watches the age of the oldest message of {}.", queue.name),
-        why: format!("On a standard queue this metric leaves out messages with {AGE_IGNORES_RECEIVES} receives or more. It misses a message that keeps failing."),
-        fix: format!("Add an alarm on ApproximateNumberOfMessagesVisible of {}.", dead_letter_queue.name),
+    (!queue.is_fifo? && !alarms().any(|alarm| watches_queue(alarm, dead_letter_queue))).then(|| {
+        Finding {
+            severity: Severity::Note,
+            code: "age-alarm-misses-failures",
+            subject: age_alarm.name.clone(),
+            location: age_alarm.declaration.locate("MetricName"),
+            seen: format!(
+                "The alarm watches the age of the oldest message in {}.",
+                queue.name
+            ),
+            why: format!(
+                "On a standard queue this metric excludes messages with {AGE_IGNORES_RECEIVES} or \
+                 more receives, so the alarm misses a message that keeps failing."
+            ),
+            fix: format!(
+                "Add an alarm on ApproximateNumberOfMessagesVisible of {}.",
+                dead_letter_queue.name
+            ),
+        }
     })
 }
 

@@ -70,7 +70,7 @@ pub(super) fn invalid_concurrency(mapping: &Mapping) -> Option<Finding> {
         (Setting::Is(limit), _) => ("ScalingConfig", "concurrency", limit, MAXIMUM_CONCURRENCY),
         (_, Setting::Is(limit)) => (
             "ProvisionedPollerConfig",
-            "of pollers",
+            "number of pollers",
             limit,
             MAXIMUM_POLLERS,
         ),
@@ -164,7 +164,9 @@ fn throttled(mapping: &Mapping, reserved: u64, share: u64, total: Option<u64>) -
     let mut fix = mapping.concurrency_snippet(share);
     if share < lowest_limit {
         fix = format!(
-            "To run one at a time, use a FIFO queue with one message group. Otherwise reserve no invocations, or {lowest_limit} for each mapping and set\n{fix}"
+            "To run one invocation at a time, use a FIFO queue with one message group. Otherwise \
+             remove the reserved concurrency, or reserve {lowest_limit} for each mapping and \
+             set\n{fix}"
         );
     }
     Some(Finding {

@@ -21,8 +21,9 @@ pub(crate) fn check_connections(deployment: &Deployment, max_connections: Option
     let streams = deployment.streams.iter().map(|stream| &stream.common);
     for mapping in streams.filter(|mapping| !mapping.function.is_on_redis_or_dynamodb()) {
         report.not_checked.push(format!(
-            "how many connections {} opens for {}: only mappings of SQS are counted; allow for LAMBDA_INBOX_CONNECTIONS \
-             ({CONNECTIONS_DEFAULT} by default) for each concurrent invocation",
+            "how many connections {} opens for {}: only SQS mappings are counted; allow for \
+             LAMBDA_INBOX_CONNECTIONS ({CONNECTIONS_DEFAULT} by default) for each concurrent \
+             invocation",
             mapping.function.name, mapping.queue.name
         ));
     }
@@ -84,8 +85,9 @@ fn too_many_connections(
         String::new()
     };
     let (severity, why) = if is_pooled {
-        let why = "Each transaction has a connection of the server for as long as it runs, and RDS Proxy can pin that to its \
-                   session for longer. The others wait for one at the proxy. Messages that wait too long are retried later.";
+        let why = "Each transaction holds a server connection while it runs, or longer if RDS \
+                   Proxy pins the session. Other transactions wait at the proxy. Messages that \
+                   wait too long are retried later.";
         (Severity::Note, why)
     } else {
         let why = "During a burst, the database refuses new connections. Nothing is lost, but messages use up their receives, and can \

@@ -16,8 +16,9 @@ const SEND_OUTBOX: &str = "LAMBDA_INBOX_SEND_OUTBOX";
 pub(super) const DB_TLS: &str = "LAMBDA_INBOX_DB_TLS";
 
 /// Explains why an undeclared connection pooler is a problem.
-pub(crate) const WHY_UNDECLARED_POOLER: &str = "Each process of a Rust consumer must then find the pooler first, which costs a \
-                                            connection. Release 0.1.3 and earlier refuse to start.";
+pub(crate) const WHY_UNDECLARED_POOLER: &str = "Each Rust consumer process then needs an extra \
+                                            connection to detect the pooler. Release 0.1.3 and \
+                                            earlier refuse to start.";
 
 /// Reports an RDS Proxy that is used without `LAMBDA_INBOX_DB_POOLED`. Other poolers cannot be
 /// recognized by their host name, so the checks in `servers/` detect them by connecting.
@@ -91,7 +92,7 @@ pub(crate) fn check_route_to_sqs(deployment: &Deployment, reaches_sqs: Option<bo
             .to_owned(),
         fix: "aws ec2 create-vpc-endpoint --vpc-endpoint-type Interface --private-dns-enabled \\\n  \
               --service-name com.amazonaws.REGION.sqs --vpc-id VPC --subnet-ids SUBNETS --security-group-ids GROUP\n\
-              # If the network is that of database.yaml, deploy it with SqsEndpoint=true instead."
+              # If database.yaml created the network, deploy it with SqsEndpoint=true instead."
             .to_owned(),
     }));
     report

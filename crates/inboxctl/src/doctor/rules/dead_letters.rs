@@ -51,8 +51,14 @@ pub(super) fn wrong_queue_type(mapping: &Mapping) -> Option<Finding> {
         code: "dead-letter-queue-refused",
         subject: queue.name.clone(),
         location: queue.declaration.locate("RedrivePolicy"),
-        seen: format!("It is a {queue_type} queue, and its dead-letter queue {} is a {dlq_type} queue.", dlq.name),
-        why: format!("The dead-letter queue of a {queue_type} queue must be {queue_type} too. SQS refuses it, and the deployment fails."),
+        seen: format!(
+            "This is a {queue_type} queue, and its dead-letter queue {} is a {dlq_type} queue.",
+            dlq.name
+        ),
+        why: format!(
+            "The dead-letter queue of a {queue_type} queue must be {queue_type} too. SQS rejects \
+             the redrive policy, and the deployment fails."
+        ),
         fix: new_dlq_snippet(queue),
     })
 }
@@ -146,8 +152,9 @@ pub(super) fn not_empty(mapping: &Mapping) -> Option<Finding> {
         location: dlq.declaration.locate("MessageRetentionPeriod"),
         seen: format!("Messages in the DLQ: {messages}."),
         why: format!(
-            "SQS deletes them after {}. AWS's own redrive (\"Start DLQ redrive\") gives each a new MessageId. A function that \
-             recognises copies by that id, as lambda-inbox does by default, can then process them twice.",
+            "SQS deletes them after {}. AWS's own redrive (\"Start DLQ redrive\") gives each a new \
+             MessageId. A function that detects duplicates by that id, as lambda-inbox does by \
+             default, can then process them twice.",
             retention.as_deref().unwrap_or("the queue's retention")
         ),
         fix: format!(

@@ -44,7 +44,8 @@ fn missing(table: &KeyTable) -> Option<Finding> {
         seen: "There is no such table in this account and region.".to_owned(),
         why: WHY_UNUSABLE.to_owned(),
         fix: format!(
-            "# Correct {DYNAMODB_TABLE}. If the table has had keys, pause the consumer and restore the table, or duplicates are processed again.\n\
+            "# Correct {DYNAMODB_TABLE}. If the table contained keys, pause the consumer and \
+             restore the table, or duplicates are processed again.\n\
              # Only for a new consumer, create the table\n{}",
             table.fix_target.snippet(&KEY_SCHEMA, &table.name)
         ),
@@ -69,13 +70,15 @@ fn wrong_key_schema(table: &KeyTable) -> Option<Finding> {
         subject: table.name.clone(),
         location: table.declaration.locate("KeySchema"),
         seen: format!(
-            "Its key is {key}. The inbox needs the partition key {ID} (S), and no sort key."
+            "The table's key is {key}. The inbox needs the partition key {ID} (S), and no sort \
+             key."
         ),
         why: WHY_UNUSABLE.to_owned(),
         // Suggest a new table, because changing the key would replace this table, which may contain
         // the user's data.
         fix: format!(
-            "{comment_marker} Add a new table with this key, and name it in {DYNAMODB_TABLE}\n{}",
+            "{comment_marker} Add a new table with this key, and set {DYNAMODB_TABLE} to its \
+             name\n{}",
             table.fix_target.bare_snippet(&KEY_SCHEMA, "NAME")
         ),
     })
@@ -83,10 +86,11 @@ fn wrong_key_schema(table: &KeyTable) -> Option<Finding> {
 
 fn wrong_ttl(table: &KeyTable) -> Option<Finding> {
     let seen = match &table.ttl_attribute {
-        Setting::Unset => "Its TTL is off.".to_owned(),
+        Setting::Unset => "TTL is disabled on the table.".to_owned(),
         Setting::Is(name) if name != EXPIRES_AT => {
             format!(
-                "Its TTL reads {name}, and the inbox writes {EXPIRES_AT}. To change that, first disable TTL."
+                "The TTL attribute is {name}, but the inbox writes {EXPIRES_AT}. To change that, \
+                 first disable TTL."
             )
         }
         Setting::Is(_) | Setting::Unknown => return None,
@@ -97,8 +101,9 @@ fn wrong_ttl(table: &KeyTable) -> Option<Finding> {
         subject: table.name.clone(),
         location: table.declaration.locate("TimeToLiveSpecification"),
         seen,
-        why: "Nothing else deletes old keys, so the table grows indefinitely. If it also holds your own items, a TTL may delete those: \
-              give the keys a table of their own.".to_owned(),
+        why: "Nothing else deletes old keys, so the table grows indefinitely. If it also holds \
+              your own items, a TTL may delete those too, so use a separate table for the keys."
+            .to_owned(),
         fix: match table.is_simple_table {
             true => format!(
                 "A SimpleTable has no TTL. Make it an AWS::DynamoDB::Table, with a TTL on {EXPIRES_AT}."
@@ -117,9 +122,10 @@ fn global_table(table: &KeyTable) -> Option<Finding> {
         code: "dynamodb-table-global",
         subject: table.name.clone(),
         location: table.declaration.locate("Replicas"),
-        seen: "It has a replica in another region.".to_owned(),
-        why: "A transaction is atomic only in its own region. Two regions can each process the same message, and after a failover a \
-              key can be there without its effect. With strong consistency across regions, DynamoDB refuses all transactions."
+        seen: "The table has a replica in another region.".to_owned(),
+        why: "A transaction is atomic only in its own region. Two regions can each process the \
+              same message, and after a failover a key can exist without the handler's writes. \
+              With strong consistency across regions, DynamoDB refuses all transactions."
             .to_owned(),
         fix: "Remove the replicas. Or keep eventual consistency, run consumers in one region only, and accept this finding.".to_owned(),
     })
@@ -154,8 +160,8 @@ pub(super) fn short_key_retention(mapping: &Mapping) -> Option<Finding> {
             show(key_retention),
             show(needed)
         ),
-        why: "If a message is redelivered after its key was deleted, it is processed twice. A longer retention holds only \
-              for new keys."
+        why: "If a message is redelivered after its key was deleted, it is processed twice. A \
+              longer retention applies only to new keys."
             .to_owned(),
         fix: function.variable_snippet(RETENTION.name, &show(needed)),
     })

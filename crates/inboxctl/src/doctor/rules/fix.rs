@@ -225,7 +225,7 @@ impl FixTarget {
             }
             Self::SqsSubscription => format!(
                 "# SqsSubscription cannot set this. Declare the queue, its policy and its AWS::SNS::Subscription yourself,\n\
-                 # and give the function an event of Type: SQS. Then set\n{lines}"
+                 # and add an event with Type: SQS to the function. Then set\n{lines}"
             ),
         }
     }

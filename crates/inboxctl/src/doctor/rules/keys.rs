@@ -23,13 +23,20 @@ pub(super) fn content_based_deduplication(mapping: &Mapping) -> Option<Finding> 
         severity: Severity::Note,
         code: "equal-bodies-are-one-message",
         subject: mapping.queue.name.clone(),
-        location: mapping.queue.declaration.locate("ContentBasedDeduplication"),
+        location: mapping
+            .queue
+            .declaration
+            .locate("ContentBasedDeduplication"),
         seen: "ContentBasedDeduplication is on.".to_owned(),
         why: format!(
-            "If a producer sends no deduplication id, SQS makes one from the body. Two events with equal bodies within {minutes} \
-             minutes are then one message. EventBridge never sends an id."
+            "If a producer sends no deduplication id, SQS derives one from the body. Two events \
+             with identical bodies within {minutes} minutes are then treated as duplicates. \
+             EventBridge never sends an id."
         ),
-        fix: format!("Have producers send a MessageDeduplicationId, or put an id of the event into the body.{key_advice}"),
+        fix: format!(
+            "Have producers send a MessageDeduplicationId, or include an event id in the \
+             body.{key_advice}"
+        ),
     })
 }
 
@@ -263,8 +270,8 @@ fn records_outlive_keys(
             show(shortfall.lifetime.queue),
             shortfall.lifetime.origin
         ),
-        why: "If a record is redelivered after its key was deleted, it is processed twice. A new mapping reads all that the \
-              source still has."
+        why: "If a record is redelivered after its key was deleted, it is processed twice. A new \
+              mapping reads every record that the source still retains."
             .to_owned(),
         ..pruned_too_early(prune, source, &shortfall, settings.is_forced())
     }))

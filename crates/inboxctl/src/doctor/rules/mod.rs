@@ -148,7 +148,7 @@ fn duplicate_key(deployment: &Deployment) -> Option<Finding> {
         code: "duplicate-key",
         subject: "the template".to_owned(),
         location,
-        seen: format!("The key in line {line} is there twice."),
+        seen: format!("The key on line {line} is a duplicate."),
         why: "Only the last one counts. The first is neither checked nor deployed.".to_owned(),
         fix: "Merge the two. When you apply a fix, add its lines to the existing resource."
             .to_owned(),
@@ -162,9 +162,11 @@ fn unknown_event(event: &UnknownEvent) -> Finding {
         code: "event-type-unknown",
         subject: event.function.clone(),
         location: event.declaration.locate(&format!("Events/{name}/Type")),
-        seen: format!("Its event {name} has the type {kind}, which SAM does not have."),
+        seen: format!("The event {name} has the type {kind}, which SAM does not support."),
         why: "SAM refuses the template. The doctor has not checked this event.".to_owned(),
-        fix: "Correct the type; capitals matter. A mapping has SQS, Kinesis, DynamoDB, MSK, SelfManagedKafka, MQ or DocumentDB.".to_owned(),
+        fix: "Correct the type, which is case-sensitive. For a mapping, use SQS, Kinesis, \
+              DynamoDB, MSK, SelfManagedKafka, MQ or DocumentDB."
+            .to_owned(),
     }
 }
 
@@ -175,7 +177,8 @@ fn mapping_problem(mapping: &Mapping) -> Option<Finding> {
         "Check the permissions of the function's role, and the source's secret if it has one.\n\
          Without provisioned pollers, the subnets of a broker need NAT, or endpoints for Lambda, STS and Secrets Manager."
     } else if mapping.function.is_on_postgres() {
-        "inboxctl parked list   # names the records that fail, and why; if there are none, read the function's log"
+        "inboxctl parked list   # shows which records fail, and why; if there are none, read the \
+         function's log"
     } else {
         "Read the function's log."
     };

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const FAN_OUT_FOR_SQS: &str =
     "Publish to an SNS topic, subscribe the queues to it, and filter there.";
 const FAN_OUT_FOR_BROKERS: &str =
-    "Fill the queues from an exchange of RabbitMQ, or from a virtual topic of ActiveMQ.";
+    "Feed the queues from a RabbitMQ exchange or an ActiveMQ virtual topic.";
 
 pub(super) fn check(deployments: &[Deployment], assumed: &mut Vec<String>) -> Vec<Finding> {
     let streams = || {
@@ -159,7 +159,7 @@ fn shared_queue(readers: &[&Mapping], fan_out_advice: &str) -> Option<Finding> {
             .locate("FilterCriteria"),
         seen: format!("The queue is read by {}.", names.join(" and ")),
         why: why.to_owned(),
-        fix: format!("Give each function a queue of its own. {fan_out_advice}"),
+        fix: format!("Use a separate queue for each function. {fan_out_advice}"),
     };
     let readers = readers.iter();
     Some(readers.fold(finding, |finding, reader| {

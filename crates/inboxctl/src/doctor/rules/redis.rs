@@ -16,10 +16,12 @@ pub(crate) const EVICTS_CODE: &str = "redis-evicts-keys";
 /// The finding code for an unknown eviction policy. The live server check uses it too.
 pub(crate) const POLICY_UNKNOWN_CODE: &str = "redis-policy-not-known";
 
-pub(crate) const WHY_EVICTS: &str = "If its memory is full, it drops keys, and the inbox's are among them because they all expire. A \
-                                     message that is done can then run again, and two deliveries can run at once.";
-pub(crate) const WHY_UNKNOWN: &str = "Most hosted servers drop keys if their memory is full, unless you change that. A message that is \
-                                      done can then run again.";
+pub(crate) const WHY_EVICTS: &str = "When the server's memory is full, it evicts keys, including \
+                                     the inbox's, which all have a TTL. A completed message can \
+                                     then be processed again, and two deliveries can run \
+                                     concurrently.";
+pub(crate) const WHY_UNKNOWN: &str = "By default, most hosted servers evict keys when their memory \
+                                      is full. A completed message can then be processed again.";
 
 /// Checks whether the functions' caches can evict keys. If `is_server_queried` is true, the "policy
 /// unknown" findings are omitted, because they only advise the user to query the live server.
@@ -52,7 +54,8 @@ fn unknown_policy(subject: &str, location: Location, seen: String) -> Finding {
         seen,
         why: WHY_UNKNOWN.to_owned(),
         fix: format!(
-            "Check that {EVICTION_POLICY} is {SAFE_POLICY}. To ask the server, set {REDIS_URL} and run inboxctl doctor in its network."
+            "Check that {EVICTION_POLICY} is {SAFE_POLICY}. To query the server, set {REDIS_URL} \
+             and run inboxctl doctor in its network."
         ),
     }
 }
@@ -62,7 +65,8 @@ fn check_eviction(cache: &Cache) -> Option<Finding> {
     let (seen, fix) = match &cache.eviction {
         Eviction::Default { is_cluster } => (
             format!(
-                "It has no parameter group of its own, so {EVICTION_POLICY} is {ELASTICACHE_DEFAULT_POLICY}."
+                "The cache uses a default parameter group, so {EVICTION_POLICY} is \
+                 {ELASTICACHE_DEFAULT_POLICY}."
             ),
             new_group_snippet(&cache.fix_target, *is_cluster),
         ),
@@ -153,13 +157,15 @@ pub(crate) fn serverless_finding(subject: &str, location: Location, has_limit: b
     let (severity, seen, fix) = match has_limit {
         true => (
             Severity::Warning,
-            "It is serverless, and has a maximum for its data.",
-            "Remove the maximum, or add an alarm on BytesUsedForCache at 75% of it and accept this finding.",
+            "The cache is serverless, and has a data storage limit.",
+            "Remove the limit, or add an alarm on BytesUsedForCache at 75% of it and accept this \
+             finding.",
         ),
         false => (
             Severity::Note,
-            "It is serverless.",
-            "Set no maximum for its data, or add an alarm on BytesUsedForCache at 75% of the maximum.",
+            "The cache is serverless.",
+            "Do not set a data storage limit, or add an alarm on BytesUsedForCache at 75% of the \
+             limit.",
         ),
     };
     Finding {
@@ -167,10 +173,15 @@ pub(crate) fn serverless_finding(subject: &str, location: Location, has_limit: b
         code: EVICTS_CODE,
         subject: subject.to_owned(),
         location,
-        seen: format!("{seen} Its {EVICTION_POLICY} is {ELASTICACHE_DEFAULT_POLICY}, and cannot be changed."),
-        why: "At its data limit it drops keys that expire, as all of the inbox's do. A completed message can then be processed again."
+        seen: format!(
+            "{seen} Its {EVICTION_POLICY} is {ELASTICACHE_DEFAULT_POLICY}, and cannot be changed."
+        ),
+        why: "At its storage limit, the cache evicts keys that have a TTL, as all inbox keys do. \
+               A completed message can then be processed again."
             .to_owned(),
-        fix: format!("{fix}\nOr use a cache with nodes, and set {EVICTION_POLICY} to {SAFE_POLICY}."),
+        fix: format!(
+            "{fix}\nOr use a node-based cache, and set {EVICTION_POLICY} to {SAFE_POLICY}."
+        ),
     }
 }
 

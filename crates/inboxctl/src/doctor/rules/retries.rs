@@ -116,12 +116,14 @@ impl StreamMapping {
         };
         let park_after_note = self.park_after().map(|delay| {
             format!(
-                " So this mapping cannot be relied on to obey {PARK_AFTER_S}={}.",
+                " Lambda may therefore discard a record before {PARK_AFTER_S}={} elapses.",
                 delay.as_secs()
             )
         });
         format!(
-            " The inbox cannot see this limit. In a bad release it stores a record only after {STORE_AFTER_FAILURES} failures or a wait of {}{age_clause}.{}",
+            " The inbox cannot see this limit. If all records fail, as after a bad release, it \
+             stores a record only after {STORE_AFTER_FAILURES} failures or a wait of \
+             {}{age_clause}.{}",
             show(self.blocking_time_max()),
             park_after_note.unwrap_or_default()
         )
@@ -140,8 +142,9 @@ fn queue_mode_defaults(mapping: &StreamMapping) -> Option<Finding> {
             changes.push((&FAILURE_TOPIC, String::new()));
             (
                 "DestinationConfig",
-                format!("In queue mode the broker gives a record up after {KAFKA_QUEUE_DELIVERIES} deliveries by default, and the mapping has no on-failure destination."),
-                "A short outage uses them up, and good records are lost.",
+                format!("In queue mode the broker discards a record after {KAFKA_QUEUE_DELIVERIES} \
+                         deliveries by default, and the mapping has no on-failure destination."),
+                "A short outage exhausts those deliveries, and good records are lost.",
             )
         }
         (true, Setting::Is(_), Setting::Unset | Setting::Is(0)) => (
@@ -203,7 +206,9 @@ fn lossy_destination(mapping: &StreamMapping) -> Option<Finding> {
             Severity::Warning,
             "destination-lacks-records",
             "its destination is SQS or SNS",
-            "SQS and SNS are only told where the records are in the source. They are lost when its retention ends. A bucket or a Kafka topic gets the records themselves.",
+            "SQS and SNS receive only the records' positions, so the records are lost when they \
+             expire from the source. An S3 bucket or a Kafka topic receives the records \
+             themselves.",
         ),
         Setting::Is(Destination::Topic(_) | Destination::Other) | Setting::Unknown => return None,
     };
@@ -222,7 +227,7 @@ fn no_limit(mapping: &StreamMapping) -> Option<Finding> {
     let is_unlimited =
         mapping.effective_retries() == Setting::Unset && mapping.age_seconds_max == Setting::Unset;
     let bad_record = match mapping.common.function.has_inbox() {
-        true => "A record that kills the process, as by running out of memory,",
+        true => "A record that crashes the process, for example by running out of memory,",
         false => "A record that always fails",
     };
     let why = format!(
@@ -278,8 +283,7 @@ fn few_retries(mapping: &StreamMapping) -> Option<Finding> {
         true => Severity::Warning,
         false => Severity::Note,
     };
-    let why = "An outage of the database can use that up, and good records are discarded."
-        .to_owned()
+    let why = "A database outage can outlast this limit, so good records are discarded.".to_owned()
         + &mapping.inbox_explanation();
     let mut changes = Vec::new();
     if has_few_retries || mapping.effective_retries() == Setting::Unset {

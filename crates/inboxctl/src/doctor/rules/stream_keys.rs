@@ -10,9 +10,11 @@ use crate::doctor::model::stream::StreamMapping;
 pub(super) fn fan_out(mapping: &StreamMapping) -> Option<Finding> {
     let texts = [
         "The mapping reads Kinesis with enhanced fan-out.",
-        "If a producer packs several records into one, as the KPL does, Lambda can spread the parts over two batches. Their default \
-         keys then collide, and the inbox parks the later parts.",
-        "If your producers pack records, use an id from the body as the key, or include the content in the key:\n\
+        "If a producer aggregates several records into one, as the KPL does, Lambda can spread the \
+         parts over two batches. Their default keys then collide, and the inbox parks the later \
+         parts.",
+        "If your producers aggregate records, use an id from the body as the key, or include the \
+         content in the key:\n\
          TypeScript  key: { id: 'message', withContent: true }\n\
          Python      key=MessageId(with_content=True)\n\
          Rust        .key(MessageId::new().with_content())\n\
@@ -43,7 +45,8 @@ pub(super) fn fed_by_table(mapping: &StreamMapping) -> Option<Finding> {
     }
     let seen = format!("The table {table} writes its changes to this stream.");
     let fix = "Read the table's own stream, which has each change once and in order.\n\
-               Or make a key of the body's tableName, dynamodb.Keys and dynamodb.ApproximateCreationDateTime,\n\
+               Or build a key from the body's tableName, dynamodb.Keys and \
+               dynamodb.ApproximateCreationDateTime,\n\
                set the precision of that time to MICROSECOND, and accept this finding.";
     Some(mapping.finding(
         severity,

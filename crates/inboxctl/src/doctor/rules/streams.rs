@@ -65,15 +65,16 @@ pub(super) fn check(deployments: &[Deployment], not_checked: &mut Vec<String>) -
 fn broker_not_checked(mapping: &StreamMapping) -> Option<String> {
     let hint = match (mapping.kind, mapping.is_queue_mode) {
         (SourceKind::Broker, _) => {
-            "send persistent messages to ActiveMQ, and give a quorum queue of RabbitMQ a dead-letter exchange"
+            "send persistent messages to ActiveMQ, and configure a dead-letter exchange for a \
+             RabbitMQ quorum queue"
         }
         (_, Some(true)) => {
-            "raise its group.share.delivery.count.limit, or make a mapping without queue mode"
+            "raise its group.share.delivery.count.limit, or create a mapping without queue mode"
         }
         _ => return None,
     };
     Some(format!(
-        "what the broker does if a record of {} fails again and again: {hint}",
+        "what the broker does if a record of {} keeps failing: {hint}",
         mapping.common.queue.name
     ))
 }
@@ -89,8 +90,9 @@ fn mapping_disabled(mapping: &StreamMapping) -> Option<Finding> {
 }
 
 fn starts_at_latest(mapping: &StreamMapping) -> Option<Finding> {
-    let why = "Records that arrive while the mapping is created or updated can be skipped. Take care with a mapping that runs: a new \
-               starting position replaces it, and the function gets old records again.";
+    let why = "Records that arrive while the mapping is created or updated can be skipped. \
+               Caution: changing the starting position replaces a deployed mapping, and the \
+               function receives old records again.";
     let fix = match matches!(mapping.common.fix_target, FixTarget::Account(_)) {
         true => "Delete the mapping, and create it again with --starting-position TRIM_HORIZON."
             .to_owned(),
@@ -138,8 +140,9 @@ fn invalid_timeout(mapping: &StreamMapping) -> Option<Finding> {
 fn invalid_pollers(mapping: &StreamMapping) -> Option<Finding> {
     let maximum = *mapping.common.pollers_max.value()?;
     let (from, to) = KAFKA_MAXIMUM_POLLERS.into_inner();
-    let seen =
-        format!("The maximum of pollers is {maximum}. For Kafka it must be from {from} to {to}.");
+    let seen = format!(
+        "The maximum number of pollers is {maximum}. For Kafka it must be from {from} to {to}."
+    );
     let fix = mapping
         .common
         .fix_target
@@ -150,7 +153,8 @@ fn invalid_pollers(mapping: &StreamMapping) -> Option<Finding> {
 }
 
 fn tumbling_window(mapping: &StreamMapping) -> Option<Finding> {
-    let why = "The inbox refuses such events, because Lambda wants a state in the response. Each batch fails.";
+    let why = "The inbox does not return the state that tumbling windows require, so every batch \
+               fails.";
     let texts = [
         "The mapping has a tumbling window.",
         why,
@@ -175,9 +179,13 @@ fn unsupported_layout(mapping: &StreamMapping) -> Option<Finding> {
         severity: Severity::Error,
         code: "layout-refuses-source",
         subject: mapping.common.subject(),
-        location: function.declaration.locate(&format!("Environment/Variables/{LAYOUT}")),
+        location: function
+            .declaration
+            .locate(&format!("Environment/Variables/{LAYOUT}")),
         seen: format!("{LAYOUT} is time-ordered."),
-        why: "In Kafka and Amazon MQ the producer sets a record's time, so the time-ordered table rejects all of them.".to_owned(),
+        why: "In Kafka and Amazon MQ the producer sets a record's time, so the time-ordered table \
+              rejects every record."
+            .to_owned(),
         fix: function.variable_snippet(LAYOUT.name, "keyed"),
     })
 }
@@ -190,9 +198,11 @@ fn reads_own_failures(mapping: &StreamMapping, other: &StreamMapping) -> Option<
     };
     let function = &mapping.common.function;
     let other_function = &other.common.function;
-    let why = "A record has a new offset there, and so a new key. Records of a discarded batch that had committed take effect a \
-               second time, and one that fails loops forever.";
-    let fix = "Delete this mapping. Look at the records of that topic, and send only those again that have not had their effect.";
+    let why = "In that topic, a record has a new offset and therefore a new key. Records that \
+               committed before their batch was discarded are processed twice, and a failing \
+               record loops forever.";
+    let fix = "Delete this mapping. Inspect the topic, and resend only the records that were never \
+               processed.";
     let texts = ["The function reads its own on-failure topic.", why, fix];
     (mapping.topics.contains(topic)
         && (&function.name, &function.id) == (&other_function.name, &other_function.id))

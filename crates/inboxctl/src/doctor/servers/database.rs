@@ -98,7 +98,7 @@ fn schema_not_checked(database: &DatabaseFacts, is_local: bool) -> Option<String
     match database.schema_version {
         _ if database.tables.is_empty() => None,
         None => Some(format!(
-            "migrations: {0} may not read their table, so {subject} are not checked either; \
+            "migrations: {0} cannot read the migration table, so {subject} are not checked either; \
              GRANT SELECT ON \"{1}\".migration TO \"{0}\"",
             database.role, database.schema
         )),
@@ -106,7 +106,7 @@ fn schema_not_checked(database: &DatabaseFacts, is_local: bool) -> Option<String
             Some(format!("{subject}: migrate first"))
         }
         Some(version) if is_local && version > LATEST_VERSION => Some(format!(
-            "{subject}: they have version {version}; upgrade inboxctl"
+            "{subject}: the schema has version {version}; upgrade inboxctl"
         )),
         Some(_) => None,
     }
@@ -183,7 +183,8 @@ fn missing_migrations(database: &DatabaseFacts) -> Option<Finding> {
     })
 }
 
-const PRUNE_COMMAND: &str = "inboxctl prune --function NAME   # the function lambda-inbox-prune; then look at its schedule and its log";
+const PRUNE_COMMAND: &str = "inboxctl prune --function NAME   # the lambda-inbox-prune function; \
+    then check its schedule and log";
 
 const MIGRATE_COMMAND: &str = "inboxctl migrate   # with DATABASE_URL of the tables' owner, or with --function of the migrate function";
 
@@ -194,7 +195,7 @@ fn missing_grants(lacking: &Lacking) -> Finding {
     let grants = &lacking.grants;
     let exists = lacking.exists;
     let seen = match exists {
-        true => format!("It lacks {}.", grants.join(", ")),
+        true => format!("The role lacks {}.", grants.join(", ")),
         false => "There is no such role.".to_owned(),
     };
     let fixes = grants
@@ -213,7 +214,7 @@ fn missing_grants(lacking: &Lacking) -> Finding {
         why: match lacking.duty.as_str() {
             _ if is_enough_for_sqs => "SQS does not need this. Kinesis, DynamoDB, Kafka and Amazon MQ do not work without it.",
             CONSUMER_DUTY => "The consumer cannot process anything. Its messages are retried until they reach the DLQ.",
-            _ => "The prune, the outbox relay or the commands of inboxctl can fail.",
+            _ => "The prune, the outbox relay or inboxctl commands can fail.",
         }
         .to_owned(),
         fix: match exists {
@@ -239,9 +240,12 @@ fn collated_keys(database: &DatabaseFacts) -> Option<Finding> {
         code: "keys-have-a-collation",
         subject: schema_subject(database),
         location: Location::default(),
-        seen: format!("These columns are not compared byte by byte: {}.", columns.join(", ")),
-        why: "An upgrade of the system's library changes the order of text. The index then misses keys, and messages are processed \
-              twice."
+        seen: format!(
+            "These columns are not compared byte by byte: {}.",
+            columns.join(", ")
+        ),
+        why: "Upgrading the system's collation library can change the sort order. The index then \
+              misses keys, and messages are processed twice."
             .to_owned(),
         fix: fixes.collect::<Vec<_>>().join("\n"),
     })
@@ -258,13 +262,16 @@ fn changed_collation_version(database: &DatabaseFacts) -> Option<Finding> {
         subject: name.clone(),
         location: Location::default(),
         seen: format!(
-            "The database was made with version {} of the library that sorts text. The server has {actual}.",
+            "The database was created with version {} of the collation library. The server has \
+             {actual}.",
             change.recorded
         ),
-        why: "The inbox's own keys do not depend on it. Unique indexes on text in your tables can let duplicates in, and searches \
-              can miss rows."
+        why: "The inbox's own keys do not depend on it. Unique indexes on text in your tables can \
+              accept duplicates, and queries can miss rows."
             .to_owned(),
-        fix: format!("REINDEX DATABASE \"{name}\";   -- locks tables\nALTER DATABASE \"{name}\" REFRESH COLLATION VERSION;"),
+        fix: format!(
+            "REINDEX DATABASE \"{name}\";   -- locks tables\nALTER DATABASE \"{name}\" REFRESH COLLATION VERSION;"
+        ),
     })
 }
 
@@ -349,8 +356,9 @@ fn unpruned_keys(age: &KeyAge) -> Option<Finding> {
             show(Duration::from_secs_f64(*oldest_seconds)),
             show(Duration::from_secs_f64(*kept_seconds))
         ),
-        why: "The prune function is not running, or cannot keep up. The table grows indefinitely. A key also stays while a record in \
-              `inboxctl parked list` names it.".to_owned(),
+        why: "The prune function is not running, or cannot keep up. The table grows indefinitely. \
+              A key also stays while a record in `inboxctl parked list` refers to it."
+            .to_owned(),
         fix: PRUNE_COMMAND.to_owned(),
     })
 }
@@ -386,13 +394,14 @@ fn unguarded_table(table: &TableFacts, database: &DatabaseFacts) -> Option<Findi
         subject: format!("{}.{}", database.schema, table.table),
         location: Location::default(),
         seen: match table.has_primary_key {
-            true => "Its trigger is missing or disabled.",
-            false => "It has no primary key.",
+            true => "The table's trigger is missing or disabled.",
+            false => "The table has no primary key.",
         }
         .to_owned(),
         why: match table.has_primary_key {
             true => "Without it, a handler's own COMMIT can store half of its work. Consumers refuse to process messages.",
-            false => "Without it, copies of a message would be processed again. Consumers refuse to process messages.",
+            false => "Without it, duplicates would be processed again. Consumers refuse to process \
+                      messages.",
         }
         .to_owned(),
         fix: match table.has_primary_key {
@@ -421,12 +430,12 @@ fn many_dead_rows(table: &TableFacts, database: &DatabaseFacts) -> Option<Findin
         subject: name.clone(),
         location: Location::default(),
         seen: format!(
-            "It has {} dead rows, and {} others. It was vacuumed {}.",
+            "The table has {} dead rows and {} live rows. Last vacuum: {}.",
             table.dead_rows,
             table.rows,
             vacuumed.map_or("never".to_owned(), |ago| format!("{ago} ago"))
         ),
-        why: "The server does not clean up, so the table grows and claims get slower.".to_owned(),
+        why: "Vacuum is not keeping up, so the table grows and claims get slower.".to_owned(),
         fix: format!("VACUUM {name};   -- if it frees nothing, look for a transaction that has been open for a long time"),
     })
 }

@@ -15,9 +15,10 @@ const CPU_WAIT_THRESHOLD: f64 = 0.25;
 const WAITING_SESSIONS_THRESHOLD: f64 = 4.0;
 
 const CPU_BOUND: [&str; 2] = [
-    "All cores of the server are busy. More environments or connections only make each message slower.",
+    "All CPU cores are busy. More concurrent invocations or connections only make each message \
+     slower.",
     "# Use a bulk handler or an SQL statement with larger batches, use a larger instance,\n\
-     # or give this consumer a database of its own. See docs/performance.md.",
+     # or move this consumer to its own database. See docs/performance.md.",
 ];
 const FLUSH_BOUND: [&str; 2] = [
     "Messages spend most of their time waiting for the disk or for a standby.",

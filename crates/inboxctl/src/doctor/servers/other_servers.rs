@@ -17,7 +17,8 @@ pub(super) fn missing_citus_script(database: &DatabaseFacts) -> Option<Finding> 
         subject: format!("schema {schema} of {}", database.database),
         location: Location::default(),
         seen: format!("The database has Citus, and citus_two_phase.sql is not in effect: {gaps}."),
-        why: "A worker can commit an effect before the coordinator has committed its key. After a crash, the message is processed twice."
+        why: "A worker can commit a handler's writes before the coordinator commits the message's \
+              key. After a crash, the message is processed twice."
             .to_owned(),
         fix: format!(
             "# On the coordinator, as the tables' owner\n\
@@ -38,10 +39,11 @@ pub(super) fn foreign_writes(database: &DatabaseFacts) -> Option<Finding> {
         subject: database.database.clone(),
         location: Location::default(),
         seen: format!("The database has {names}."),
-        why: "If a handler or a trigger writes that way, the other server commits before the key does. After a fault in between, \
-              the effect happens twice. Reading is safe."
+        why: "If a handler or a trigger writes to another server, that write commits before the \
+              message's key. After a crash in between, the write is repeated. Reading is safe."
             .to_owned(),
-        fix: "Send such work through the outbox, to a consumer on the other database. If no handler writes that way, add\n\
+        fix: "Send such work through the outbox, to a consumer on the other database. If no \
+              handler writes to another server, add\n\
               --accept 'foreign-writes-not-protected=Handlers only read there'"
             .to_owned(),
     })

@@ -46,24 +46,26 @@ fn waiting_records(records: &ParkedCount, now: &str) -> Option<Finding> {
         }
         "failing" => (
             "records-failing-for-long",
-            "Their shard, partition or queue waits for them, as it does in a bad release. If they have not failed lately, the \
-             mapping has stopped or has given them up.",
+            "These records block their shard, partition or queue, as happens after a bad release. \
+             If they have not failed recently, the mapping has stopped or has discarded them.",
             "inboxctl parked list      # shows why they fail; fix that, or roll back the release\n\
-             inboxctl parked skip ID   # parks a record that causes the failure, or that its source has given up",
+             inboxctl parked skip ID   # parks a record that causes the failure, or that its \
+             source has discarded",
         ),
         // A stored record whose handler hangs has the status `running` most of the time.
         "stored" | "running" => (
             "records-stored-for-long",
-            "Their source has forgotten them, and later records of their groups wait behind them. They run again after the \
-             consumer's batches, so either they still fail or no batch comes.",
+            "The source will not redeliver these records, and they block later records in their \
+             groups. They are retried after the consumer's batches, so either they still fail or \
+             no batches are arriving.",
             "inboxctl parked list      # shows why they fail; fix that, and check that the mapping is enabled\n\
              inboxctl parked skip ID   # parks a record that causes the failure, so that its group can continue",
         ),
         "due" => (
             "records-due-for-long",
             "They were queued for a retry but have not run yet, because retries run only after this consumer receives a batch.",
-            "If the retry was just now, wait. Otherwise check that the mapping is enabled and gets records, and that the consumer \
-             still has this name.",
+            "If you just requested the retry, wait. Otherwise check that the mapping is enabled \
+             and gets records, and that the consumer still has this name.",
         ),
         _ => return None,
     };

@@ -29,12 +29,14 @@ pub(crate) async fn check(url: &str) -> Report {
             subject: REDIS_URL.name.to_owned(),
             location: Location::default(),
             seen: format!("INFO failed: {}.", reason.trim_end_matches('.')),
-            why: "It is not known whether it drops keys. A consumer that cannot use it processes no message."
+            why: "The server's eviction policy is unknown. If consumers cannot use the server \
+                  either, no messages are processed."
                 .to_owned(),
             fix: format!(
                 "Correct the URL or the user's permissions, or run the doctor in the server's network.\n\
-                 For ElastiCache that is its VPC. A public endpoint of Serverless accepts only IAM tokens, which the inbox does not support.\n\
-                 To check the rest without it, unset {REDIS_URL}."
+                 For ElastiCache that is its VPC. A public serverless endpoint accepts only IAM \
+                 tokens, which the inbox does not support.\n\
+                 To skip this check, unset {REDIS_URL}."
             ),
         }),
     }
@@ -79,7 +81,7 @@ fn unsafe_policy(address: &str, info: &str) -> Option<Finding> {
             (Severity::Warning, EVICTS_CODE, seen, WHY_EVICTS)
         }
         None => {
-            let seen = format!("Its answer to INFO does not say what {EVICTION_POLICY} is.");
+            let seen = format!("The server's INFO reply does not include {EVICTION_POLICY}.");
             (Severity::Note, POLICY_UNKNOWN_CODE, seen, WHY_UNKNOWN)
         }
     };
@@ -91,8 +93,10 @@ fn unsafe_policy(address: &str, info: &str) -> Option<Finding> {
         seen,
         why: why.to_owned(),
         fix: format!(
-            "redis-cli CONFIG SET {EVICTION_POLICY} {SAFE_POLICY}   # and the same in its configuration file\n\
-             # On ElastiCache, give the cache a parameter group of its own (in cluster mode with cluster-enabled=yes), and then\n\
+            "redis-cli CONFIG SET {EVICTION_POLICY} {SAFE_POLICY}   # also set it in the server's \
+             configuration file\n\
+             # On ElastiCache, attach a custom parameter group (in cluster mode with \
+             cluster-enabled=yes), and then\n\
              aws elasticache modify-cache-parameter-group --cache-parameter-group-name GROUP \\\n  \
              --parameter-name-values ParameterName={EVICTION_POLICY},ParameterValue={SAFE_POLICY}"
         ),
@@ -107,12 +111,14 @@ fn evicted_keys(address: &str, info: &str) -> Option<Finding> {
         Some(_) => (
             Severity::Error,
             format!(
-                "Give it more memory first, because a full server with {SAFE_POLICY} refuses new claims. Then change {EVICTION_POLICY}."
+                "Add memory first, because a full server with {SAFE_POLICY} refuses new claims. \
+                 Then change {EVICTION_POLICY}."
             ),
         ),
         None => (
             Severity::Note,
-            "It drops no more keys. Check whether messages of that time ran twice.".to_owned(),
+            "It drops no more keys. Check whether earlier evictions caused duplicate processing."
+                .to_owned(),
         ),
     };
     (count > 0).then(|| Finding {
@@ -121,7 +127,7 @@ fn evicted_keys(address: &str, info: &str) -> Option<Finding> {
         subject: format!("Redis at {address}"),
         location: Location::default(),
         seen: format!(
-            "It has dropped {} for lack of memory (evicted_keys).",
+            "The server has evicted {} for lack of memory (evicted_keys).",
             pluralize(count, "key")
         ),
         why: "If the inbox's keys were among them, their messages are processed again if they are redelivered."
@@ -146,10 +152,10 @@ fn nearly_full(address: &str, info: &str) -> Option<Finding> {
         code: "redis-is-full",
         subject: format!("Redis at {address}"),
         location: Location::default(),
-        seen: format!("It uses {percent}% of maxmemory."),
+        seen: format!("The server uses {percent}% of maxmemory."),
         why: "When it is full, no new message is processed, and each attempt uses up a receive."
             .to_owned(),
-        fix: format!("Give it more memory. Do not change {EVICTION_POLICY}."),
+        fix: format!("Add memory. Do not change {EVICTION_POLICY}."),
     })
 }
 

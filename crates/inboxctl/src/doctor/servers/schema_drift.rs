@@ -75,11 +75,15 @@ fn table_differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
         .iter()
         .any(|existing| existing.table == *table)
     {
-        seen.extend(missing.iter().map(|part| format!("It lacks {part}.")));
+        seen.extend(
+            missing
+                .iter()
+                .map(|part| format!("The table lacks {part}.")),
+        );
         seen.extend(
             unexpected
                 .iter()
-                .map(|part| format!("It has {part}, which no migration creates.")),
+                .map(|part| format!("The table has {part}, which no migration creates.")),
         );
         let indexes = missing
             .iter()
@@ -91,7 +95,8 @@ fn table_differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
     } else {
         seen.push("There is no such table.".to_owned());
         fixes.push(
-            "-- Restore it from a backup, as \"The table of keys is gone\" in docs/guide/repairs.md does."
+            "-- Restore it from a backup, following \"The table of keys is gone\" in \
+             docs/guide/repairs.md."
                 .to_owned(),
         );
     }
@@ -114,7 +119,7 @@ fn wrong_owner(objects: &[String], statements: &[String], schema: &str) -> Findi
         code: "wrong-owner",
         subject: schema.to_owned(),
         location: Location::default(),
-        seen: format!("The owner of the table inbox does not own everything: {}.", objects.join("; ")),
+        seen: format!("Some objects do not belong to the inbox table's owner: {}.", objects.join("; ")),
         why: "That owner may be unable to migrate, and some functions run with their owner's privileges.".to_owned(),
         fix: format!(
             "-- If the table inbox itself has the wrong owner, change that instead. Otherwise let an administrator run this.\n\
@@ -144,7 +149,7 @@ fn legacy_primary_key(schema: &str) -> Finding {
         code: "primary-key-is-slower",
         subject: format!("{schema}.inbox"),
         location: Location::default(),
-        seen: format!("It has {LEGACY_PRIMARY_KEY}."),
+        seen: format!("The table has {LEGACY_PRIMARY_KEY}."),
         why: "This works correctly, but claims are a little faster if message_id comes first."
             .to_owned(),
         fix: format!(

@@ -5,7 +5,8 @@ use crate::doctor::finding::{Finding, Location, Severity};
 use crate::doctor::report::Report;
 use lambda_inbox_functions::examine::DatabaseFacts;
 
-const NOT_CHECKED: &str = "whether sequences are behind their tables: migrate and upgrade lambda-inbox-operate, or ask as the tables' owner";
+const NOT_CHECKED: &str = "whether sequences are behind their tables: migrate and upgrade \
+    lambda-inbox-operate, or connect as the tables' owner";
 
 pub(super) fn check(database: &DatabaseFacts) -> Report {
     let mut report = Report::default();
@@ -18,8 +19,12 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
             code: "sequence-behind",
             subject: format!("{}.{table}", database.schema),
             location: Location::default(),
-            seen: "It has positions that its sequence has not reached, as after a move by logical replication.".to_owned(),
-            why: "New messages get lower positions, so they overtake the older ones of their group.".to_owned(),
+            seen: "The table has positions beyond its sequence's value, as happens after logical \
+                   replication."
+                .to_owned(),
+            why:
+                "New messages get lower positions, so they overtake the older ones of their group."
+                    .to_owned(),
             fix: repair_sql(&database.schema, table),
         });
     }

@@ -82,8 +82,7 @@ impl AccountReader {
                 "allow lambda:GetFunctionConfiguration"
             };
             let names = unchecked_names.join(", ");
-            let line =
-                format!("whether these functions, which alarms watch, exist: {names}; {hint}");
+            let line = format!("whether these monitored functions exist: {names}; {hint}");
             self.deployment.not_checked.push(line);
         }
     }

@@ -237,7 +237,7 @@ impl AccountReader {
         if !self.has_responded {
             return Err(failure.into());
         }
-        let reason = error.code().unwrap_or("no usable answer");
+        let reason = error.code().unwrap_or("no valid response");
         let line = format!("settings of {subject}: {action} failed ({reason}); try again");
         self.deployment.not_checked.push(line);
         self.deployment.failed_requests.push(failure);

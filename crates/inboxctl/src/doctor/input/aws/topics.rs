@@ -24,7 +24,7 @@ impl AccountReader {
             let mut attributes = match sns.get_topic_attributes().topic_arn(&arn).send().await {
                 Ok(output) => output.attributes.unwrap_or_default(),
                 Err(error) => {
-                    let code = error.code().unwrap_or("no answer");
+                    let code = error.code().unwrap_or("no response");
                     self.deployment.not_checked.push(format!("the alarms' topic {name}: {code}; check that it exists, and allow sns:GetTopicAttributes"));
                     continue;
                 }

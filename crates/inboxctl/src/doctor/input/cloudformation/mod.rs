@@ -145,6 +145,6 @@ fn note_unread_parts(template: Template<'_>) {
         }
     }
     for id in template.ids_of_type(&["AWS::Pipes::Pipe"]) {
-        note_not_read(&format!("the pipe {id}"), "the doctor knows only mappings");
+        note_not_read(&format!("the pipe {id}"), "the doctor checks only mappings");
     }
 }

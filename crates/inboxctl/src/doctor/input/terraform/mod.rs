@@ -54,7 +54,7 @@ pub(super) fn deployment(file: &Arc<File>) -> Deployment {
     let mut not_checked = plan.not_checked.take();
     for resource in of_type("aws_pipes_pipe").chain(of_type("awscc_lambda_event_source_mapping")) {
         not_checked.push(format!(
-            "{}: not read; the doctor knows only aws_lambda_event_source_mapping",
+            "{}: not read; the doctor checks only aws_lambda_event_source_mapping",
             resource.address
         ));
     }
