@@ -2,7 +2,7 @@
 //! inbox, the functions, `inboxctl doctor` and the simulator all use these definitions, and
 //! `tests/template/test_facts.py` checks the templates against them.
 
-#![expect(missing_docs, reason = "the page above each group explains it")]
+#![expect(missing_docs, reason = "each group cites its AWS documentation page")]
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -197,7 +197,7 @@ impl ParkedTable {
         }
         let now = answer.now.clone();
         if is_all {
-            // Leave records unchanged if they fail while this command runs.
+            // Exclude records whose processing failed after this command started.
             filter.failed_by = filter.failed_by.or(Some(&now));
             answer.next = choice.after.or(Some(0));
         }

@@ -42,10 +42,11 @@ pub(super) struct Run<'a> {
 }
 
 /// What a run remembers about earlier messages, so that it redrives each message only once and
-/// keeps FIFO groups in order. If a message is left in the DLQ, the later messages of its group
-/// must stay there too, even if SQS returns them minutes later, when the first message's visibility
-/// timeout has expired. Nothing has to be saved for the next run, because SQS returns each group in
-/// order, so that run starts again at the group's first message.
+/// keeps FIFO groups in order.
+///
+/// A message that is left in the DLQ blocks its group for the whole run, even after its visibility
+/// timeout expires. This state is not saved: SQS delivers each group in order, so the next run sees
+/// the blocking message first.
 #[derive(Default)]
 pub(super) struct RunHistory {
     /// Maps each message's original id to the MessageId of the first copy that this run selected.
@@ -88,9 +89,9 @@ impl Run<'_> {
     /// Estimates how many messages this run did not receive, and decides whether it is finished.
     ///
     /// A queue that returns no more messages may still contain some. The estimate is the queue's
-    /// initial count (`before`) minus the messages seen, clamped to the range that the final count
-    /// allows. That is a range because SQS's counts lag by a minute or more, so the final count may
-    /// include none, some or all of the messages that this run has deleted.
+    /// initial count (`before`) minus the messages seen. SQS's counts lag by a minute or more, so
+    /// the final count may still include messages that this run has deleted. The estimate is
+    /// therefore clamped between `final_count - seen_count` and `final_count - not_deleted`.
     ///
     /// Source: Amazon SQS API Reference, "GetQueueAttributes".
     pub(super) fn count_unseen(&mut self, before: &Attributes) {

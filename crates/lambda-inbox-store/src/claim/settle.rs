@@ -231,9 +231,9 @@ impl Connection {
         if execute.contains(r"\u") || execute.contains(r"\U") {
             return None;
         }
-        // AND CHAIN opens the clean-up's transaction with the claim's isolation level, and is
-        // faster than a BEGIN. `lock_timeout` is set here because a schema change can block the
-        // claim on a table lock before the claim has set its own timeout.
+        // AND CHAIN starts a new transaction at the same isolation level, and is faster than BEGIN.
+        // That transaction resets the session for the next message. `lock_timeout` is set here
+        // because a schema change can block the next claim before it has set its own timeout.
         let sql = format!(
             "COMMIT AND CHAIN; {}; SET LOCAL lock_timeout = {}; {execute}",
             clean_up_and_begin_sql(),

@@ -59,14 +59,14 @@ impl DynamoDbInbox {
     /// receives `client` for its reads.
     ///
     /// `consumer` is a stable name for the handler, and part of every key.
-    #[expect(clippy::expect_used, reason = "it reads nothing but the defaults")]
+    #[expect(clippy::expect_used, reason = "the defaults cannot be rejected")]
     pub fn builder(
         consumer: impl Into<String>,
         client: Client,
         table: impl Into<String>,
     ) -> DynamoDbInboxBuilder {
         builder(consumer.into(), client, table.into(), &|_| None)
-            .expect("the defaults keep their own rules")
+            .expect("the default settings are valid")
     }
 }
 

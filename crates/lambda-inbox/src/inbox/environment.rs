@@ -50,9 +50,9 @@ impl Inbox {
 
 impl InboxBuilder {
     /// Creates a builder with the default settings, without reading the environment.
-    #[expect(clippy::expect_used, reason = "it reads nothing but the table")]
+    #[expect(clippy::expect_used, reason = "the defaults cannot be rejected")]
     pub(crate) fn new(consumer: String, connector: Connector) -> Self {
-        builder(consumer, Some(connector), &|_| None).expect("the defaults keep their own rules")
+        builder(consumer, Some(connector), &|_| None).expect("the default settings are valid")
     }
 }
 

@@ -68,8 +68,8 @@ impl Attribute {
         // committed this message with a key in the old format.
         let stream_record = message.record.stream().into_iter();
         let mut legacy_headers = stream_record.flat_map(|stream| &stream.legacy_headers);
-        if let Some((_, spelling)) = legacy_headers.find(|(name, _)| *name == self.name) {
-            found_key.legacy = legacy_key(&found_key.key, spelling);
+        if let Some((_, legacy_value)) = legacy_headers.find(|(name, _)| *name == self.name) {
+            found_key.legacy = legacy_key(&found_key.key, legacy_value);
         }
         Ok(found_key)
     }

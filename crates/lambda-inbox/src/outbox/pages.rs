@@ -39,10 +39,10 @@ impl Pages {
     /// is the result of its query.
     pub(super) fn add_successors(&mut self, page: Page, due: Due) {
         if let Some(last) = due.last.filter(|_| !page.is_revisit) {
-            // A page that starts at a destination's first group has two successors. One continues
-            // with the remaining groups of the last destination on this page, and the other skips
-            // to the destination after that. Any other page has one successor, but only if it ends
-            // in the same destination that it started in.
+            // If this page began a new destination, queue two pages: one for the destination after
+            // `last`'s, and one for the groups after `last`. If it began partway through a
+            // destination, continue only while still in that destination, because other pages
+            // already cover the later ones.
             let starts_at_destination = page.after.1 == AFTER_ALL_GROUPS;
             if starts_at_destination {
                 self.add((last.0.clone(), AFTER_ALL_GROUPS.to_owned()), false);

@@ -85,8 +85,8 @@ async fn create_if_missing(
         return Err(ReopenError::Future(day.to_owned()));
     }
     let name = format!("{TIME_ORDERED_TABLE}_{}", day.replace('-', ""));
-    // The prune can drop only the partitions that its role owns, and the caller may be an
-    // administrator.
+    // Give the partition the same owner as the parent table. Otherwise, if an administrator runs
+    // this, the prune could not drop the partition.
     let sql = format!(
         "{}; ALTER TABLE {}.{name} OWNER TO {owner}",
         create_sql(schema, &name, day, &next_day),

@@ -118,19 +118,19 @@ async fn query_findings(slot: Slot, batch: &Batch, queue: &str) -> Option<String
     connection.check_consumer(&reader, until).await
 }
 
-/// Returns whether the check for `schedule` is due, and if so starts its next interval. This uses
+/// Returns whether the check named `check_id` is due, and if so starts its next interval. This uses
 /// the wall clock, which keeps running while the execution environment is frozen.
-fn begin_check_if_due(database: &Database, schedule: &str) -> bool {
+fn begin_check_if_due(database: &Database, check_id: &str) -> bool {
     let now = database.settings.timing.clock.now();
     let mut last_checks = database
         .last_checks
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
     last_checks.retain(|_, checked_at| now < *checked_at + CHECK_INTERVAL);
-    if last_checks.contains_key(schedule) {
+    if last_checks.contains_key(check_id) {
         return false;
     }
-    last_checks.insert(schedule.to_owned(), now);
+    last_checks.insert(check_id.to_owned(), now);
     true
 }
 
