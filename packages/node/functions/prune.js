@@ -24,7 +24,10 @@ const RESERVE_MAX_MS = 5000;
  */
 async function prune(run, settings, isDryRun, until) {
   const beginUntil = until - Math.min((until - Date.now()) / 3, RESERVE_MAX_MS);
-  const { rows, stopped } = await deleteOld(run, settings, isDryRun ? 0 : STEP_ROWS, beginUntil);
+  const { rows, stopped } = await deleteOld(run, settings, isDryRun ? 0 : STEP_ROWS, beginUntil).catch((error) => {
+    if (error.code !== '22023' || settings.retention >= settings.sourceRetention) throw error;
+    throw Object.assign(new Error(retentionTooShort(settings)), { code: error.code });
+  });
   const figures = await ask(run, 'prune_figures', settings.consumers);
   const wrongName = isDryRun ? null : await checkNames(run, settings);
   const timeOrdered = figures.time_ordered?.oldest_seconds ?? null;
@@ -76,6 +79,15 @@ async function deleteOld(run, { consumers, retention, sourceRetention, failureRe
     await sleep(REST_MS);
   }
   return { rows, stopped };
+}
+
+/** Replaces the SQL function's error message, which cannot name the setting. @param {PruneSettings} settings */
+function retentionTooShort({ sourceRetention }) {
+  const days = Math.ceil(sourceRetention / 86_400);
+  return (
+    'the retention is shorter than the source retention, so a redelivered message could be processed twice; ' +
+    `increase it (LAMBDA_INBOX_RETENTION) to keep keys for ${days} ${days === 1 ? 'day' : 'days'} or more`
+  );
 }
 
 /** @type {(error: any) => Step} */

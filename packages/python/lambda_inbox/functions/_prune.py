@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections import deque
@@ -66,7 +67,7 @@ def _delete_old(run: Run, settings: PruneSettings, rows_max: int, begin_until: f
         if time.monotonic() >= begin_until:
             return rows, "deadline"
         call, after = turns.popleft()
-        step = _take_step(run, [*call, rows_max, after])
+        step = _take_step(run, settings, [*call, rows_max, after])
         rows, stopped = rows + step["rows"], step["stopped"] or stopped
         if step["next"]:
             turns.append((call, step["next"]))
@@ -74,14 +75,25 @@ def _delete_old(run: Run, settings: PruneSettings, rows_max: int, begin_until: f
     return rows, stopped
 
 
-def _take_step(run: Run, call: list[Any]) -> dict[str, Any]:
+def _take_step(run: Run, settings: PruneSettings, call: list[Any]) -> dict[str, Any]:
     try:
         step: dict[str, Any] = ask(run, *call)
     except RuntimeError as error:
+        if sqlstate(error) == "22023" and settings.retention < settings.source_retention:
+            raise RuntimeError(_retention_too_short(settings)) from error.__cause__
         if sqlstate(error) != "55P03":
             raise
         return {"rows": 0, "next": None, "stopped": "locked"}
     return step
+
+
+def _retention_too_short(settings: PruneSettings) -> str:
+    """Replaces the SQL function's error message, which cannot name the setting."""
+    days = math.ceil(settings.source_retention / 86_400)
+    return (
+        "the retention is shorter than the source retention, so a redelivered message could be processed twice; "
+        f"increase it (LAMBDA_INBOX_RETENTION) to keep keys for {days} {'day' if days == 1 else 'days'} or more"
+    )
 
 
 def _warnings_of(consumers: list[str], figures: dict[str, Any]) -> list[str]:
