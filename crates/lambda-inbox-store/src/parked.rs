@@ -46,9 +46,10 @@ pub enum Parking<'a> {
         /// How long the records' groups are reserved. The reservation ends earlier once every
         /// record has failed or been released.
         time: Duration,
-        /// Whether an earlier invocation already completed every record in this batch. That
-        /// invocation may then have crashed while retrying a stored record, so if this is true and
-        /// a reservation is outstanding, the request returns no records.
+        /// Whether an earlier invocation already completed every record in this batch. If so, that
+        /// invocation may have crashed afterwards, while retrying a stored record. To avoid
+        /// repeating the crash, the request then returns no records while a reservation is
+        /// outstanding.
         is_repeat: bool,
         /// The consumer's parking settings.
         patience: Patience,
@@ -167,8 +168,9 @@ impl Connection {
         let table = self.table();
         let schema = table.schema.quoted();
         let mut sql = request_sql(&schema, consumer, request);
-        // Without statistics, the DELETE would scan the whole table. The setting is omitted behind
-        // a pooler, because a SET makes RDS Proxy pin the session.
+        // Disable sequential scans, because without statistics the DELETE would scan the whole
+        // table. The setting is omitted behind a pooler, because a SET makes RDS Proxy pin the
+        // session.
         if matches!(request, Parking::Release { .. }) && table.profile == Profile::Direct {
             sql.insert_str(0, "SET LOCAL enable_seqscan = off; ");
         }

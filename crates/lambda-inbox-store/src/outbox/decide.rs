@@ -52,9 +52,10 @@ pub async fn decide(
                 .text(Some(&since.as_secs_f64().to_string())),
         ),
     };
-    // A sender locks only the first row of a group, but may be sending the later rows too. So this
-    // statement also locks the rows that precede the chosen ones, in the sender's order, and
-    // rechecks each row's condition once it has the lock.
+    // Wait for any sender that is sending the chosen rows. A sender locks only the first row of a
+    // group, even while it sends the later rows, so this statement must also lock the rows that
+    // precede the chosen ones. It locks them in the sender's order, and rechecks each row's
+    // condition once it has the lock.
     let sql = format!(
         "{FORCE_INDEX_SCAN}; WITH chosen AS MATERIALIZED (\
            SELECT o.id, o.destination, o.group_id, o.position FROM {outbox} AS o WHERE {condition} ORDER BY {order}), \

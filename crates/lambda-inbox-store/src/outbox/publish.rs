@@ -84,10 +84,10 @@ fn bind_row(sql: String, row: &OutboxRow) -> Query<'_, Postgres, PgArguments> {
 /// row.
 ///
 /// The position is normally a negative placeholder that a trigger replaces during the COMMIT: see
-/// `migrations/0007_outbox_places.sql`. The expression instead locks the group and takes the final
-/// position immediately if the table lacks that trigger, or if the transaction is serializable,
-/// where the trigger's reads would conflict with all other publishers. The SQL function `publish`
-/// applies the same rules.
+/// `migrations/0007_outbox_places.sql`. In two cases, the expression locks the group and takes the
+/// final position immediately: if the table lacks that trigger, and if the transaction is
+/// serializable. In a serializable transaction, the trigger's reads would conflict with all other
+/// publishers. The SQL function `publish` applies the same rules.
 async fn position_sql(
     connection: &mut PgConnection,
     schema: &Schema,
@@ -98,8 +98,9 @@ async fn position_sql(
         return Ok("NULL".to_owned());
     }
     let schema = schema.quoted();
-    // RDS Proxy pins a session whose SQL contains `nextval`, so a function hides the call. A schema
-    // older than version 16 lacks that function.
+    // RDS Proxy pins a session whose SQL contains `nextval`, so behind a pooler, call a wrapper
+    // function instead. A schema older than version 16 lacks the wrapper, and falls back to
+    // `nextval`.
     let function = format!("{schema}.next_outbox_position()");
     let next_position = match !can_prepare && function_exists(connection, &function).await? {
         true => function,
@@ -122,8 +123,8 @@ async fn function_exists(connection: &mut PgConnection, function: &str) -> sqlx:
 /// Queues an already sent message to be sent again. A waiting, parked or skipped message is left
 /// unchanged.
 ///
-/// Returns `false` and changes nothing unless a row with this id has the same group, body and
-/// attributes.
+/// Returns whether a row with this id exists and has the same group, body and attributes. If not,
+/// nothing changes.
 pub async fn publish_again(
     connection: &mut PgConnection,
     schema: &Schema,

@@ -33,11 +33,11 @@ impl Run<'_> {
     /// declared for specific consumers, and keeps those consumers' keys for at least that long.
     pub(super) async fn sync_retentions(&mut self) -> sqlx::Result<()> {
         self.begin(self.timeouts()).await?;
-        let result = self.declare_and_read().await;
+        let result = self.read_and_declare_retentions().await;
         commit_or_roll_back(self.connection, result).await
     }
 
-    async fn declare_and_read(&mut self) -> sqlx::Result<()> {
+    async fn read_and_declare_retentions(&mut self) -> sqlx::Result<()> {
         let table = self.schema.table("inbox_retention");
         let pruned_consumers = self.retention_params.pruned_consumers();
         if !has_table(self.connection, &table).await? {

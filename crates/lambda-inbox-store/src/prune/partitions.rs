@@ -155,9 +155,9 @@ impl Run<'_> {
         detached
     }
 
-    /// Drops a detached partition, or reattaches it if it must be kept, for example because a key
-    /// was inserted between the first check and the detach. This second check is final, because no
-    /// claim can write to a detached partition.
+    /// Checks a detached partition's keys again, and then drops it, or reattaches it if it must be
+    /// kept. A key may have been inserted between the check in `try_drop` and the detach. This
+    /// second check is final, because no claim can write to a detached partition.
     async fn drop_or_reattach(&mut self, partition: &Partition) -> sqlx::Result<DropResult> {
         self.begin_partition_transaction().await?;
         let result = self.recheck_and_drop(partition).await;
@@ -246,9 +246,9 @@ impl Run<'_> {
             .await
     }
 
-    /// Returns an SQL condition that is true if the key `i` must be kept. As in the SQL function
-    /// `prune`, an expired key is kept while a row of `inbox_parked` refers to it. The first EXISTS
-    /// runs only once, and avoids all lookups if that table is empty.
+    /// Returns an SQL condition that is true if the key with the table alias `i` must be kept. As
+    /// in the SQL function `prune`, an expired key is kept while a row of `inbox_parked` refers to
+    /// it. The first EXISTS runs only once, and avoids all lookups if that table is empty.
     fn is_retained_sql(&self) -> String {
         let parked = self.schema.table("inbox_parked");
         format!(
@@ -281,8 +281,8 @@ impl Run<'_> {
         // for pruning the other tables.
         timeouts.statement /= 2;
         self.begin(timeouts).await?;
-        // With outdated statistics on `inbox_parked`, Postgres could scan that whole table for each
-        // key.
+        // Disable sequential scans. Otherwise, with outdated statistics on `inbox_parked`, Postgres
+        // could scan that whole table for each key.
         run_or_roll_back(self.connection, "SET LOCAL enable_seqscan = off").await
     }
 }

@@ -26,7 +26,7 @@ pub(crate) enum Insert {
 /// forces Postgres to run them in this order.
 ///
 /// The first CTE also releases any session-level advisory locks that the previous message left,
-/// which is faster than a separate statement.
+/// because doing that here is faster than a separate statement.
 fn set_timeout_ctes() -> String {
     format!(
         "lambda_inbox_handler AS MATERIALIZED (\
@@ -47,7 +47,7 @@ const TRANSACTION_ID_SQL: &str = "coalesce(pg_current_xact_id_if_assigned()::tex
 const DELIVERY_COLUMNS: &str = ", unnest(?10::text[]) AS body, unnest(?11::int4[]) AS receive_count, \
      unnest(?12::text[]) AS group_id";
 
-/// Returns the CTEs that claim a set, ending with `lambda_inbox_unbounded`. Their names have the
+/// Returns the CTEs that claim a set, ending with [`restore_timeout_cte`]. Their names have the
 /// prefix `lambda_inbox_`, because a CTE hides a table of the same name from the user's statement.
 ///
 /// The messages are passed as one array per column. The arrays are sorted by key and scanned once,
@@ -78,8 +78,9 @@ fn claim_ctes(table: &Table, insert: Insert, extra_columns: &str) -> String {
             String::new(),
             format!("{on_conflict} RETURNING source, message_id"),
         ),
-        // On a table that has lost its primary key, a plain INSERT would accept every duplicate.
-        // This check inserts nothing, but cannot be planned without the primary key.
+        // On a table that has lost its primary key, a plain INSERT would accept every duplicate. To
+        // fail instead, add a dummy INSERT with ON CONFLICT. It inserts nothing, but Postgres
+        // cannot plan it without the primary key.
         Insert::Plain => (
             format!(
                 "lambda_inbox_check AS (INSERT INTO {inbox} (consumer) SELECT '' WHERE false {on_conflict}), "

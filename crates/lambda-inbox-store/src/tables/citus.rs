@@ -53,7 +53,7 @@ pub(super) fn warn_sql(schema: &Schema) -> String {
 }
 
 /// Returns PL/pgSQL that stores the missing parts in the setting `inbox.citus_gaps`. A plain query
-/// would not work, because it cannot refer to a table that may not exist.
+/// would fail if the Citus catalog tables that it refers to did not exist.
 fn find_gaps_sql(schema: &Schema) -> String {
     schema.rewrite_script(include_str!("citus_gaps.sql"))
 }

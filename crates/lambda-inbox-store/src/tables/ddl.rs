@@ -39,8 +39,8 @@ pub(crate) struct Timeouts {
 /// The transaction commits asynchronously (`synchronous_commit = off`), so that claims do not queue
 /// behind its flush. If a crash undoes the transaction, the next run repeats the work.
 pub(crate) async fn begin(connection: &mut PgConnection, timeouts: Timeouts) -> sqlx::Result<()> {
-    // A timeout applies as soon as it is set, so a short one can cancel the rest of this query and
-    // leave an aborted transaction open.
+    // Even this query may need a rollback. A timeout applies as soon as it is set, so a short one
+    // can cancel the rest of the query and leave an aborted transaction open.
     run_or_roll_back(connection, &begin_sql(timeouts)).await
 }
 

@@ -80,8 +80,8 @@ pub async fn grant(
     role: &Role,
     duty: Duty,
 ) -> Result<(), GrantError> {
-    // Take the migration lock. Migrations replace the same functions that this script grants
-    // privileges on, and concurrent changes to one function fail.
+    // Take the migration lock, because a GRANT on a function can fail if a concurrent migration is
+    // replacing that function.
     let lock = lock_key_sql(schema, "ddl");
     let script = with_owner_fix(schema, &script(schema, role, duty));
     let sql = format!("SELECT pg_advisory_xact_lock({lock});\n{script}");

@@ -14,8 +14,8 @@ use super::supervisor::Supervisor;
 use super::{PostgresError, binaries, server};
 use crate::tls::Identity;
 
-/// The time limit for starting a server. It is generous, because even a busy machine with cold
-/// caches initializes a cluster in a few seconds.
+/// The time limit for starting a server. It is generous: even a busy machine with cold caches
+/// initializes a cluster in a few seconds.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

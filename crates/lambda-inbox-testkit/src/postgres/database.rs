@@ -170,8 +170,8 @@ impl TestDatabase {
     /// Closes all connections to the database, drops it and its roles, and returns any error.
     ///
     /// # Errors
-    /// Returns [`PostgresError::Connect`] or [`PostgresError::Statement`]. The drop is then retried
-    /// once, and any further error is ignored.
+    /// Returns [`PostgresError::Connect`] or [`PostgresError::Statement`]. After an error, the
+    /// destructor retries once, and ignores any further error.
     pub async fn drop_now(mut self) -> Result<(), PostgresError> {
         self.drop_database().await?;
         self.dropped = true;

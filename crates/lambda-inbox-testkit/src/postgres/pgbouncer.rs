@@ -67,8 +67,7 @@ impl PgBouncer {
     /// Like [`PgBouncer::start`], but tells PgBouncer to ignore the startup parameters
     /// `extra_float_digits` and `options`. By default, PgBouncer rejects a connection with an
     /// unknown startup parameter, such as one that sqlx sends. Many poolers are configured to
-    /// ignore these parameters, and the client then gets no error to tell it that it is behind a
-    /// pooler.
+    /// ignore these parameters instead, so the client connects without noticing the pooler.
     ///
     /// # Errors
     /// See [`PgBouncer::start`].

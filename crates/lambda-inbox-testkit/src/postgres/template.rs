@@ -54,8 +54,8 @@ impl TestDatabase {
         if !exists(&mut connection, &template).await? {
             create_template(&mut connection, &admin, &template, script, prepare).await?;
         }
-        // The default strategy writes every page to the WAL, which is slower on a server without
-        // fsync.
+        // Prefer FILE_COPY, because the default strategy writes every page to the WAL, which is
+        // slower on a server without fsync.
         let source = if connection.server_version_num() >= Some(STRATEGY_VERSION_MIN) {
             format!("{template} STRATEGY FILE_COPY")
         } else {
@@ -100,14 +100,15 @@ async fn create_template(
     prepare(&mut setup).await;
     close(setup).await;
 
-    // Postgres refuses to copy a database while a session is connected to it.
+    // Disallow connections, because Postgres refuses to copy a database while a session is
+    // connected to it.
     let rename_sql = format!(
         "ALTER DATABASE {0} ALLOW_CONNECTIONS false; ALTER DATABASE {0} RENAME TO {name}",
         draft.name()
     );
     let renamed = execute(connection, rename_sql).await;
-    // Drop the draft asynchronously, because its destructor would block the thread and stall the
-    // caller's other tasks.
+    // Drop the draft, which still exists only if the rename failed. Leaving that to its destructor
+    // would block the thread and stall the caller's other tasks.
     draft.drop_now().await?;
     match renamed {
         // Another test has created the same template in the meantime.

@@ -101,9 +101,10 @@ async fn transfer_to_table_owner(
     Ok(())
 }
 
-/// Returns a query for the first day that needs a partition and has none, not even for part of the
-/// day. It checks today and the upcoming days first, and then the past days. Days are computed in
-/// UTC as timestamps without a time zone, so that each has exactly 24 hours.
+/// Returns a query for the first day that needs a partition. A day is skipped if an existing
+/// partition covers any part of it. The query checks today and the upcoming days first, and then
+/// the past days. Days are computed in UTC as timestamps without a time zone, so that each has
+/// exactly 24 hours.
 fn first_missing_day_sql(schema: &Schema) -> String {
     format!(
         "WITH partition AS ({}), \
