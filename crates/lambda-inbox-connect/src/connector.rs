@@ -35,8 +35,9 @@ pub enum Pooler {
     Session,
 }
 
-/// A custom Postgres setting that marks a direct connection. It is sent at startup and has no other
-/// effect, so a session that lacks it was opened by a pooler.
+/// A custom Postgres setting that marks a direct connection, and has no other effect. It is sent as
+/// a startup option, which poolers do not forward, so a session that lacks it was opened by a
+/// pooler.
 pub const DIRECT_MARK: &str = "lambda_inbox.direct";
 
 /// Opens connections to one database.
@@ -145,7 +146,8 @@ impl Connector {
     /// # Errors
     /// Returns a [`ConnectError`] whose message explains how to fix the problem.
     pub async fn connect(&self, until: Instant) -> Result<PgConnection, ConnectError> {
-        // Use `Tracking` for any pooler, so that the caller keeps sqlx's default statement cache.
+        // Treat every pooler as `Tracking`, because `Plain` would disable the caller's statement
+        // cache.
         let pooler = match self.is_pooled() {
             true => Pooler::Tracking,
             false => Pooler::None,
@@ -324,7 +326,8 @@ fn classify_error(
         return ConnectError::NoTls { host, source };
     }
     // RDS Proxy rejects startup options with SQLSTATE 0A000, and PgBouncer with 08P01. Both also
-    // use these codes for other errors.
+    // use these codes for other errors, so check for them only if we sent the startup options of a
+    // direct connection.
     let code = sqlstate(&source);
     if !is_pooled && matches!(code.as_deref(), Some("0A000" | "08P01")) {
         return ConnectError::StartUpRefused { source };

@@ -89,8 +89,9 @@ fn warn_if_statements_are_hidden() {
         let detector = subscriber.downcast_ref::<WriteDetector>();
         detector.is_some_and(|detector| !detector.is_visibility_checked.swap(true, Relaxed))
     });
-    let is_compiled_in = Level::DEBUG <= STATIC_MAX_LEVEL;
-    if needs_check && is_compiled_in && !tracing::enabled!(target: SQLX_TARGET, Level::DEBUG) {
+    let is_debug_compiled_in = Level::DEBUG <= STATIC_MAX_LEVEL;
+    if needs_check && is_debug_compiled_in && !tracing::enabled!(target: SQLX_TARGET, Level::DEBUG)
+    {
         tracing::warn!(
             target: WARNING_TARGET,
             "another filter hides sqlx's statements from second_pool_layer, so writes through a \
@@ -105,7 +106,7 @@ struct WriteDetector {
     /// A copy of the user's filter. It is not notified of spans, so its span directives never
     /// match.
     filter: EnvFilter,
-    /// Whether [`warn_if_statements_are_hidden`] has examined this subscriber.
+    /// Whether [`warn_if_statements_are_hidden`] has already run for this subscriber.
     is_visibility_checked: AtomicBool,
 }
 
@@ -135,7 +136,7 @@ impl Visit for WriteVisitor<'_> {
     fn record_debug(&mut self, _: &Field, _: &dyn std::fmt::Debug) {}
 }
 
-/// Returns the SQL command, such as `INSERT`, if the statement or a part of its WITH clause writes.
+/// Returns the SQL command, such as `INSERT`, if the statement or one of its CTEs modifies data.
 fn write_command(sql: &str) -> Option<&'static str> {
     let lines: Vec<_> = sql
         .lines()

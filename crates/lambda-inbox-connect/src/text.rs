@@ -1,5 +1,5 @@
-//! Decodes a file into a string. Windows PowerShell saves files as UTF-16, and EDI files and files
-//! from older editors are often Latin-1.
+//! Decodes a file that may not be UTF-8. Windows PowerShell saves files as UTF-16, while EDI
+//! systems and older editors often use Latin-1.
 
 /// Decodes the contents of the file `name`, and removes any byte order mark. Prints a note on
 /// standard error if it has to assume Latin-1.
@@ -25,8 +25,8 @@ fn utf16(bytes: &[u8], to_code_unit: fn([u8; 2]) -> u16) -> Result<String, &'sta
     text.ok_or("truncated or invalid UTF-16; save it again as UTF-8")
 }
 
-/// Decodes valid UTF-8 as such, and only the invalid bytes as Latin-1, so that a stray byte
-/// elsewhere in the file does not change the characters of a UTF-8 key.
+/// Decodes `bytes` as UTF-8, and falls back to Latin-1 only for the invalid bytes. If the whole
+/// file were read as Latin-1, one stray byte would corrupt every non-ASCII message key in it.
 fn utf8_or_latin1(bytes: &[u8], name: &str) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -98,8 +98,8 @@ pub fn read_url(text: &str) -> Result<DatabaseUrl, DatabaseEnvError> {
     })
 }
 
-/// Removes surrounding whitespace, control characters, byte order marks (U+FEFF) and quotes.
-/// `docker run --env-file` keeps the quotes from a `.env` file.
+/// Removes surrounding whitespace, control characters, byte order marks (U+FEFF) and quotes. The
+/// value may be quoted because `docker run --env-file` keeps the quotes from a `.env` file.
 fn unquoted(text: &str) -> &str {
     let text = text.trim_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{feff}');
     let strip_quotes = |quote| text.strip_prefix(quote)?.strip_suffix(quote);

@@ -50,11 +50,12 @@ fn begins_like_a_header(text: &[u8]) -> bool {
     if let Some(rest) = text.strip_prefix(b"ISA") {
         return has_plausible_isa_layout(rest);
     }
-    // Ignoring the delimiters, look for the tag UNB and its syntax identifier (S001). Together they
-    // have 8 letters and digits, such as `UNBUNOC3`. Search the first 13, because the tag UNA may
-    // come first, and two of its six service characters may be letters.
-    let letters: [u8; 13] = first_bytes(text.iter().filter(|byte| byte.is_ascii_alphanumeric()));
-    letters
+    // Look for the tag UNB and its syntax identifier (S001), ignoring the delimiters. Together they
+    // are 8 alphanumeric characters, such as `UNBUNOC3`. A preceding UNA segment adds up to 5 more
+    // (its tag and two of its six service characters), so search the first 13.
+    let alphanumerics: [u8; 13] =
+        first_bytes(text.iter().filter(|byte| byte.is_ascii_alphanumeric()));
+    alphanumerics
         .windows(8)
         .any(|unb| matches!(unb, [b'U', b'N', b'B', .., b'A'..=b'Z', b'0'..=b'9']))
 }
@@ -66,7 +67,7 @@ fn has_plausible_isa_layout(text: &[u8]) -> bool {
     let has_two_char_element_after = |at: usize| start[at] == start[0] && start[at + 3] == start[0];
     // If the padding of ISA02 was shortened, ISA03 starts before its standard offset.
     let after_short_isa02 = (4..14).find(|&at| start[at] == start[0]);
-    // Byte offsets equal character offsets only in ASCII, so other text always passes.
+    // Skip the check for non-ASCII text, whose byte offsets may differ from its character offsets.
     !start.is_ascii()
         || (has_two_char_element_after(0)
             && (has_two_char_element_after(14)

@@ -53,9 +53,9 @@ impl Header {
 }
 
 /// Reads a header from `window`, which must be long enough for the whole header. If that fails, the
-/// header may be wrapped, so this tries again with the line ends removed. If a line end is the
-/// segment terminator, the second attempt cannot mistake it for a line wrap, because removing it
-/// leaves the header unterminated.
+/// header may be wrapped, so this tries again with the line ends removed. The retry cannot misread
+/// a header whose segment terminator is a line end, because that header is then unterminated and
+/// fails to parse.
 pub(crate) fn read_header(window: &[u8], parse: ParseFn) -> Result<Header, HeaderFault> {
     decode_and_parse(window, parse).or_else(|fault| read_unwrapped(window, parse).ok_or(fault))
 }

@@ -1,6 +1,6 @@
-//! Normalizes a body's line ends for its fingerprint, the hash that is stored with the key. A
-//! gateway may add or remove line ends, and a resend would otherwise look like a different body
-//! with the same key.
+//! Normalizes a body's line ends before its fingerprint (the hash that is stored with the key) is
+//! computed. Otherwise, if a gateway added or removed line ends, a resend would look like a
+//! different body with the same key.
 
 use crate::delimiters::Terminator;
 use crate::read;

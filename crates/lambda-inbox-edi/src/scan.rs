@@ -145,17 +145,18 @@ fn find_boundary(body: &[u8], header: &Header, limit: usize) -> Boundary {
         if !matches!(body.get(segment.start), Some(b'I' | b'U')) {
             continue;
         }
-        // If the limit cuts a segment short, its start may look like a tag. For example, UNABLE
-        // could become UNA.
-        let is_whole = segment.end < limit || limit == body.len();
-        if (is_whole || limit - segment.start > TAG_BYTES_MAX)
+        // A segment that is truncated at `limit` may appear to have a different tag. For example,
+        // UNABLE could become UNA. So check for a header only if the segment is complete, or long
+        // enough to include its whole tag.
+        let is_complete = segment.end < limit || limit == body.len();
+        if (is_complete || limit - segment.start > TAG_BYTES_MAX)
             && starts_interchange(body, segment, header)
         {
             boundary = Boundary::Header(segment.start);
             end = segment.start;
             break;
         }
-        if is_whole && is_trailer(body, segment, header) {
+        if is_complete && is_trailer(body, segment, header) {
             boundary = Boundary::Trailer(segment.after_terminator);
             end = segment.after_terminator;
             break;

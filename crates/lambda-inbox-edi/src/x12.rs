@@ -36,8 +36,9 @@ const LINE_BYTES_MAX: usize = 2048;
 pub(crate) fn read(bytes: &[u8]) -> Result<Header, HeaderFault> {
     let window = bytes.get(..HEADER_BYTES_MAX).unwrap_or(bytes);
     let line = bytes.get(..LINE_BYTES_MAX).unwrap_or(bytes);
-    // The fallback for shortened padding does not unwrap lines. If a wrapped header is too short,
-    // an id may have lost a space at the end of a line, so the header must be rejected.
+    // The fallback, `parse_by_separators`, deliberately does not unwrap lines. A header that is
+    // both wrapped and too short must be rejected, because an id may have lost a space at the end
+    // of a line.
     let header = read_header(window, parse_by_offsets)
         .or_else(|fault| decode_and_parse(line, parse_by_separators).map_err(|_| fault))?;
     if has_ambiguous_terminator(window, &header) {
@@ -197,9 +198,9 @@ fn terminator_offset(isa: &Isa<'_>, separator: char) -> Result<usize, HeaderFaul
         return Err(HeaderFault::Signs);
     };
     let terminator = char_at(at)?;
-    let is_already_used =
+    let conflicts_with_separator =
         terminator == separator || (at > isa16_at && terminator == char_at(isa16_at)?);
-    if is_valid_terminator(terminator) && !is_already_used {
+    if is_valid_terminator(terminator) && !conflicts_with_separator {
         Ok(at)
     } else {
         Err(HeaderFault::Signs)

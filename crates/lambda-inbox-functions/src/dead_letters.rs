@@ -8,8 +8,8 @@ use lambda_inbox::sqs::{Queue, text};
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-/// The message attribute that holds the redrive stamp, which preserves a redriven message's
-/// original identity. Its format is `v1;<original MessageId>;<original SentTimestamp>`.
+/// The message attribute that a redrive adds to preserve a message's original identity. Its value,
+/// the *redrive stamp*, has the format `v1;<original MessageId>;<original SentTimestamp>`.
 pub(crate) const STAMP_ATTRIBUTE: &str = "inbox-redrive";
 
 /// The message attribute that holds the id assigned by the sender's outbox. The consumer uses that

@@ -293,8 +293,8 @@ pub enum ParkedError {
         "nothing was changed: {0:?} is running now; try again when the function's timeout has passed"
     )]
     Running(String),
-    /// The record cannot be skipped, because it is already parked, or is queued for a retry by an
-    /// operator (status `due`).
+    /// The record cannot be skipped, because it is already parked, or an operator has queued it for
+    /// a retry (status `due`).
     #[error(
         "nothing was changed: {0:?} is parked or due, and only a failing or stored record can be skipped; see `inboxctl parked list`"
     )]

@@ -84,7 +84,7 @@ pub(crate) async fn examine(command: Examine, until: Instant) -> Result<Facts, F
     Ok(Facts { way, database })
 }
 
-/// Connects even through a pooler, which is safe because this command does not rely on session
+/// Connects to the database, and allows a pooler, because this command does not rely on session
 /// state.
 async fn connect_allowing_pooler(until: Instant) -> Result<(PgConnection, Way), NoConnection> {
     let connector = Connector::from_env()?;

@@ -23,10 +23,9 @@ pub const OLDEST_TRANSACTION: &str = "lambda_inbox.prune.oldest_transaction";
 /// Gauge, `{record}`: the number of parked records, capped at 1,000 per consumer. Only the
 /// consumers being pruned count.
 pub const PARKED_RECORDS: &str = "lambda_inbox.prune.parked_records";
-/// Gauge, seconds: how long the oldest waiting stream or broker record has been failing, measured
-/// from its first failure. A record is waiting if its status is `failing` (redelivered by its
-/// source), `stored` (retried by the inbox) or `due` (queued for a retry by an operator). Only the
-/// consumers being pruned count.
+/// Gauge, seconds: the time since the oldest waiting stream or broker record first failed. A record
+/// is waiting if its status is `failing` (redelivered by its source), `stored` (retried by the
+/// inbox) or `due` (queued by an operator for a retry). Only the consumers being pruned count.
 pub const OLDEST_WAITING_RECORD: &str = "lambda_inbox.prune.oldest_waiting_record";
 /// Histogram, seconds: the duration of one run.
 pub const DURATION: &str = "lambda_inbox.prune.duration";

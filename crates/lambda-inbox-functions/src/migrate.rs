@@ -37,7 +37,8 @@ pub struct MigrateAnswer {
     /// The schema's version after the migration.
     pub after: i64,
     /// `keyed` or `time-ordered`.
-    // Spell out the path of `str`, because serde would try to borrow a plain `&str` from the input.
+    // Use the full path of `str`, because serde's derive would try to borrow a plain `&str` from
+    // the input.
     #[serde(deserialize_with = "deserialize_layout")]
     pub layout: &'static std::primitive::str,
     /// Partitions that were created.

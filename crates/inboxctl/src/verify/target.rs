@@ -39,7 +39,7 @@ pub(super) struct Target {
     pub(super) is_on_redis: bool,
     /// The function's database, as returned by [`configured_database`].
     database: Option<[String; 4]>,
-    /// The version, code hash and modification time, which together change with each deployment.
+    /// The version, code hash and modification time, which are compared to detect a new deployment.
     revision: [Option<String>; 3],
     is_being_deployed: bool,
     lambda: Client,
@@ -384,9 +384,9 @@ pub(super) fn configured_database(variables: &Variables) -> Option<[String; 4]> 
     }
     let server = get(table::DB_HOST).or(get(table::DB_SECRET_ARN))?;
     let port = get(table::DB_PORT).unwrap_or("5432".to_owned());
-    let in_secret =
+    let name_placeholder =
         get(table::DB_SECRET_ARN).map(|secret| format!("{SECRET_PLACEHOLDER_PREFIX}{secret}"));
-    let name = get(table::DB_NAME).or(in_secret);
+    let name = get(table::DB_NAME).or(name_placeholder);
     Some([server, port, name.unwrap_or_default(), schema])
 }
 

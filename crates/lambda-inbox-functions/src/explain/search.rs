@@ -36,9 +36,9 @@ pub struct Queues {
     pub dead_letter_queue: Option<String>,
     /// The number of DLQ messages that the search received.
     pub letters_seen: u64,
-    /// If the message was not found, the estimated number of DLQ messages that the search did not
-    /// receive, for example because they are in flight, or blocked by earlier messages in their
-    /// FIFO group.
+    /// The estimated number of DLQ messages that the search did not receive, for example because
+    /// they are in flight, or blocked by earlier messages in their FIFO group. It is 0 if the
+    /// message was found.
     pub letters_unseen: u64,
     pub letter: Option<Letter>,
 }
