@@ -47,7 +47,7 @@ impl Authority {
     /// Creates an authority with a fresh key.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Returns a [`TlsError`] if the key or the certificate cannot be created.
     pub fn new(name: &str) -> Result<Self, TlsError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = common_name(name);
@@ -69,7 +69,7 @@ impl Authority {
     /// Issues a server certificate for these host names or IP addresses.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Returns a [`TlsError`] if the key or the certificate cannot be created.
     pub fn issue<N: Into<String>>(
         &self,
         names: impl IntoIterator<Item = N>,

@@ -88,7 +88,7 @@ impl Emf {
         let result = self.collector.flush(&mut lines).and_then(|()| {
             let [original, replacement] = DIMENSION_REPLACEMENT;
             let lines = String::from_utf8_lossy(&lines).replace(original, replacement);
-            // The lock keeps log lines from being written in between.
+            // Lock stdout, so that other log output is not interleaved with these lines.
             std::io::stdout().lock().write_all(lines.as_bytes())
         });
         if let Err(error) = result {
@@ -97,9 +97,9 @@ impl Emf {
     }
 
     /// Writes only the given values, once. Use this in a function that runs two scheduled jobs,
-    /// such as pruning and the outbox relay. If one job stopped running, [`Self::write`] would keep
-    /// repeating its last gauge values whenever the other job ran, so the stopped job's alarm would
-    /// not fire.
+    /// such as pruning and the outbox relay. [`Self::write`] is unsuitable there, because it
+    /// repeats the last value of every gauge. If one job stopped running, the other would keep
+    /// publishing the stale values, and the stopped job's alarm would not fire.
     #[doc(hidden)]
     pub fn write_only(values: &[(&str, f64)]) {
         Self::write_for(

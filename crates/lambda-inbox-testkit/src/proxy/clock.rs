@@ -16,8 +16,8 @@ use tokio::sync::oneshot;
 
 /// How late the kernel usually wakes a thread. Each sleep is shortened by this much.
 const TIMER_SLACK: Duration = Duration::from_micros(50);
-/// If an alarm is at most this far away, the thread spins instead of sleeping. Spinning for longer
-/// would improve the accuracy by only about this much.
+/// If the next alarm (a task's wake-up time) is at most this far away, the thread spins instead of
+/// sleeping. Spinning for longer would improve the accuracy by only about this much.
 const SPIN_THRESHOLD: Duration = Duration::from_micros(25);
 
 #[derive(Debug)]

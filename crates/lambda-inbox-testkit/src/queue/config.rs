@@ -213,8 +213,8 @@ impl QueueConfigBuilder {
 
     /// Sets the mapping's batching window. Defaults to the shortest that AWS accepts, which is
     /// zero, or one second for batches of more than 10. The simulator does not wait for a batch to
-    /// fill. The window's only effect is that, as on AWS, a record without attributes has
-    /// `md5OfMessageAttributes: null`.
+    /// fill, so a nonzero window has only one effect: a record without attributes has
+    /// `md5OfMessageAttributes: null`, as it does on AWS.
     pub fn batching_window(mut self, window: Duration) -> Self {
         self.config.batching_window = Some(window);
         self

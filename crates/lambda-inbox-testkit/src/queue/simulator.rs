@@ -114,9 +114,9 @@ impl Simulator {
         self.send_as_new(dead_letters)
     }
 
-    /// Moves the messages in the dead-letter queue into `target`, which then acts as the
-    /// dead-letter queue. That lets a dead-letter queue have a consumer, several source queues, or
-    /// a dead-letter queue of its own. If the target's clock is behind, it is advanced to match.
+    /// Moves the dead-lettered messages into `target`, a second simulator that acts as the
+    /// dead-letter queue. Use this to test a dead-letter queue that has a consumer, several source
+    /// queues, or its own redrive policy. If the target's clock is behind, it is advanced to match.
     ///
     /// The messages keep their MessageId and receive count, but only new receives count towards the
     /// target's `max_receive_count`.

@@ -50,7 +50,7 @@ pub(super) enum Init {
 #[derive(Debug)]
 pub(super) struct Api {
     pub(super) address: SocketAddr,
-    jobs: mpsc::UnboundedSender<PendingInvocation>,
+    invocations: mpsc::UnboundedSender<PendingInvocation>,
     pub(super) init: watch::Receiver<Init>,
     server: JoinHandle<()>,
 }
@@ -60,7 +60,7 @@ impl Api {
     pub(super) async fn open() -> std::io::Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let address = listener.local_addr()?;
-        let (jobs, queue) = mpsc::unbounded_channel();
+        let (invocations, queue) = mpsc::unbounded_channel();
         let (init_sender, init) = watch::channel(Init::Running);
         let router = router(Arc::new(ServerState {
             queue: tokio::sync::Mutex::new(queue),
@@ -73,7 +73,7 @@ impl Api {
         });
         Ok(Self {
             address,
-            jobs,
+            invocations,
             init,
             server,
         })
@@ -82,7 +82,7 @@ impl Api {
     pub(super) fn enqueue(&self, invocation: PendingInvocation) {
         // Sending cannot fail, because the server owns the receiver and runs until `self` is
         // dropped.
-        let _ = self.jobs.send(invocation);
+        let _ = self.invocations.send(invocation);
     }
 }
 

@@ -61,7 +61,7 @@ pub struct Lines {
 #[derive(Debug, Default)]
 struct Shared {
     lines: Mutex<Vec<String>>,
-    grown: Notify,
+    line_added: Notify,
 }
 
 impl Lines {
@@ -78,18 +78,18 @@ impl Lines {
         loop {
             // Register for the notification before searching, so that a line that arrives in
             // between is not missed.
-            let grown = self.shared.grown.notified();
+            let line_added = self.shared.line_added.notified();
             let found = self.lock().iter().find(|line| line.contains(text)).cloned();
             if let Some(line) = found {
                 return line;
             }
-            grown.await;
+            line_added.await;
         }
     }
 
     fn push(&self, line: &str) {
         self.lock().push(line.to_owned());
-        self.shared.grown.notify_waiters();
+        self.shared.line_added.notify_waiters();
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<String>> {

@@ -37,8 +37,8 @@ pub struct Delivered {
 }
 
 impl Mapping {
-    /// Creates a mapping with a 30-second timeout and AWS's defaults, which retry a batch forever,
-    /// except that ActiveMQ stops after six deliveries.
+    /// Creates a mapping with a 30-second timeout and AWS's default retry policy. A failed batch is
+    /// retried forever, except on ActiveMQ, which stops after six deliveries.
     pub fn new(source: Source) -> Self {
         Self {
             source,

@@ -37,7 +37,7 @@ impl Backoff {
             (Some(delay), _) => Self::Fixed(delay),
             (None, Outcome::Failed) => Self::Exponential,
             (None, Outcome::NotStarted) if verdict.is_outage() => Self::Exponential,
-            // This process is stopping, so another one may receive the message immediately.
+            // This process is stopping, so make the message visible to other consumers immediately.
             #[cfg(feature = "poll")]
             (None, Outcome::NotStarted) if crate::process::stop::is_stopping() => {
                 Self::Fixed(Duration::ZERO)
@@ -80,8 +80,8 @@ pub(super) fn visibility_timeouts(
 ///
 /// SQS silently deletes a message at the end of the retention period, so a delay must leave time
 /// for the remaining receives. A message from a standard queue keeps its age when it moves to the
-/// dead-letter queue, so the last quarter of the period is reserved to give operators time to react
-/// before the message expires there.
+/// dead-letter queue. The last quarter of the period is therefore reserved, which gives operators
+/// time to react before the message expires there.
 fn longest_safe_delay(record: &Record, queue: QueueConfig) -> Duration {
     let Some(receives_max) = queue.receives_max else {
         return RETRY_DELAY_MAX;

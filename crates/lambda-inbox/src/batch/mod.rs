@@ -287,7 +287,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Splits the records into lanes, so that records with the same key or the same group share one.
 fn split_into_lanes(records: &[Record]) -> Vec<VecDeque<usize>> {
-    // A lane is identified by the position of its first record. Each record starts in its own.
+    // A lane is identified by the position of its first record. Initially, each record has its own
+    // lane.
     let mut lane_of: Vec<usize> = (0..records.len()).collect();
     let mut first_with_key = HashMap::new();
     let mut first_in_group = HashMap::new();

@@ -76,10 +76,12 @@ impl Timekeeper {
         self.stats().was_any_stopped
     }
 
-    /// Returns whether a stream record is exempt from parking if its handler is stopped. It is
-    /// exempt if long turns are allowed and another handler has already succeeded. The other
-    /// handler used part of the time, so the stopped record may just be slow, and a later delivery
-    /// gives it the full time.
+    /// Returns whether a stream record whose handler is stopped is exempt from parking (being set
+    /// aside in a table).
+    ///
+    /// The record is exempt if long turns are allowed and another handler has already succeeded.
+    /// That handler used part of the time, so the stopped record may just be slow, and a later
+    /// delivery gives it the full time.
     pub(crate) fn exempts_stops_from_parking(&self) -> bool {
         self.allows_long_turns && self.stats().longest_success.is_some()
     }

@@ -32,11 +32,11 @@ const MINIMUM_TURN_DIVISOR: u32 = 100;
 /// The time reserved for each waiting message is the function's timeout divided by this number.
 const WAITING_RESERVE_DIVISOR: u32 = 10;
 
-/// Limits how much the no-start period can shorten a suspect's turn.
+/// Limits how much [`Budget::no_start_period`] can shorten a suspect's turn.
 ///
-/// Until a handler has been stopped, a suspect gets at least half of the remaining time, minus half
-/// of [`Budget::no_start_period`]. That deduction grows with `reserve`. It is capped because a
-/// large `reserve` suggests that even healthy messages are slow and need a long turn.
+/// As long as no handler has been stopped, a suspect gets at least half of the remaining time,
+/// minus half of that period. The period grows with [`Budget::reserve`]. The deduction is capped
+/// because a large `reserve` suggests that even healthy messages are slow and need a long turn.
 const SUSPECT_DEDUCTION_MAX: Duration = Duration::from_millis(250);
 
 /// The time that one invocation has, and how it is divided.
@@ -187,9 +187,10 @@ pub(crate) fn worker_count(is_sqs: bool, receive_counts: &[u32], concurrency: us
     }
 }
 
-/// Returns whether a message is past its fifth receive. Receives 10, 15, 20 and so on do not count
-/// as overdue, so that the batch shares its time among all messages again, in case many of them
-/// hang.
+/// Returns whether a message is **overdue**, which means that it is past its fifth receive.
+///
+/// Receives 10, 15, 20 and so on are exceptions, because long turns starve the healthy messages if
+/// many others hang. On those receives, the batch shares its time among all messages again.
 fn is_overdue(receive_count: u32) -> bool {
     receive_count > OVERDUE_AFTER_RECEIVES && !receive_count.is_multiple_of(OVERDUE_AFTER_RECEIVES)
 }

@@ -59,8 +59,8 @@ use std::future::Future;
 ///
 /// Redelivered messages are passed to the handler in smaller sets, to isolate a bad one. A message
 /// runs alone from its third receive in a batch of 10, from its fifth in a batch of 100, and from
-/// its eighth in a batch of 10,000. Set `maxReceiveCount` two higher than that, or a message that
-/// hangs can take others to the dead-letter queue with it.
+/// its eighth in a batch of 10,000. Set `maxReceiveCount` to that receive count plus two.
+/// Otherwise, a message that hangs can take others to the dead-letter queue with it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle batches of messages with a body of type `{T}`",
     label = "not a bulk handler",

@@ -146,9 +146,9 @@ fn must_leave_time_for(next_wave: &[usize], batch: &Batch, set: &RecordSet) -> b
 /// Gives a set at most half of the remaining time, so that there is time left for other sets, and
 /// for retrying this one in halves.
 ///
-/// If nothing else is waiting, a single message gets all of the time, and so does a set of new
-/// messages that has not been split. If Lambda has set a deadline, a single message is limited only
-/// by its [turn](turns).
+/// There are two exceptions. If nothing else is waiting, a single message or an unsplit set of new
+/// messages gets all of the time. If Lambda has set a deadline, a single message is limited only by
+/// its [turn](turns), even while others are waiting.
 fn time_limit(batch: &Batch, set: &RecordSet, waiting: usize) -> TimeLimit {
     let gets_all_time = match set.positions.len() {
         1 => waiting == 0 || batch.deadline.total().is_some(),
@@ -178,15 +178,19 @@ fn split_into_waves(records: &[Record]) -> VecDeque<Vec<usize>> {
             continue;
         }
         let key = record.entry.as_ref().map(|entry| &entry.key);
-        // A handler reports failed messages by id, and a RabbitMQ producer may use an id twice.
-        // So records with the same id are kept apart, like those of one group.
+        // Treat the id of an ungrouped stream or broker record as its group, so that a set never
+        // contains the same id twice. A handler reports failed messages by id, and a RabbitMQ
+        // producer may reuse one.
         let stream_id = record.id().filter(|_| !record.raw.is_from_sqs());
         let group = record.group.as_deref().or(stream_id);
-        let for_key = key.map(|key| next_wave_of_key.entry(key).or_insert(0));
-        let for_group = group.map(|group| next_wave_of_group.entry(group).or_insert(0));
-        let wave = for_key.as_deref().max(for_group.as_deref()).copied();
+        let next_for_key = key.map(|key| next_wave_of_key.entry(key).or_insert(0));
+        let next_for_group = group.map(|group| next_wave_of_group.entry(group).or_insert(0));
+        let wave = next_for_key
+            .as_deref()
+            .max(next_for_group.as_deref())
+            .copied();
         let wave = wave.unwrap_or(0);
-        for next_wave in for_key.into_iter().chain(for_group) {
+        for next_wave in next_for_key.into_iter().chain(next_for_group) {
             *next_wave = wave + 1;
         }
         match waves.get_mut(wave) {

@@ -55,8 +55,8 @@ impl<'a> Splitter<'a> {
         }
     }
 
-    /// Decides how to retry a set that ended with `end`, and returns the sets to run next. Any
-    /// record that is not in a returned set needs no further attempt.
+    /// Decides how to retry a set, based on how its last attempt ended, and returns the sets to run
+    /// next. Any record that is not in a returned set needs no further attempt.
     pub(super) fn split(&mut self, mut queued: QueuedSet, end: RetryEnd) -> Vec<QueuedSet> {
         match end {
             RetryEnd::Decided => Vec::new(),

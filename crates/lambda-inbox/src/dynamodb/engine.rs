@@ -2,8 +2,8 @@
 //! each new message.
 //!
 //! Each transaction fails if its key already exists, which is enough to prevent a second effect.
-//! Without the lookup, however, a duplicate would run the handler, and a handler that fails with
-//! "already paid" would cause that duplicate to be redelivered forever.
+//! The lookup is still needed to keep duplicates away from the handler. Otherwise, a handler that
+//! fails with "already paid" would cause the duplicate to be redelivered forever.
 
 use super::attempt::Attempt;
 use super::handler::Handler;
@@ -51,13 +51,13 @@ impl<T: Send + Sync + 'static, H: Handler<T>> Engine for DynamoDbEngine<T, H> {
             if !batch.timekeeper.may_start() {
                 return Ok(());
             }
-            let began = Instant::now();
+            let started_at = Instant::now();
             let ids = batch.records.iter().flat_map(item_id).collect();
             let existing = self
                 .table
                 .look_up(ids, batch.deadline.handler_until())
                 .await?;
-            metrics::record_claim_duration(&batch.settings.consumer, began.elapsed());
+            metrics::record_claim_duration(&batch.settings.consumer, started_at.elapsed());
             let statuses: Vec<_> = batch
                 .records
                 .iter()

@@ -80,7 +80,7 @@ impl Table {
 
     /// Sends one `BatchGetItem` request for the `pending` keys. It adds the items to `found`, and
     /// leaves only the unprocessed keys in `pending`.
-    #[expect(clippy::expect_used, reason = "its required field is set")]
+    #[expect(clippy::expect_used, reason = "the builder's required field is set")]
     async fn read(
         &self,
         pending: &mut Vec<Item>,
@@ -90,7 +90,7 @@ impl Table {
         let request_keys = request_keys
             .consistent_read(true)
             .build()
-            .expect("it has keys");
+            .expect("the keys are set");
         let request = self
             .client
             .batch_get_item()
@@ -128,10 +128,10 @@ impl Table {
     /// Sends the key and the writes in one transaction, without retrying. Returns the key's item,
     /// which is either `key_item` or the item of an earlier commit.
     ///
-    /// The SDK generates the `ClientRequestToken`. With a token that was derived from the key,
-    /// DynamoDB could report success without writing anything after `inboxctl forget` had deleted
-    /// that key.
-    #[expect(clippy::expect_used, reason = "its required fields are set")]
+    /// The `ClientRequestToken` is left for the SDK to generate. If it were derived from the key, a
+    /// message that is resent after `inboxctl forget` would reuse its token, and DynamoDB could
+    /// report success without writing anything.
+    #[expect(clippy::expect_used, reason = "the builder's required fields are set")]
     pub(super) async fn commit(
         &self,
         key_item: &Item,
@@ -142,7 +142,7 @@ impl Table {
             .set_item(Some(key_item.clone()))
             .condition_expression(format!("attribute_not_exists({ID})"))
             .return_values_on_condition_check_failure(AllOld);
-        let put = put.build().expect("it has a table and an item");
+        let put = put.build().expect("the table name and item are set");
         let all_writes = [&[TransactWriteItem::builder().put(put).build()], writes].concat();
         let request = self.client.transact_write_items();
         let Err(error) = request

@@ -91,7 +91,9 @@ impl Resolver {
     /// Fetches a body if its bucket is allowed. A panic in the user's resolver becomes an error.
     pub(super) async fn fetch(&self, pointer: &S3Pointer) -> Result<String, ResolveError> {
         if !self.buckets.contains(&pointer.bucket) {
-            return Err(ResolveError::Bucket(printable(&pointer.bucket).to_owned()));
+            return Err(ResolveError::Bucket(
+                bucket_name_for_log(&pointer.bucket).to_owned(),
+            ));
         }
         // The async block ensures that a panic before the first await is caught too.
         let fetch = async { self.resolver.fetch(pointer).await };
@@ -104,7 +106,7 @@ impl Resolver {
 
 /// Returns the bucket name for logging, or a placeholder if it is too long or has characters that
 /// S3 does not allow. The check is needed because the sender can put any string into a pointer.
-fn printable(bucket: &str) -> &str {
+fn bucket_name_for_log(bucket: &str) -> &str {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-');
     match bucket.len() <= 63 && bucket.bytes().all(is_allowed) {
         true => bucket,
