@@ -17,8 +17,8 @@ use tokio::time::Instant;
 /// Sends the due outbox messages and then prunes. Sending may use at most a third of the time, so
 /// that neither job can starve the other. The prune runs even if sending has failed.
 ///
-/// The event `{"relay": {}}` sends without pruning. Any other event sends only if it is not a dry
-/// run, and `LAMBDA_INBOX_PRUNE_CONSUMERS` or `LAMBDA_INBOX_PUBLISH_TO` is set.
+/// The event `{"relay": {}}` sends without pruning. For any other event, messages are sent only if
+/// `LAMBDA_INBOX_PRUNE_CONSUMERS` or `LAMBDA_INBOX_PUBLISH_TO` is set, and never in a dry run.
 pub(crate) async fn send_and_prune<F: Future<Output = Result<Value, FunctionError>>>(
     event: LambdaEvent<Value>,
     prune: impl FnOnce(LambdaEvent<Value>) -> F,

@@ -22,7 +22,10 @@ pub struct FunctionSettings {
     pub(crate) batch_rows: u32,
     pub(crate) force: bool,
     /// The ARNs of the queues and topics that the prune function sends outbox messages to.
-    #[cfg_attr(not(feature = "sqs"), expect(dead_code, reason = "nothing is sent"))]
+    #[cfg_attr(
+        not(feature = "sqs"),
+        expect(dead_code, reason = "only the outbox relay reads this")
+    )]
     pub(crate) publish_to: Vec<String>,
     /// The queues, each with the consumer that reads it. Here and in the next three lists, an entry
     /// with `None` applies to every consumer that has no entry of its own.
@@ -32,7 +35,7 @@ pub struct FunctionSettings {
     pub(crate) source_retention: Vec<(Option<Consumer>, Duration)>,
     #[cfg_attr(
         not(any(feature = "sqs", test)),
-        expect(dead_code, reason = "queues are not asked")
+        expect(dead_code, reason = "only the sqs module reads this")
     )]
     pub(crate) dead_letters: DeadLetters,
     pub(crate) layout: Layout,

@@ -187,10 +187,10 @@ impl fmt::Display for StoreError {
             return f.write_str(ENCODING_ERROR_MESSAGE);
         }
         if self.kind == ErrorKind::Setup && self.sqlstate().as_deref() == Some(DIVISION_BY_ZERO) {
-            return f.write_str(INCOMPLETE_TABLE);
+            return f.write_str(INCOMPLETE_TABLE_MESSAGE);
         }
         if self.stage == Stage::Begin && self.sqlstate().as_deref() == Some(POOLER_FOUND) {
-            return f.write_str(UNDECLARED_POOLER);
+            return f.write_str(UNDECLARED_POOLER_MESSAGE);
         }
         if self.kind == ErrorKind::Setup && self.stage == Stage::Statement {
             return f.write_str(
@@ -228,12 +228,12 @@ impl fmt::Display for StoreError {
 /// primary key or trigger is missing.
 const DIVISION_BY_ZERO: &str = "22012";
 
-const INCOMPLETE_TABLE: &str = "the inbox's table lacks its primary key, or the trigger that lets \
+const INCOMPLETE_TABLE_MESSAGE: &str = "the inbox's table lacks its primary key, or the trigger that lets \
     only the inbox commit, which can happen if only the table was restored: disable the event \
     source mapping, because keys may be missing too, then run the migrations in the database that \
     your handler writes to (the inbox cannot be a foreign or a distributed table)";
 
-const UNDECLARED_POOLER: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
+const UNDECLARED_POOLER_MESSAGE: &str = "there is a pooler in front of the server, such as PgBouncer; set LAMBDA_INBOX_DB_POOLED=on, \
                                  or use Connector::pooled()";
 
 /// The SQLSTATE `invalid_sql_statement_name`.

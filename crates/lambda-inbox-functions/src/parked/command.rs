@@ -137,9 +137,9 @@ pub struct ParkedAnswer {
     /// never failed.
     #[serde(default)]
     pub never_failed: u64,
-    /// The number of failed records that this command allowed later records to overtake. A record
-    /// that fails its retry blocks the later records in its group, until an operator retries those
-    /// later records by id.
+    /// The number of failed records that stopped blocking their group because of this command. A
+    /// record that fails its retry blocks the later records in its group, until an operator retries
+    /// those later records by id.
     #[serde(default)]
     pub overtaken: u64,
     /// The position to continue from, if the function ran out of time during a command with `all`.

@@ -1,5 +1,5 @@
-//! Looks up which messages in the DLQ have already been processed. The operator may have passed the
-//! wrong consumer name, so a message must never be deleted on the basis of that name alone.
+//! Looks up which messages in the DLQ have already been processed. The redrive deletes those
+//! messages, so the lookup must be safe even if the operator has passed the wrong consumer name.
 
 use super::message::{is_from_outbox, original_id};
 use crate::connect::connect;

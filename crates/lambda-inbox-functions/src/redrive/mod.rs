@@ -185,7 +185,8 @@ pub async fn redrive(
     let initial_attributes = from.attributes().await;
     let initial_attributes =
         initial_attributes.map_err(|error| sqs_error(&from.url, text(&error)))?;
-    // If the queues were swapped, a live queue would be emptied into its own dead-letter queue.
+    // Fail if `from` and `to` are swapped, because the redrive would then empty a live queue into
+    // its own dead-letter queue.
     if initial_attributes
         .dead_letter_queue
         .as_ref()

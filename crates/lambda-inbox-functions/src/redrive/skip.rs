@@ -11,10 +11,9 @@ use tokio::time::Instant;
 pub(super) const UNMATCHED_REASON: &str =
     "this id is in the skip list, but matched no message in this run";
 
-/// Fails if an id to skip is malformed and matches no message, unless the redrive would move
-/// nothing anyway. An id is malformed if it is not a UUID, which is the format of a MessageId. A
-/// well-formed id does not have to match, so that a script can keep passing it after the message
-/// has been deleted.
+/// Fails if a `--skip` id is not a UUID (the format of a MessageId) and matches no message. Such an
+/// id is tolerated if the redrive would move nothing anyway. A well-formed id does not have to
+/// match, so that a script can keep passing it after the message has been deleted.
 pub(super) async fn validate_ids(
     command: &Redrive,
     scan: &mut DlqScan,

@@ -39,8 +39,8 @@ const QUICK_STATEMENT_THRESHOLD: Duration = Duration::from_secs(1);
 /// would slow the server further.
 pub(super) const SLOW_SERVER_ALLOWANCE: Duration = Duration::from_secs(2);
 
-/// Returns SQL that cleans up the session, commits the clean-up, and begins the message's
-/// transaction. It must run inside an open transaction. The clean-up commits separately, because
+/// Returns SQL that resets the session with [`CLEAN_UP_SQL`], commits, and begins the message's
+/// transaction. It must run inside an open transaction. The reset is committed separately, because
 /// rolling back the message would otherwise undo it.
 pub(super) fn clean_up_and_begin_sql() -> String {
     format!("{CLEAN_UP_SQL}; END; {BEGIN}")
@@ -122,8 +122,8 @@ impl Connection {
         let fits_one_round_trip =
             self.session.has_raised_depth && prepare_sql.is_none() && may_share_round_trip;
         let (mut transaction, sql) = if fits_one_round_trip {
-            // The clean-up also resets any session settings that were made for an SQL-statement
-            // handler.
+            // On a direct connection, the SQL below resets the session, which removes any settings
+            // that were made for an SQL-statement handler.
             self.session.has_statement_settings = false;
             let transaction = Transaction { connection: self };
             let begin = if statement.sets_timeouts {

@@ -118,7 +118,8 @@ pub enum ClaimOrConnection {
 #[must_use = "dropping a claim rolls it back"]
 pub struct Claim {
     pub(crate) connection: Connection,
-    /// The id of the transaction that inserted the keys, which the proof checks before the COMMIT.
+    /// The id of the transaction that inserted the keys, which [`Claim::settle`] verifies before it
+    /// commits.
     transaction_id: TransactionId,
 }
 

@@ -144,8 +144,8 @@ impl Drop for RollbackGuard<'_> {
         if self.is_open {
             PgTransactionManager::start_rollback(self.connection);
         }
-        // Send the rollback now. If it were still queued when the handler returns, it would look
-        // like a forgotten commit, and the message would fail.
+        // Send the rollback now. If it were still queued when the handler returns, the inbox would
+        // assume that the handler forgot to commit, and would fail the message.
         let _ = unconstrained(self.connection.flush()).now_or_never();
     }
 }

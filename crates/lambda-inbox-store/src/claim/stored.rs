@@ -38,7 +38,7 @@ impl Connection {
         self.read_and_flush(&entries, limits).await
     }
 
-    /// Reads the rows of `entries` and flushes, in a new transaction.
+    /// Reads the rows of `entries` and flushes the WAL, in a new transaction.
     async fn read_and_flush(
         mut self,
         entries: &[Arc<Entry>],

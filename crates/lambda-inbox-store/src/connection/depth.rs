@@ -13,7 +13,8 @@
 //! In two cases, sqlx's rollback finds an older savepoint, and silently undoes all work since then:
 //!
 //! - If a handler has leaked a nested transaction (`std::mem::forget`), the second rollback names
-//!   that transaction's savepoint, which exists. The depth is then correct again.
+//!   that transaction's savepoint, which exists. The depth then looks unchanged, so the inbox
+//!   cannot detect this.
 //! - If a nested `commit()` is cancelled, sqlx releases its savepoint and then rolls back to the
 //!   same name. Postgres rejects that, unless an earlier nested transaction was rolled back and so
 //!   left a savepoint with this name.
@@ -27,8 +28,8 @@ use sqlx_core::transaction::{TransactionManager, commit_ansi_transaction_sql};
 use std::future::{Future, poll_fn};
 use std::task::Poll;
 
-/// The depth that sqlx is made to count for the claim's transaction. Each failed `begin()` lowers
-/// it by one, so the transaction stays protected for up to 15 failures.
+/// The value that sqlx's transaction depth is raised to. Each failed `begin()` lowers it by one, so
+/// the transaction stays protected for up to 15 failures.
 const RAISED_DEPTH: usize = 16;
 
 /// The state of sqlx's transaction depth after a handler has run.

@@ -2,8 +2,8 @@
 //!
 //! A pooler shares sessions between clients, so a transaction's timeouts should come from the role.
 //! If the role lacks one, each transaction sets it with SET LOCAL, because a message that hangs
-//! forever is worse than a slow one. That costs nothing behind PgBouncer, but it makes RDS Proxy
-//! pin the session to this client. So a warning tells the user how to configure the role.
+//! forever is worse than a slow one. SET LOCAL costs nothing behind PgBouncer, but it makes RDS
+//! Proxy pin the session to this client. So a warning tells the user how to configure the role.
 
 use crate::schema::Table;
 use sqlx::{AssertSqlSafe, PgConnection, Row};

@@ -1,6 +1,6 @@
 //! Detects which kind of pooler, if any, is in front of the server.
 //!
-//! The configuration is trusted until a connection contradicts it. From then on, the process
+//! The configured kind is used until a connection shows that it is wrong. From then on, the process
 //! assumes a *plain* pooler, which is one that does not track prepared statements. That assumption
 //! is safe with any pooler, and without one.
 
@@ -99,8 +99,8 @@ impl Route {
     }
 
     /// Returns whether it is safe to continue through a pooler that the configuration does not
-    /// mention. A pooler may drop the user's own startup options, and without their `search_path`,
-    /// handlers would write to the wrong tables.
+    /// mention. It is not safe if the user has set startup options, because a pooler may drop them.
+    /// Without the user's `search_path`, for example, handlers would write to the wrong tables.
     fn may_switch_to_pooler(&self) -> bool {
         !self.connector.has_options()
     }

@@ -361,7 +361,8 @@ const OTHER_SERVERS_SQL: &str = "SELECT json_agg(way ORDER BY way) FROM (\
 fn catalog_facts_sql(schema: &Schema) -> String {
     let name = schema.name();
     let quoted = schema.quoted();
-    // Some of these settings exist only on some servers. The query does not need permission to see
+    // Not every server has all three settings for reserved connections, so a missing one counts as
+    // zero. Open connections are counted in `pg_stat_database`, which needs no permission to see
     // other roles' sessions.
     format!(
         "SELECT current_database() AS database, '{name}' AS schema, current_user AS role, \

@@ -109,8 +109,8 @@ pub async fn explain(
     explanation.failures = failures.rows;
     explanation.failures_searched_back_to = failures.searched_back_to;
     if explanation.keys.is_empty() {
-        // If the message failed before it was processed, the failure log maps its MessageId to its
-        // key.
+        // The id may be a MessageId, which is not indexed. If an earlier attempt failed, the
+        // failure log has the matching key, so look that up before scanning the table.
         let failures = explanation.failures.iter();
         let logged_ids: Vec<String> = failures.filter_map(|row| row.message_id.clone()).collect();
         explanation.keys = inspector.find_keys(&logged_ids).await?;

@@ -116,7 +116,8 @@ pub async fn published(
         ),
         false => "false".to_owned(),
     };
-    // With `=` instead of BETWEEN, the planner may drop the ORDER BY, and then not use the index.
+    // The queries use `BETWEEN x AND x`, because with `= x` the planner may drop the ORDER BY, and
+    // then not use the index.
     let sql = format!(
         "WITH booked AS MATERIALIZED (SELECT processed_at FROM {key_row}), \
          done AS MATERIALIZED (SELECT id, published_at FROM {outbox} WHERE done_at >= {began_at_sql} ORDER BY done_at LIMIT {COUNT_MAX}), \

@@ -93,8 +93,8 @@ impl Search<'_> {
                 return Ok(found);
             };
             found.rows.extend(rows);
-            let is_enough = self.stops_at_first_match && !found.rows.is_empty();
-            if lower <= oldest || is_enough {
+            let can_stop_early = self.stops_at_first_match && !found.rows.is_empty();
+            if lower <= oldest || can_stop_early {
                 return Ok(found);
             }
             let elapsed = started_at.elapsed();

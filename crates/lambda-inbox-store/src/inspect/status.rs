@@ -243,7 +243,7 @@ fn keyed_counts_sql(schema: &Schema) -> String {
             COUNT_MAX + 1
         )
     };
-    let first_time_sql = |order: &str| {
+    let processed_at_sql = |order: &str| {
         let time = format_utc_sql("i.processed_at");
         format!(
             "(SELECT {time} FROM {inbox} AS i WHERE i.consumer = present.consumer ORDER BY i.processed_at {order} LIMIT 1)"
@@ -256,8 +256,8 @@ fn keyed_counts_sql(schema: &Schema) -> String {
         count_sql(""),
         count_sql("AND i.processed_at > now() - interval '1 minute'"),
         count_sql("AND i.processed_at > now() - interval '1 hour'"),
-        first_time_sql("DESC"),
-        first_time_sql("ASC"),
+        processed_at_sql("DESC"),
+        processed_at_sql("ASC"),
         oldest_key_per_consumer_sql(schema)
     )
 }

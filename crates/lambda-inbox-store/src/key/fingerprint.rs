@@ -78,10 +78,11 @@ impl Fingerprint {
 
     /// Appends the one-flush flag, which allows the row to commit without waiting for the disk
     /// (`LAMBDA_INBOX_ONE_FLUSH`). A flagged row may be visible before it is durable, so code that
-    /// acts on the row must first flush the WAL. Unflagged rows need no flush.
+    /// acts on the row must first flush the WAL. An unflagged row is already on the local disk when
+    /// it becomes visible.
     ///
-    /// Call this after all hashes have been added. Earlier releases read the flag as a hash that
-    /// matches none of theirs.
+    /// Call this after all hashes have been added. The flag is backward compatible, because earlier
+    /// releases read it as an extra hash that never matches.
     #[must_use]
     pub fn for_one_flush(mut self) -> Self {
         self.0.push(0);

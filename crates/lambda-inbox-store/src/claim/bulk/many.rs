@@ -64,12 +64,12 @@ impl Connection {
                 return Err(transaction.into_failure(error, limits).await);
             }
         };
-        let were_all_won = rows.iter().all(|row| *row == RowClaim::Won);
+        let all_inserted = rows.iter().all(|row| *row == RowClaim::Won);
         transaction
             .connection
             .shared
             .insert_strategy
-            .record_result(are_new, were_all_won);
+            .record_result(are_new, all_inserted);
         let claim_or_connection = match result.transaction_id {
             Some(id) => ClaimOrConnection::Claim(Claim::new(transaction.connection, id)),
             None if rows.iter().any(RowClaim::needs_flush) => {

@@ -235,7 +235,7 @@ impl Connection {
         }
     }
 
-    /// Sends the clean-up without waiting for its response, which the next query reads.
+    /// Sends [`clean_up_sql`] without waiting for its response, which the next query reads.
     async fn send_clean_up(&mut self) {
         if self.is_pooled() {
             return;
@@ -267,7 +267,7 @@ impl Connection {
         match claim_or_connection {
             ClaimOrConnection::Connection(connection) => Ok((rows, connection)),
             // A message is fresh after all. Either its key has been deleted in the meantime, or the
-            // user's statement itself failed with this SQLSTATE.
+            // user's statement itself failed with the SQLSTATE `NOTHING_FRESH`.
             ClaimOrConnection::Claim(claim) if entries.iter().zip(&rows).any(has_work) => {
                 let connection = claim.roll_back(limits.until).await;
                 Err(Box::new(Failure { error, connection }))
@@ -338,10 +338,10 @@ impl Connection {
         let claims = self
             .send_in_one_session(&statement.on_conflict, rows, limits)
             .await?;
-        let were_all_won = claims.iter().all(|row| *row == RowClaim::Won);
+        let all_inserted = claims.iter().all(|row| *row == RowClaim::Won);
         self.shared
             .insert_strategy
-            .record_result(are_new, were_all_won);
+            .record_result(are_new, all_inserted);
         Ok(claims)
     }
 

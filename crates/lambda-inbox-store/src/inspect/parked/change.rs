@@ -55,7 +55,7 @@ pub async fn change_parked(
     };
     // `IS TRUE` stops the planner from using an index for the filter, so that each statement looks
     // up the chunk's rows by id.
-    let where_chosen = |extra_condition: &str| {
+    let where_clause = |extra_condition: &str| {
         format!(
             "WHERE id = ANY (ARRAY(SELECT id FROM chunk WHERE {extra_condition})) AND ({condition} AND {extra_condition}) IS TRUE"
         )
@@ -64,29 +64,29 @@ pub async fn change_parked(
     let mut end_retry_delay_sql = no_op();
     let mut overtaken_sql = no_op();
     let change_sql = match change {
-        Change::Drop => format!("DELETE FROM {table} {}", where_chosen("true")),
-        // A consumer that commits nothing may itself be broken, so at most five of its records are
-        // parked automatically. Clear `last_commit`, so that a skipped record does not count
-        // towards that limit.
+        Change::Drop => format!("DELETE FROM {table} {}", where_clause("true")),
+        // Clear `last_commit`, so that a skipped record does not count towards the limit on
+        // automatic parking. While a consumer commits nothing, at most five of its records are
+        // parked automatically, because the consumer itself may be broken.
         Change::Skip => format!(
             "UPDATE {table} SET status = 'parked', last_commit = NULL, running_until = NULL, runs_alone = false, \
                reason = CASE WHEN failures = 0 OR status = 'stored' AND last_commit IS NULL THEN {SKIPPED_REASON} ELSE reason END {}",
-            where_chosen("true")
+            where_clause("true")
         ),
         Change::Retry if can_store_records(connection, schema, timeout).await? => {
             end_retry_delay_sql = format!(
                 "UPDATE {table} SET strikes = 0, runs_alone = false {} AND (strikes > 0 OR runs_alone)",
-                where_chosen("status = 'stored'")
+                where_clause("status = 'stored'")
             );
             if !filter.ids.is_empty() {
                 overtaken_sql = overtake_sql(schema);
             }
             format!(
                 "UPDATE {table} SET status = 'due', stops_retry = false, runs_alone = false, running_until = NULL {}",
-                where_chosen("status <> 'stored'")
+                where_clause("status <> 'stored'")
             )
         }
-        Change::Retry => format!("UPDATE {table} SET status = 'due' {}", where_chosen("true")),
+        Change::Retry => format!("UPDATE {table} SET status = 'due' {}", where_clause("true")),
     };
     let drops_all = change == Change::Drop && filter.ids.is_empty();
     // Take the same advisory lock as the SQL function `take_records`, which reserves records for
@@ -104,7 +104,7 @@ pub async fn change_parked(
         milliseconds(timeout)
     ));
     // The lock's key contains the table's name, which is unquoted if the migration file was run
-    // directly. So both spellings are locked.
+    // directly. So take the lock for both the quoted and the unquoted name.
     let unquoted = table.replace('"', "");
     let arguments = arguments.texts([Some(table.as_str()), Some(unquoted.as_str())].into_iter());
     let (count, stored, never_failed, overtaken, next) =

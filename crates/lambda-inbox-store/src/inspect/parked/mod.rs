@@ -1,5 +1,5 @@
-//! The operator commands for the failed records of streams and brokers, which are in the table
-//! `inbox_parked`.
+//! The operator commands for the table `inbox_parked`, which holds failed records from streams and
+//! brokers.
 
 pub(super) mod change;
 pub(super) mod list;
