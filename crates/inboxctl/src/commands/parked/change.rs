@@ -34,7 +34,7 @@ pub(super) async fn run(
         if !ask(&(format_counts(&preview.counts) + question), yes)? {
             return Ok(None);
         }
-        // Exclude the records that have failed while the user was reading the prompt.
+        // Exclude records that failed after the preview, because the user has not confirmed those.
         choice.seen_at = Some(preview.now);
     }
     let answer = call_until_done(common, change, choice.clone()).await?;
@@ -127,13 +127,13 @@ fn describe_outcome(
     }
     let summary = format!("{} will {effect}.", pluralize(answer.changed, "record"));
     let is_retry = change == Change::Retry;
-    let backoffs_ended = if is_retry { answer.stored } else { 0 };
-    if answer.changed + backoffs_ended < answer.named {
+    let backoffs_skipped = if is_retry { answer.stored } else { 0 };
+    if answer.changed + backoffs_skipped < answer.named {
         let others = "The others have changed in the meantime: see `inboxctl parked list`";
         return Err(format!("{summary} {others}").into());
     }
     let mut text = String::new();
-    if answer.changed > 0 || backoffs_ended == 0 {
+    if answer.changed > 0 || backoffs_skipped == 0 {
         text += &format!("{summary} {next_step}\n");
     }
     if answer.overtaken > 0 {

@@ -75,8 +75,9 @@ pub(crate) fn from_yaml_1_1(scalar: &str) -> String {
     }
 }
 
-/// Returns the line number for a JSON pointer, or for its nearest ancestor that exists. It skips a
-/// `Properties` key, because the line with the resource's name is more informative.
+/// Returns the line number for a JSON pointer, or for its nearest ancestor that exists. For a
+/// `Properties` key, it returns the line of the enclosing resource's name, which is more
+/// informative.
 pub(crate) fn line_of(mut node: &Node, pointer: &str) -> usize {
     let mut line = 1;
     for part in pointer.split('/').skip(1) {

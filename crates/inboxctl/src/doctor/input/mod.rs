@@ -3,7 +3,7 @@
 pub(super) mod aws;
 #[allow(
     clippy::wildcard_enum_match_arm,
-    reason = "JSON will have no more kinds of values"
+    reason = "the set of JSON value types is fixed"
 )]
 mod cloudformation;
 pub(super) mod paths;

@@ -86,11 +86,12 @@ impl AccountReader {
             if let Setting::Is(table) = function.environment.get(DYNAMODB_TABLE.name) {
                 function.key_table = Some(self.read_key_table(table).await?);
             }
-            let other_counts =
+            let count_streams_and_unchecked =
                 |deployment: &Deployment| (deployment.streams.len(), deployment.not_checked.len());
-            let before = other_counts(&self.deployment);
+            let before = count_streams_and_unchecked(&self.deployment);
             let mappings = self.read_mappings(name, &function).await?;
-            let has_no_source = mappings.is_empty() && other_counts(&self.deployment) == before;
+            let has_no_source =
+                mappings.is_empty() && count_streams_and_unchecked(&self.deployment) == before;
             if has_no_source && !function.is_prune_function() {
                 let line = format!(
                     "{name}: it has no event source mapping; if the mapping invokes an alias, pass {name}:ALIAS"

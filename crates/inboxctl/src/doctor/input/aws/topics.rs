@@ -11,8 +11,8 @@ impl AccountReader {
     pub(super) async fn read_alarm_topics(&mut self) {
         let sns = aws_sdk_sns::Client::new(&aws_config(self.region.clone(), "SNS"));
         // Check a topic's KMS key and policy only if its alarm watches a consumer's queue or inbox
-        // metrics. A finding about either affects the exit code, so extending the check to other
-        // topics would make the doctor fail for deployments that it currently accepts.
+        // metrics. Findings about the key or policy affect the exit code, so checking more topics
+        // could fail deployments that pass today.
         let consumer_topics = self.topics_notified_by(|alarm| {
             alarm.namespace != "AWS/Lambda"
                 && self.is_relevant_alarm(alarm, self.deployment.readers())

@@ -8,9 +8,9 @@ use serde_json::Value;
 const STACK_NAME: &str = "${AWS::StackName}";
 
 impl Template<'_> {
-    /// Records a guess for each placeholder in `values`, which holds `(placeholder, value)` pairs,
-    /// and lists the guesses in the report. `owner` is the resource or file that contains the
-    /// placeholders. Returns false if one of them has also been guessed to have a different value.
+    /// Records each `(placeholder, value)` pair in `values` as a guess. `owner` is the resource or
+    /// file that contains the placeholders. Returns false if any placeholder has conflicting
+    /// guesses, and otherwise lists the guesses in the report.
     fn try_assume(self, owner: &str, values: &[(&str, &str)]) -> bool {
         let mut guesses = self.stacks.guesses.borrow_mut();
         let mut lines = Vec::new();

@@ -14,8 +14,8 @@ pub(super) struct Stacks {
     pub(super) cli_parameters: HashMap<String, String>,
     pub(super) exports: Vec<Export>,
     /// A cache of evaluated conditions, keyed by stack index, condition name and whether notes were
-    /// being recorded. A result computed without notes must not be reused, or its assumptions would
-    /// be missing from the report.
+    /// being recorded. The flag is part of the key because a cache hit records no notes. Without
+    /// it, a silent evaluation would keep the condition's assumptions out of the report.
     pub(super) conditions: RefCell<HashMap<(usize, String, bool), Value>>,
     /// The values that were guessed for each unknown parameter, keyed by stack index and a
     /// description of the parameter. More than one value means that the guesses conflict.

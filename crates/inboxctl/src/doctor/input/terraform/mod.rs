@@ -49,8 +49,8 @@ pub(super) fn deployment(file: &Arc<File>) -> Deployment {
     let databases = of_type("aws_db_instance").chain(of_type("aws_rds_cluster"));
     let databases = databases.filter_map(database).collect();
     topics::note_missing_topics(&plan);
-    // Take `not_checked` before reading all functions and queues below. Reading them adds notes
-    // about unknown values, which matter only for resources that a mapping uses.
+    // Take `not_checked` now, to exclude the notes that are added when all functions and queues are
+    // read below. Their unknown values matter only if a mapping uses them.
     let mut not_checked = plan.not_checked.take();
     for resource in of_type("aws_pipes_pipe").chain(of_type("awscc_lambda_event_source_mapping")) {
         not_checked.push(format!(
@@ -335,7 +335,7 @@ fn redrive(source_queue: Resource<'_>) -> Setting<Redrive> {
 /// as its source queue or as its dead-letter queue.
 fn has_unresolved_redrive(queue: Resource<'_>) -> bool {
     let of_type = |kind| queue.plan.of_type(kind);
-    let may_belong = |policy: Resource<'_>| {
+    let may_apply_to_queue = |policy: Resource<'_>| {
         let owners = policy.candidates(QUEUE, "queue_url", None);
         let may_be_owner = owners.iter().all(Option::is_none)
             || owners.iter().any(|owner| queue.is_same_as(*owner));
@@ -349,7 +349,7 @@ fn has_unresolved_redrive(queue: Resource<'_>) -> bool {
         let is_unresolved = resource.is_pending("redrive_policy") && unique(&targets).is_none();
         is_unresolved && targets.iter().any(|target| queue.is_same_as(*target))
     };
-    of_type(REDRIVE_POLICY).any(may_belong)
+    of_type(REDRIVE_POLICY).any(may_apply_to_queue)
         || of_type(REDRIVE_POLICY)
             .chain(of_type(QUEUE))
             .any(may_target)

@@ -84,7 +84,8 @@ impl Resolver<'_> {
     ) -> Candidates {
         let references = items(&expression["references"]).filter(|_| depth < DEPTH_MAX);
         let references: Vec<&str> = references.filter_map(Value::as_str).collect();
-        // Terraform lists `a.b` after `a.b.c`. Skip such prefixes, which are less specific.
+        // For a reference to `a.b.c`, Terraform also lists its prefix `a.b`. Keep only the most
+        // specific reference.
         let is_most_specific = |reference: &&&str| {
             let mut suffixes = references
                 .iter()
