@@ -107,11 +107,11 @@ impl DynamoDbKeys {
         id: &str,
     ) -> Result<Vec<KeyItem>, Error> {
         let consumer = Consumer::new(consumer)?;
-        let mut spellings = vec![id.into(), stored_id(id)];
-        spellings.dedup();
+        let mut candidate_ids = vec![id.into(), stored_id(id)];
+        candidate_ids.dedup();
         let mut items = Vec::new();
         for source in source.map_or(DEFAULT_SOURCES.to_vec(), |source| vec![source]) {
-            for id in &spellings {
+            for id in &candidate_ids {
                 if let Some(item) = self
                     .get(&consumer, &Key::new(source.to_owned(), &**id)?)
                     .await?

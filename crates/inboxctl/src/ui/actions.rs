@@ -338,9 +338,9 @@ fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> 
         "{} {sent_label} to {to}.",
         pluralize(report.sent, "message")
     )];
-    // `booked` counts the messages that the redrive recognizes as already processed. Do not show a
-    // count of zero, because there may still be duplicates. If the key is in the body, only the
-    // consumer can recognize them.
+    // `booked` counts the messages that the redrive recognizes as already processed. Omit a count
+    // of zero, which would wrongly suggest that there are no duplicates. If the key is in the body,
+    // only the consumer can recognize them.
     if report.booked > 0 {
         let processed = pluralize(report.booked, "message");
         facts.push(format!(

@@ -15,8 +15,8 @@ use lambda_inbox_store::inspect::Bars;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The maximum number of failed messages that the UI loads and groups. A Lambda response is limited
-/// to 6 MB, and each error message can have 2,000 characters.
+/// The maximum number of failed messages that the UI loads and groups. The limit is needed because
+/// a Lambda response cannot exceed 6 MB, and each error message can have 2,000 characters.
 const FAILURES_MAX: u32 = 2_000;
 
 /// The error shown if the deployed function is too old to support a command.
@@ -166,7 +166,7 @@ fn setup(app: &App) -> Value {
 /// Runs the doctor on the functions and queues in the options. If that fails, it checks only the
 /// database, and adds the error to the report as `aws_error`.
 async fn doctor(app: &App) -> Result<Value, Error> {
-    let with_aws = async {
+    let full_report = async {
         let functions = &app.options.consumer_function;
         let mut names = Vec::from_iter(functions.iter().map(|(_, function)| function.clone()));
         for (consumer, _) in &app.options.queue {
@@ -179,7 +179,7 @@ async fn doctor(app: &App) -> Result<Value, Error> {
         }
         Doctor::new(names).report(&app.common).await
     };
-    Ok(match with_aws.await {
+    Ok(match full_report.await {
         Ok((report, _)) => json!(report),
         Err(error) => {
             let (report, _) = Doctor::default().report(&app.common).await?;

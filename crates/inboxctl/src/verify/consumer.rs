@@ -177,7 +177,8 @@ impl Consumer {
     }
 }
 
-/// Lambda returns the last 4 KB of an invocation's log, so a log of this length may be truncated.
+/// Lambda returns only the last 4 KB of an invocation's log, so a log of at least this length may
+/// be truncated.
 const LOG_TAIL_BYTES: usize = 4000;
 
 const UNSUPPORTED_ENGINE: &str = "Probes are only supported on Postgres and DynamoDB.";

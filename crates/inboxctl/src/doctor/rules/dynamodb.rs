@@ -149,8 +149,8 @@ pub(super) fn short_key_retention(mapping: &Mapping) -> Option<Finding> {
         Some(false) | None => queue_retention.max(dlq_retention),
     };
     (key_retention < needed).then(|| Finding {
-        // This is only a warning if keys outlive the messages in the source queue, because messages
-        // in the DLQ are not redelivered unless someone redrives them.
+        // If only the messages in the DLQ can outlive their keys, report a warning instead of an
+        // error, because they are not redelivered unless someone redrives them.
         severity: if key_retention < queue_retention { Severity::Error } else { Severity::Warning },
         code: "keys-expire-too-early",
         subject: mapping.subject(),

@@ -95,7 +95,7 @@ fn group_by_source<'a>(
 
 /// Reports a DynamoDB stream that has more than `max` mappings.
 fn too_many_readers(readers: &[&Mapping], max: usize) -> Option<Finding> {
-    let surplus = readers.get(max)?;
+    let first_excess_reader = readers.get(max)?;
     let names: Vec<&str> = readers
         .iter()
         .map(|reader| &*reader.function.name)
@@ -103,8 +103,8 @@ fn too_many_readers(readers: &[&Mapping], max: usize) -> Option<Finding> {
     let finding = Finding {
         severity: Severity::Warning,
         code: "too-many-readers",
-        subject: surplus.queue.name.clone(),
-        location: surplus.declaration.locate(""),
+        subject: first_excess_reader.queue.name.clone(),
+        location: first_excess_reader.declaration.locate(""),
         seen: format!("{} mappings read the table's stream: {}.", names.len(), names.join(", ")),
         why: format!(
             "DynamoDB can throttle more than {TABLE_READERS_MAX} readers, or more than {GLOBAL_TABLE_READERS_MAX} for a global table. \

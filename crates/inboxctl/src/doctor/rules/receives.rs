@@ -126,11 +126,11 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
 /// Returns a visibility timeout and a `maxReceiveCount` that let messages survive
 /// [`OUTAGE_TO_SURVIVE`].
 ///
-/// The count is never lower than the queue's current one, and is rounded up to an even number. That
-/// is because on an odd-numbered receive, the inbox may return early to acknowledge a duplicate,
-/// without processing the batch's other redelivered messages. With an odd `maxReceiveCount`, that
-/// could be their last receive, and they would move to the DLQ. See "Finished messages are
-/// acknowledged first" in docs/decisions.md.
+/// The count is never lower than the queue's current one, and is rounded up to an even number. An
+/// odd count is risky because, on an odd-numbered receive, the inbox may acknowledge a duplicate
+/// and return without processing the batch's other redelivered messages. If that were their last
+/// receive, they would move to the DLQ. See "Finished messages are acknowledged first" in
+/// docs/decisions.md.
 fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
     let visibility_min = mapping
         .queue

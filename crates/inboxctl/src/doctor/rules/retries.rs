@@ -272,9 +272,9 @@ fn few_retries(mapping: &StreamMapping) -> Option<Finding> {
         mapping
             .effective_age_max()
             .is_some_and(|age| match (has_inbox, mapping.kind) {
-                // Compare with the inbox's age limit rather than `blocking_time_max`, because if
-                // the mapping was disabled for a while, a record is already old when it first
-                // fails.
+                // A record can already be old when it first fails, for example if the mapping was
+                // disabled for a while. So compare with the inbox's age limit rather than
+                // `blocking_time_max`.
                 (true, SourceKind::ShardedStream) => age <= STORE_AT_RECORD_AGE,
                 (true, _) => age <= mapping.blocking_time_max(),
                 (false, _) => age < SHORT_RECORD_AGE,

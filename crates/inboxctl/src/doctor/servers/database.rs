@@ -13,10 +13,11 @@ use std::time::Duration;
 
 /// The oldest schema version that this release supports, according to the changelog.
 const SUPPORTED_VERSION_MIN: i64 = 18;
-/// How long a key may outlive its retention period without a warning. The prune runs daily.
+/// How long a key may outlive its retention period without a warning. The prune runs daily, so this
+/// allows for one missed run.
 const PRUNE_DELAY_SECONDS_MAX: f64 = 2.0 * 86_400.0;
 /// Partitions must exist for at least this many days, including today. The prune creates them a
-/// week ahead.
+/// week ahead, so fewer days suggest that it has stopped running.
 const PARTITION_DAYS_MIN: i64 = 3;
 /// A transaction that stays open longer than this is reported, because it prevents vacuum from
 /// removing the inbox's deleted rows.
@@ -25,10 +26,12 @@ const TRANSACTION_SECONDS_MAX: f64 = 3_600.0;
 const CONSUMER_DUTY: &str = "consumer";
 const RETENTION_NOT_CHECKED: &str = "whether old keys are pruned: pass the lambda-inbox-operate function as --function, or set \
                             LAMBDA_INBOX_RETENTION and LAMBDA_INBOX_RETENTION_PER_CONSUMER to the prune function's values";
-/// How long an outbox message may remain unsent before it is reported. The relay runs every minute.
+/// How long an outbox message may remain unsent before it is reported. The relay runs every minute,
+/// so this allows for about ten runs.
 const UNSENT_SECONDS_MAX: f64 = 600.0;
-/// Up to this many dead rows are harmless in a table of any size. Autovacuum starts when a fifth of
-/// a table's rows are dead.
+/// A table is reported only if its dead rows exceed both this number and half of its live rows.
+/// Smaller counts are harmless in a table of any size. Autovacuum starts when a fifth of the rows
+/// are dead, so reaching half means that it is falling behind.
 const DEAD_ROWS_MAX: i64 = 100_000;
 
 /// Runs all checks on the database.

@@ -8,8 +8,9 @@ use crate::print::{escape_for_terminal, format_count, format_time};
 use lambda_inbox_functions::parked::{Glance, ParkedCommand, ParkedCount};
 use std::time::Duration;
 
-/// Records with any status other than `parked` are reported after waiting this long. By default,
-/// the inbox parks a failing record after five minutes, provided that other records succeed.
+/// Records with any status other than `parked` are reported after waiting this long. The threshold
+/// is well above the five minutes after which the inbox parks a failing record by default, provided
+/// that other records succeed.
 const LONG_WAIT_THRESHOLD: Duration = Duration::from_secs(900);
 
 pub(crate) async fn check(common: &Common) -> Report {
@@ -52,7 +53,8 @@ fn waiting_records(records: &ParkedCount, now: &str) -> Option<Finding> {
              inboxctl parked skip ID   # parks a record that causes the failure, or that its \
              source has discarded",
         ),
-        // A stored record whose handler hangs has the status `running` most of the time.
+        // Treat `running` like `stored`, because a stored record whose handler hangs has the status
+        // `running` most of the time.
         "stored" | "running" => (
             "records-stored-for-long",
             "The source will not redeliver these records, and they block later records in their \
