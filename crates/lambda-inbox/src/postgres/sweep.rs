@@ -1,6 +1,6 @@
-//! Sends the messages that remain in the outbox after a crash or a failure, or that other
-//! applications have published. A process that polls its queue runs this in the background, because
-//! outside of Lambda there may be no scheduled relay.
+//! Sweeps the outbox: sends the messages that were left there by a crash or a failure, or published
+//! by other applications. A process that polls its queue sweeps in the background, because outside
+//! of Lambda there may be no scheduled relay.
 
 use crate::outbox::send_all;
 use lambda_inbox_connect::chain;

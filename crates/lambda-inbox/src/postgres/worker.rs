@@ -1,8 +1,9 @@
 //! A worker processes records one after the other on one connection.
 //!
 //! It takes a lane (records that must run in order) from the batch, and takes another when that one
-//! is empty. To save a round trip, it sends the claim of the next record together with the COMMIT
-//! of the current one, and carries the result over to the next attempt.
+//! is empty. Each transaction covers a [set](RecordSet) of records, usually just one. To save a
+//! round trip, the worker sends the claim of the next record together with the COMMIT of the
+//! current one, and carries the result over to the next attempt.
 
 use super::record_set::{RecordSet, TimeLimit};
 use crate::batch::Batch;
@@ -270,16 +271,16 @@ impl<'a> Worker<'a> {
     pub(super) async fn settle(&mut self, claim: Claim, set: &RecordSet) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_lane_finished = self.lane.is_empty();
-        // This COMMIT can defer its flush to the next COMMIT, unless either message is on its third
-        // or later delivery and so may soon move to the dead-letter queue. Deferring would make the
-        // current message's verdict depend on the next handler, and could shorten that handler's
-        // time limit to leave time for confirming the commit.
-        let is_early_receive = |record: &Record| record.receive_count < SUSPECT_RECEIVE_COUNT;
+        // This COMMIT can defer its flush to the next COMMIT. That makes the current message's
+        // verdict depend on the next handler, and can shorten that handler's time limit to leave
+        // time for confirming the commit. So do not defer if either message is on its third or
+        // later delivery, because it may soon move to the dead-letter queue.
+        let has_low_receive_count = |record: &Record| record.receive_count < SUSPECT_RECEIVE_COUNT;
         let next = self.peek_next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),
             limits,
-            may_defer_flush: is_early_receive(next)
-                && set.records(self.batch).all(is_early_receive),
+            may_defer_flush: has_low_receive_count(next)
+                && set.records(self.batch).all(has_low_receive_count),
         });
         let settled = claim.settle(self.batch.deadline.settle_until(), next).await;
         if is_lane_finished && !matches!(settled, Settled::Committed(_) | Settled::Unflushed(_)) {

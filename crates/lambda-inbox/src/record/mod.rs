@@ -31,8 +31,8 @@ pub(crate) struct Record {
     pub(crate) raw: Arc<RawRecord>,
     /// The number of times that the message has been delivered, including this delivery.
     pub(crate) receive_count: u32,
-    /// The FIFO message group, or its equivalent in a stream. The records of a group run in order,
-    /// and none starts after an earlier one that needs redelivery.
+    /// The FIFO message group, or its equivalent in a stream. The records of a group run in order.
+    /// If one needs redelivery, the later ones do not start.
     pub(crate) group: Option<Arc<str>>,
     /// The body without its SNS or EventBridge envelopes. [`assign_keys`] sets it.
     pub(crate) content: Arc<Unwrapped>,

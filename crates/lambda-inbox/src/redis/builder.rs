@@ -52,9 +52,9 @@ impl RedisInbox {
     /// certificate must be trusted by the system or listed in the `SSL_CERT_FILE` file.
     ///
     /// `consumer` is a stable name for the handler, and part of every key.
-    #[expect(clippy::expect_used, reason = "it reads nothing but the table")]
+    #[expect(clippy::expect_used, reason = "the defaults cannot be rejected")]
     pub fn builder(consumer: impl Into<String>, url: impl Into<String>) -> RedisInboxBuilder {
-        builder(consumer.into(), url.into(), &|_| None).expect("the defaults keep their own rules")
+        builder(consumer.into(), url.into(), &|_| None).expect("the default settings are valid")
     }
 }
 

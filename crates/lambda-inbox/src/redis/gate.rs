@@ -1,5 +1,5 @@
-//! Ensures that the command that marks a message as done is sent before another handler can block
-//! the thread.
+//! Ensures that a finished message's *mark* (the command that marks it as done) is sent before
+//! another handler can block the thread.
 //!
 //! All handlers of a batch run in one task, and the Redis client writes its commands in another
 //! task, possibly on the same thread. If a handler blocked that thread before the commands were

@@ -170,12 +170,12 @@ impl<'a> Keys<'a> {
         let command = step.command(self.batch.records[position].entry(), &token);
         // A mark is retried for longer, because its message runs twice if the mark is never
         // written.
-        let keeps_retrying = matches!(step, Step::Mark(_));
+        let retry_until_deadline = matches!(step, Step::Mark(_));
         let started = Instant::now();
         let until = self.batch.deadline.settle_until();
         // Opt out of Tokio's cooperative scheduling, which would defer some commands in a large
         // batch and so reorder them.
-        let text = unconstrained(self.server.send(&command, keeps_retrying, until)).await;
+        let text = unconstrained(self.server.send(&command, retry_until_deadline, until)).await;
         self.has_any_failed.fetch_or(text.is_err(), Relaxed);
         let reply = Reply::parse(&text?);
         let latency_ms = started.elapsed().as_millis().try_into().unwrap_or_default();

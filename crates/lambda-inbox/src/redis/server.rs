@@ -63,11 +63,11 @@ impl Server {
     }
 
     /// Sends a command, which must be idempotent. If it fails, it is retried once, or until time
-    /// runs out if `keeps_retrying` is set.
+    /// runs out if `retry_until_deadline` is set.
     pub(super) async fn send(
         &self,
         command: &Cmd,
-        keeps_retrying: bool,
+        retry_until_deadline: bool,
         until: Instant,
     ) -> Result<String, Outage> {
         let until = until.min(Instant::now() + RETRY_TIMEOUT);
@@ -86,7 +86,7 @@ impl Server {
                 .await
             {
                 Err(_) if !is_retry && Instant::now() < until => {}
-                Err(_) if keeps_retrying && Instant::now() + RETRY_DELAY < until => {
+                Err(_) if retry_until_deadline && Instant::now() + RETRY_DELAY < until => {
                     sleep(RETRY_DELAY).await
                 }
                 result => return result,

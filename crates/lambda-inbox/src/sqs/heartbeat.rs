@@ -31,7 +31,7 @@ pub(crate) async fn extend_during<T>(
     EXTENDED_RECEIPTS.lock().await.extend_from_slice(&receipts);
     let output = tokio::select! {
         output = work => output,
-        () = extend_periodically(queue, &receipts) => unreachable!("it never returns"),
+        () = extend_periodically(queue, &receipts) => unreachable!("the heartbeat never ends"),
     };
     stop_extending(|receipt| receipts.contains(receipt)).await;
     output

@@ -37,9 +37,9 @@ impl Engine for StreamEngine<'_> {
                 duplicates::skip_duplicates(&mut worker).await;
                 worker.finish().await;
             }
-            // Records from the parking table never share a transaction, because a single failure
-            // can park them again. A bulk handler must not run concurrently, so it gets them one at
-            // a time on a single worker.
+            // A single failure can park a record from the parking table again, so each one gets its
+            // own transaction. With a bulk handler, they also run on a single worker, because a
+            // bulk handler must not run concurrently.
             let is_from_table = self.states.iter().any(|state| state.is_from_table);
             if self.is_isolated() || (self.is_bulk && is_from_table) {
                 Box::pin(self.process_on_one_worker(batch)).await

@@ -60,12 +60,12 @@ fn with_headers(
     let custom = properties.object(custom_field);
     // In ActiveMQ events, `correlationId` is spelled `correlationID`, and a missing `replyTo` is
     // the string "null".
-    let has_no_reply =
+    let is_reply_to_missing =
         record.system == System::ActiveMq && properties.raw("replyTo") == Some("\"null\"");
     // Each mapping consists of an object, one of its fields, and the name of the resulting header.
     let mappings = ["type", "correlationId", "contentType", "replyTo"]
         .into_iter()
-        .filter(|name| !(has_no_reply && *name == "replyTo"))
+        .filter(|name| !(is_reply_to_missing && *name == "replyTo"))
         .map(|name| (properties, name, name))
         .chain([(properties, "correlationID", "correlationId")])
         .chain(custom.names().map(|name| (&custom, name, name)));

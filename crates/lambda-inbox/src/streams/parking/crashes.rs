@@ -84,7 +84,7 @@ pub(super) fn plan_batch<'a>(
     let stream = records[first].raw.stream()?;
     let has_delivery_limit = stream.has_delivery_limit();
     let is_new_shard = seen_shards.insert(stream, states[first].row_id?);
-    let most_starts = states
+    let highest_start_count = states
         .iter()
         .filter(|state| !state.crash.was_parked_or_stored)
         .filter_map(|state| state.crash.unfinished_starts)
@@ -93,7 +93,7 @@ pub(super) fn plan_batch<'a>(
         .iter()
         .filter_map(|state| state.crash.unfinished_starts)
         .sum();
-    let has_crashed = most_starts.is_some();
+    let has_crashed = highest_start_count.is_some();
     if has_crashed && total_starts >= STARTS_MAX && has_delivery_limit {
         // The broker could discard the batch before every bad record is found, so move the records
         // to the parking table and continue the search from there.
@@ -107,7 +107,7 @@ pub(super) fn plan_batch<'a>(
     }
     // A bulk handler gets a second normal attempt, because isolation slows it down considerably
     // and most crashes are not caused by a record.
-    let gets_second_chance = is_bulk && most_starts == Some(0) && !has_delivery_limit;
+    let gets_second_chance = is_bulk && highest_start_count == Some(0) && !has_delivery_limit;
     if has_crashed && !gets_second_chance {
         for state in states {
             state.crash.is_isolated = true;
@@ -227,8 +227,8 @@ pub(super) fn obsolete_rows(records: &[TrackedRecord<'_>]) -> Vec<Uuid> {
     ids
 }
 
-/// Returns the result of writing a start row. If the write failed, it logs a warning and returns no
-/// rows, so that the records still run.
+/// Returns the rows that the database sent back for a start row. If the write failed, logs a
+/// warning and returns an empty list, so that the records still run.
 pub(super) fn rows_or_warn(
     result: Result<Vec<ParkedRow>, Outage>,
     settings: &Settings,

@@ -115,8 +115,8 @@ fn apply_history(record: &mut Record, state: &mut ParkingState, rows: &[ParkedRo
     }
 }
 
-/// Keeps a record from running if its group has `stored` or `due` records. [`finish_batch`] then
-/// queues it behind them in the parking table.
+/// Prevents a record from running if its group has `stored` or `due` records. [`finish_batch`] then
+/// adds the record to the parking table, behind the others.
 async fn hold_back_groups(
     database: &Database,
     records: &mut [Record],
@@ -198,12 +198,12 @@ pub(super) async fn reserve_waiting_records(
     });
     rows.into_iter()
         .enumerate()
-        .map(|(position, row)| due_record(&row, position))
+        .map(|(position, row)| record_from_row(&row, position))
         .unzip()
 }
 
 /// Rebuilds a record and its state from a row of the parking table.
-fn due_record(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
+fn record_from_row(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
     let json = str::from_utf8(&row.record).ok();
     let stream = json.and_then(stored_record::from_json);
     let is_readable = stream.is_some();
@@ -225,8 +225,8 @@ pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     let key = record.entry.as_ref().map(|entry| &entry.key);
     // If the source can repeat ids and the key has the default scope, prefer the key. It may
     // include a content hash, which distinguishes records with the same id.
-    let is_source_key = key.is_some_and(|key| key.source() == stream.source);
-    let prefers_key = is_source_key && stream.system.may_repeat_keys();
+    let has_default_scope = key.is_some_and(|key| key.source() == stream.source);
+    let prefers_key = has_default_scope && stream.system.may_repeat_keys();
     let id = if stream.system.has_unique_ids() && !prefers_key {
         stream.id.as_deref()?
     } else {
