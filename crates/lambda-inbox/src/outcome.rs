@@ -121,9 +121,8 @@ pub(crate) enum VerdictDetail {
     Stopped {
         /// How long the handler had run.
         running_time: Duration,
-        /// If true, this timeout does not cause a stream record to be parked, because other
-        /// handlers had used part of the invocation's time and this handler might otherwise have
-        /// finished.
+        /// If true, this timeout does not cause a stream record to be parked. The handler might
+        /// have finished if other handlers had not used part of the invocation's time.
         is_exempt_from_parking: bool,
     },
     /// The handler has a bug that someone must fix.
@@ -170,8 +169,9 @@ impl Verdict {
         )
     }
 
-    /// Returns the verdict for a record that is held back until its next delivery. Its handler
-    /// might crash the process before the duplicates in its batch have been acknowledged.
+    /// Returns the verdict for a record that is held back until its next delivery. If it ran now,
+    /// its handler might crash the process before the duplicates in its batch have been
+    /// acknowledged.
     pub(crate) fn postponed() -> Self {
         Self::not_started(
             "the message is postponed to its next delivery, so that finished messages in the \

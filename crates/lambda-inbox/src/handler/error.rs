@@ -110,8 +110,8 @@ impl HandlerError {
         has_sqlstate(self.error(), &["XX000", "42704", "42804", "42846", "42883"])
     }
 
-    /// Returns whether a `nested` call failed, probably because a migration has replaced a type.
-    /// See [`StaleTypeError`].
+    /// Returns whether the error is from a `nested` call that probably failed because a migration
+    /// has replaced a type. See [`StaleTypeError`].
     pub(crate) fn is_stale_type_in_nested_call(&self) -> bool {
         self.source.is::<StaleTypeError>()
     }

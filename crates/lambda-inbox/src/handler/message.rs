@@ -77,7 +77,7 @@ impl<T> Message<T> {
 
     /// Like [`Message::for_test`], with the MessageId, the attributes and the receive count of
     /// `record`.
-    #[expect(clippy::expect_used, reason = "the names are constants")]
+    #[expect(clippy::expect_used, reason = "both values are valid constants")]
     pub fn for_test_with(record: SqsMessage, body: T) -> Self {
         let record = RawRecord::from(record);
         let id = record.message_id.as_deref().unwrap_or_default();
@@ -85,8 +85,8 @@ impl<T> Message<T> {
         Self {
             body,
             entry: Arc::new(Entry {
-                consumer: Consumer::new("test").expect("a name"),
-                key: key.expect("a key"),
+                consumer: Consumer::new("test").expect("the consumer name is valid"),
+                key: key.expect("the fallback key is valid"),
                 sent_at: record.sent_at,
                 status: Status::Processed,
                 fingerprint: Fingerprint::of_body(record.body.as_deref().unwrap_or_default()),

@@ -76,7 +76,7 @@ where
     let mut has_looked_up_type = false;
     let lookups = must_track_lookups.then_some(&mut has_looked_up_type);
     let result = lambda_inbox_store::nested_noting_type_lookups(connection, work, lookups).await;
-    // Outside of a handler, calls are not tracked.
+    // `try_with` fails only outside of a handler, where calls are not tracked.
     let _ = CALLS.try_with(|calls| match &result {
         Ok(_) => calls.record_success(),
         Err(error) => calls.record_failure(as_error(error), has_looked_up_type),

@@ -262,9 +262,9 @@ impl InboxBuilder {
 
     /// Fetches bodies that the SQS extended client libraries have stored in S3, but only from these
     /// buckets. Without a resolver, a handler that accepts raw records, text or a
-    /// `serde_json::Value` receives the S3 pointer instead of the body. With a typed handler, an
-    /// SQL statement or anything else that needs the actual body, such as a key strategy that reads
-    /// it, the message is rejected.
+    /// `serde_json::Value` receives the S3 pointer instead of the body. A message whose body was
+    /// not fetched is rejected if anything needs that body, such as a typed handler, an SQL
+    /// statement or a key strategy that reads it.
     pub fn payload_resolver<B: Into<String>>(
         mut self,
         buckets: impl IntoIterator<Item = B>,
@@ -305,9 +305,9 @@ impl InboxBuilder {
     }
 
     /// Retries a [poison](crate::Outcome::Poison) or [mismatched](crate::Outcome::Mismatch) message
-    /// after `delay`, which must be at least one second, so that SQS moves it to the dead-letter
-    /// queue sooner and without the rest of its FIFO group. By default, it is retried after the
-    /// queue's visibility timeout. See "Poison messages" in the guide's `retries.md`.
+    /// after `delay`, so that SQS moves it to the dead-letter queue sooner and without the rest of
+    /// its FIFO group. The delay must be at least one second. By default, such a message is retried
+    /// after the queue's visibility timeout. See "Poison messages" in the guide's `retries.md`.
     ///
     /// The function needs network access to SQS and the `sqs:ChangeMessageVisibility` permission.
     /// This does not enable backoff, and has no effect on a queue without a dead-letter queue.
@@ -323,12 +323,12 @@ impl InboxBuilder {
     /// Returns a [`BuildError`] that describes the invalid setting.
     #[expect(
         clippy::expect_used,
-        reason = "users get no builder without a connector"
+        reason = "every public constructor sets the connector"
     )]
     pub fn build(mut self) -> Result<Inbox, BuildError> {
         let connections = ConnectionBudget::for_this_process(self.connections)
             .ok_or(BuildError::NoConnections)?;
-        let connector = self.connector.take().expect("a connector");
+        let connector = self.connector.take().expect("the connector is set");
         let settings = self.into_settings(connections.per_invocation)?;
         let database = Database::new(connector, Arc::clone(&settings), connections.total);
         Ok(Inbox {

@@ -127,7 +127,7 @@ impl<'a> Object<'a> {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "it saturates"
+        reason = "a cast from float to integer saturates"
     )]
     #[inline(never)]
     pub(crate) fn timestamp_millis(&self, name: &str, millis_per_unit: f64) -> Option<u64> {

@@ -32,7 +32,7 @@ enum Scope {
     /// A fixed name.
     Named(String),
     /// A value that is read from each body.
-    InTheBody(Place),
+    FromBody(Place),
 }
 
 impl JsonPointer {
@@ -59,7 +59,7 @@ impl JsonPointer {
     /// own scope.
     #[must_use]
     pub fn scope_at(mut self, pointer: impl Into<String>) -> Self {
-        self.scope = Scope::InTheBody(Place::new(pointer.into()));
+        self.scope = Scope::FromBody(Place::new(pointer.into()));
         self
     }
 
@@ -71,7 +71,7 @@ impl JsonPointer {
         self.value.check()?;
         match &self.scope {
             Scope::Named(scope) => check_scope(scope, self.name()),
-            Scope::InTheBody(place) => place.check(),
+            Scope::FromBody(place) => place.check(),
         }
     }
 
@@ -79,7 +79,7 @@ impl JsonPointer {
         let body = message.body()?;
         let scope = match &self.scope {
             Scope::Named(scope) => scope.clone(),
-            Scope::InTheBody(place) => place.scope(body)?,
+            Scope::FromBody(place) => place.scope(body)?,
         };
         FoundKey::new(scope, &self.value.find(body)?, || self.value.field())
     }
@@ -140,7 +140,7 @@ impl Place {
     /// Reads the scope from this location, and checks that it is a valid key source.
     fn scope(&self, body: &str) -> Result<String, KeyProblem> {
         let scope = self.find(body)?;
-        // The id is valid, so an error can only be about the scope.
+        // Build a key with a valid placeholder id, so that any error is caused by the scope.
         match Key::new(scope.clone(), "id") {
             Ok(_) => Ok(scope),
             Err(error) => Err(KeyProblem::Unusable {

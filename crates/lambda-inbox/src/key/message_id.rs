@@ -42,7 +42,7 @@ const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 #[derive(Clone, Debug, Default)]
 pub struct MessageId {
     ignores_attributes: bool,
-    has_content: bool,
+    hashes_content: bool,
 }
 
 impl MessageId {
@@ -65,14 +65,14 @@ impl MessageId {
     /// change. See "A key from the content" on the "Other sources" page of the guide.
     #[must_use]
     pub fn with_content(mut self) -> Self {
-        self.has_content = true;
+        self.hashes_content = true;
         self
     }
 
     /// Returns the first key that applies: content hash, outbox id, redrive stamp or MessageId.
     pub(super) fn find(&self, message: &KeyInput<'_>) -> Result<FoundKey, KeyProblem> {
         if let Some(stream) = message.record.stream()
-            && self.has_content
+            && self.hashes_content
             && stream.system.may_repeat_keys()
         {
             let id = content::id(message.record, stream);

@@ -322,7 +322,7 @@ impl FoundKey {
 }
 
 /// Builds a legacy key with the same source as `key`, but with `id` as its id. An earlier release
-/// spelled some ids differently, and may have committed the message under that spelling.
+/// normalized some ids differently, and may have committed the message under the old form.
 fn legacy_key(key: &Key, id: &str) -> Option<Box<LegacyKey>> {
     Some(Box::new(LegacyKey {
         key: Key::new(key.source().to_owned(), id).ok()?,

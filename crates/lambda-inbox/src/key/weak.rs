@@ -51,8 +51,8 @@ pub(super) fn replace_if_weak(
         return Ok(found_key);
     }
     let record = message.record;
-    // The candidates are listed in the order they are assigned on the way to the queue. An earlier
-    // id is better, because more copies of the message share it.
+    // List the ids in the order in which a message acquires them on its way to the queue. Prefer
+    // the earliest, because more copies of the message share it.
     let candidates = [
         outbox_id(message).and_then(|id| key_from_outbox_id(id).ok()),
         EventBridge::new().find(message).ok(),

@@ -29,7 +29,7 @@ const AGE_MAX: u64 = 10 * DAY;
 pub(super) struct Cause {
     /// The UUID namespace of the outgoing ids: a hash of the consumer, the message's key and its
     /// queue.
-    name: Uuid,
+    namespace: Uuid,
     /// The timestamp that the outgoing ids contain.
     time: u64,
 }
@@ -44,23 +44,25 @@ impl Cause {
     /// deployments with the same consumer name and the same keys do not publish the same ids.
     fn at(now: u64, entry: &Entry, queue: &str) -> Self {
         Self {
-            name: Uuid::new_v5(&idempotency_key(entry), queue.as_bytes()),
+            namespace: Uuid::new_v5(&idempotency_key(entry), queue.as_bytes()),
             time: id_timestamp(now, entry, queue.ends_with(".fifo")),
         }
     }
 
     /// Switches to a separate namespace for messages published with `caused_by`, which are numbered
-    /// separately. Other messages use a sequence number only in single-message transactions, so a
-    /// shared counter would make the ids depend on the batching.
+    /// separately. A message without `caused_by` gets a sequence number only if its transaction
+    /// handles a single incoming message. With a shared counter, the ids would therefore depend on
+    /// how the incoming messages were batched.
     pub(super) fn explicit(mut self) -> Self {
-        self.name = Uuid::new_v5(&self.name, b"named");
+        self.namespace = Uuid::new_v5(&self.namespace, b"named");
         self
     }
 
     /// Returns the id of the outgoing message with this destination and sequence number.
     pub(super) fn id(&self, destination: &str, number: u32) -> Uuid {
         let name = format!("{number} {destination}");
-        let [bytes @ .., _, _, _, _, _, _] = Uuid::new_v5(&self.name, name.as_bytes()).into_bytes();
+        let [bytes @ .., _, _, _, _, _, _] =
+            Uuid::new_v5(&self.namespace, name.as_bytes()).into_bytes();
         Builder::from_unix_timestamp_millis(self.time, &bytes).into_uuid()
     }
 }
@@ -78,7 +80,8 @@ fn id_timestamp(now: u64, entry: &Entry, is_fifo: bool) -> u64 {
         // timestamp.
         "sqs" if !is_fifo => first_sent - first_sent % HOUR,
         // The send time changes if the producer resends the message, or if it moves to a FIFO
-        // dead-letter queue. The week usually stays the same, so round down to its Monday.
+        // dead-letter queue. The new time is usually in the same week, so round down to that week's
+        // Monday.
         _ => first_sent - first_sent.saturating_sub(FIRST_MONDAY) % (7 * DAY),
     };
     // Advance an old timestamp in steps of `AGE_MAX`, so that it is never older than that.

@@ -85,7 +85,7 @@ pub struct Outgoing {
     attributes: Map<String, Value>,
     /// The incoming message that was set with [`caused_by`](Self::caused_by).
     cause: Option<Origin>,
-    has_a_fresh_id: bool,
+    needs_fresh_id: bool,
     /// The destination's size limit, if it differs from AWS's default.
     size_max: Option<usize>,
 }
@@ -112,7 +112,7 @@ impl Outgoing {
             delay: Duration::ZERO,
             attributes: Map::new(),
             cause: None,
-            has_a_fresh_id: false,
+            needs_fresh_id: false,
             size_max: None,
         }
     }
@@ -182,7 +182,7 @@ impl Outgoing {
     /// if this handler runs again after a database restore, the message gets a new id and is
     /// processed twice.
     pub fn fresh_id(mut self) -> Self {
-        self.has_a_fresh_id = true;
+        self.needs_fresh_id = true;
         self
     }
 
@@ -247,8 +247,8 @@ fn without_nul(text: String) -> String {
     }
 }
 
-/// Returns an upper bound for a message's size as SQS counts it. That includes the name, type and
-/// value of each attribute, including the one for the message's id.
+/// Returns an upper bound for a message's size as SQS counts it. Besides the body, SQS counts the
+/// name, type and value of each attribute, including `inbox-id`.
 fn estimated_size(body: &str, attributes: &str) -> usize {
     const TYPE_NAMES_BYTES: usize = ATTRIBUTES_MAX * "String".len();
     const ID_ATTRIBUTE_BYTES: usize = OUTBOX_ID_ATTRIBUTE.len() + 36;
@@ -286,7 +286,7 @@ pub async fn publish(
 ) -> Result<Uuid, PublishError> {
     let scope = Scope::current();
     let cause = message.cause.clone();
-    let needs_fresh_id = message.has_a_fresh_id;
+    let needs_fresh_id = message.needs_fresh_id;
     let mut row = message.into_row(scope.trace())?;
     let next_id = match needs_fresh_id {
         true => None,

@@ -14,8 +14,8 @@ use lambda_inbox_store::Store;
 /// Hooks that let another module, such as the stream engine, add its own bookkeeping to the loop.
 /// SQS needs none, and uses [`NoHooks`].
 ///
-/// If a hook uses the worker's connection, no transaction is open on it. If the next record was
-/// already claimed in advance, that claim is rolled back first.
+/// A hook that uses the worker's connection always gets it without an open transaction. If the next
+/// record was already claimed in advance, that claim is rolled back first.
 pub(crate) trait RecordHooks: Sync {
     /// Runs before a record is claimed. If it returns `false`, the record is skipped.
     fn before_record(

@@ -100,7 +100,7 @@ pub(crate) async fn retry_attempt(
     // The verdict from a `DirtySession` error, which applies if no new connection can be opened.
     let mut dirty_session_verdict = None;
     // The verdicts of the messages that the latest attempt listed as failed.
-    let mut listed = HashMap::new();
+    let mut per_message_verdicts = HashMap::new();
     loop {
         let has_time = has_time_to_retry(batch, set);
         let may_reconnect = has_time && !has_just_reconnected;
@@ -111,7 +111,7 @@ pub(crate) async fn retry_attempt(
         }
         let needs_new_connection = match error {
             AttemptError::PerMessage { verdicts, cause } => {
-                listed = verdicts;
+                per_message_verdicts = verdicts;
                 error = *cause;
                 continue;
             }
@@ -149,10 +149,10 @@ pub(crate) async fn retry_attempt(
             AttemptError::Database(cause) => return end_with_database_error(batch, set, &cause),
             AttemptError::Conflict(reason) | AttemptError::TypeLookup(reason) => {
                 let verdict = Verdict::failed(reason);
-                return Ok(end_with_failure(batch, set, &listed, verdict));
+                return Ok(end_with_failure(batch, set, &per_message_verdicts, verdict));
             }
             AttemptError::Failed(verdict) | AttemptError::DirtySession(verdict) => {
-                return Ok(end_with_failure(batch, set, &listed, verdict));
+                return Ok(end_with_failure(batch, set, &per_message_verdicts, verdict));
             }
         };
         // Never reconnect twice in a row. A conflict or a type lookup error shows that the new
@@ -161,7 +161,7 @@ pub(crate) async fn retry_attempt(
         if needs_new_connection {
             worker.require_new_connection();
         }
-        listed.clear();
+        per_message_verdicts.clear();
         match handler.attempt(worker, set).await {
             Ok(()) => return Ok(RetryEnd::Decided),
             Err(next_error) => error = next_error,
@@ -176,16 +176,19 @@ fn has_time_to_retry(batch: &Batch, set: &RecordSet) -> bool {
     batch.deadline.may_start() && is_within_limit
 }
 
-/// Gives the `listed` messages their verdicts, and leaves the other records in the set so that they
-/// can run again. If no record of the set is listed, the whole set fails with `verdict`.
+/// Applies the verdicts of the messages that the handler listed as failed, and leaves the other
+/// records in the set so that they can run again. If no record of the set is listed, the whole set
+/// fails with `verdict`.
 fn end_with_failure(
     batch: &Batch,
     set: &mut RecordSet,
-    listed: &HashMap<String, Verdict>,
+    per_message_verdicts: &HashMap<String, Verdict>,
     verdict: Verdict,
 ) -> RetryEnd {
     let original_len = set.positions.len();
-    set.set_verdicts(batch, |record| listed.get(record.id()?).cloned());
+    set.set_verdicts(batch, |record| {
+        per_message_verdicts.get(record.id()?).cloned()
+    });
     if set.positions.len() == original_len {
         RetryEnd::Failed(verdict)
     } else if set.positions.is_empty() {

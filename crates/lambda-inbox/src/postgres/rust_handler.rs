@@ -203,9 +203,9 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
             return result;
         }
         wait_until_idle(claim.connection()).await;
-        // If the handler dropped a nested transaction, sqlx has queued a ROLLBACK for it. Skip the
-        // check in that case, because it would send the ROLLBACK, and the settle step detects the
-        // dropped transaction by finding the ROLLBACK still queued.
+        // If the handler dropped a nested transaction, sqlx has queued a ROLLBACK for it. That
+        // ROLLBACK must stay queued, because the settle step relies on it to detect the dropped
+        // transaction. The check would send it, so skip the check.
         if claim.connection().should_flush() {
             return result;
         }

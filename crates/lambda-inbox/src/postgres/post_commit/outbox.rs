@@ -9,7 +9,7 @@ use std::sync::Once;
 /// relay sends any message that is not sent here.
 #[cfg_attr(
     not(feature = "sqs"),
-    expect(unused_variables, reason = "nothing can be sent")
+    expect(unused_variables, reason = "only the `sqs` feature uses `store`")
 )]
 pub(super) async fn send_published(store: &Store, batch: &Batch) {
     let ids = batch.published.take();
