@@ -115,13 +115,13 @@ fn parse(text: &str, encoding: Encoding) -> Result<Header, HeaderFault> {
     };
     Ok(Header {
         interchange: build_interchange(&unb_values)?,
-        control_ends_line: is_line_end(characters.terminator)
+        control_reference_ends_line: is_line_end(characters.terminator)
             && unb_values.last_position == (REFERENCE_0020, 0),
         delimiters: characters.delimiters(encoding),
         fixed_segment: 0..encoding.body_offset(text, una_end),
         segments_start: encoding.body_offset(text, unb_start),
         end: encoding.body_offset(text, unb_start + "UNB".len() + len),
-        is_unmistakable: is_unmistakable(&unb_values),
+        is_definitely_header: is_definitely_header(&unb_values),
     })
 }
 
@@ -146,7 +146,7 @@ fn build_interchange(unb: &UnbValues<'_>) -> Result<Interchange, HeaderFault> {
 /// Returns whether the values can only be those of a real UNB. The syntax identifier (S001) must
 /// have the format `a4:n1` (four letters and a version number), as in `UNOC:3`, and the date must
 /// consist of digits. No sequence of ordinary elements looks like that.
-fn is_unmistakable(unb: &UnbValues<'_>) -> bool {
+fn is_definitely_header(unb: &UnbValues<'_>) -> bool {
     let is_numeric = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     let syntax = unb.value(S001, 0);
     syntax.len() == 4

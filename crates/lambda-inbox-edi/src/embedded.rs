@@ -41,7 +41,7 @@ fn is_header(body: &[u8], at: usize, outer: &Header) -> bool {
         || (outer.delimiters.element.is_at(body, at + 3) && !is_part_of_value(body, at, outer));
     cannot_be_data
         && begins_like_a_header(body.get(at..).unwrap_or_default())
-        && read::header_at(body, at).is_ok_and(|header| header.is_unmistakable)
+        && read::header_at(body, at).is_ok_and(|header| header.is_definitely_header)
 }
 
 /// Returns whether the first few bytes could be those of a header. Without this cheap check, each

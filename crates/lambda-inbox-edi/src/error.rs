@@ -13,7 +13,9 @@ use crate::Standard;
 #[non_exhaustive]
 pub enum EdiError {
     /// The body is empty or blank.
-    #[error("body holds no interchange, it is empty or blank; check what the producer sends")]
+    #[error(
+        "the body is empty or blank, so it contains no interchange; check what the producer sends"
+    )]
     Empty,
     /// The body does not start with an interchange header.
     #[error("not an X12 or EDIFACT interchange, starts with \"{start}\"; {fix}")]
@@ -37,8 +39,8 @@ pub enum EdiError {
     },
     /// A second interchange starts in the same body.
     #[error(
-        "a second interchange starts at byte {at}; one key cannot stand for both, so send each \
-         interchange as a message of its own"
+        "a second interchange starts at byte {at}; one key cannot identify both, so send each \
+         interchange as a separate message"
     )]
     SeveralInterchanges {
         /// The byte offset of the second header.
@@ -46,8 +48,8 @@ pub enum EdiError {
     },
     /// Something other than an interchange follows a trailer.
     #[error(
-        "content that is no interchange follows the trailer at byte {at}, \"{start}\"; send \
-         nothing after IEA or UNZ"
+        "unexpected content follows the trailer at byte {at}, \"{start}\"; send nothing after IEA \
+         or UNZ"
     )]
     TrailingContent {
         /// The byte offset of the content.
@@ -76,12 +78,12 @@ debug_as_display!(EdiError, HeaderFault, InvalidValue);
 #[non_exhaustive]
 pub enum HeaderFault {
     /// The body ends inside the header, or the header does not end within 2 KiB.
-    #[error("it does not end; the body is truncated or its segment terminator is missing")]
+    #[error("the header does not end; the body is truncated or its segment terminator is missing")]
     Unterminated,
     /// An element separator is missing from its fixed position in ISA.
     #[error(
-        "no element separator at character {offset}; ISA has fixed length, so pad every element \
-         and keep blanks and line ends as they were"
+        "no element separator at character {offset}; ISA has a fixed length, so pad every element \
+         and do not change its spaces or line ends"
     )]
     Layout {
         /// The separator's expected offset, in characters from the `I` of ISA.
@@ -89,15 +91,16 @@ pub enum HeaderFault {
     },
     /// The delimiters are invalid, for example because one is a letter, digit or space, or because
     /// two are the same character.
-    #[error(
-        "its separators are no usable signs; they must be distinct, no letters, digits, blanks"
-    )]
+    #[error("invalid separators; they must be distinct, and cannot be letters, digits or spaces")]
     Signs,
     /// UNA is not followed by UNB.
     #[error("UNA is not followed by UNB; send the whole interchange")]
     NoUnb,
     /// ISA or UNB contains a line end that cannot be ignored as line wrapping.
-    #[error("a line end inside it; undo the line wrapping, or end the segment with its terminator")]
+    #[error(
+        "the header contains a line end; undo the line wrapping, or end the segment with its \
+         terminator"
+    )]
     LineEnd,
     /// A value that identifies the interchange is unusable.
     #[error(transparent)]
@@ -110,13 +113,13 @@ pub enum HeaderFault {
 pub enum InvalidValue {
     /// A mandatory value is empty or blank. Accepting it would give unrelated interchanges the same
     /// key.
-    #[error("{name} is empty, and an interchange without it cannot be told from others")]
+    #[error("{name} is empty, but is required to identify the interchange")]
     Empty {
         /// The element's name in the standard.
         name: &'static str,
     },
     /// An X12 control number does not consist of one to nine digits.
-    #[error("\"{written}\" is no X12 control number; ISA13 is one to nine digits")]
+    #[error("\"{written}\" is no X12 control number; ISA13 must have one to nine digits")]
     ControlNumber {
         /// The first bytes of the value.
         written: Excerpt,

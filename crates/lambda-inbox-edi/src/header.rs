@@ -20,7 +20,7 @@ pub(crate) struct Header {
     pub(crate) interchange: Interchange,
     /// Whether the control reference is the segment's last value and the terminator is a line end.
     /// If so, trailing spaces are line padding rather than part of the value.
-    pub(crate) control_ends_line: bool,
+    pub(crate) control_reference_ends_line: bool,
     pub(crate) delimiters: Delimiters,
     /// The position of the fixed-layout segment (ISA or UNA), excluding its terminator. The range
     /// is empty for EDIFACT without UNA.
@@ -32,13 +32,13 @@ pub(crate) struct Header {
     /// Whether this is almost certainly a header, even if it was found in the middle of a segment.
     /// That is the case if its numeric and alphabetic fields have the format that the standard
     /// requires.
-    pub(crate) is_unmistakable: bool,
+    pub(crate) is_definitely_header: bool,
 }
 
 impl Header {
     /// Returns the interchange without padding.
     pub(crate) fn identity(self) -> Interchange {
-        self.interchange.unpadded(self.control_ends_line)
+        self.interchange.unpadded(self.control_reference_ends_line)
     }
 
     /// Adds `by` to all offsets.

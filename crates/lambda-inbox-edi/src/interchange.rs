@@ -170,10 +170,10 @@ impl Interchange {
 
     /// Removes trailing padding from the sender and receiver. The control reference is trimmed only
     /// if it is the last value on its line.
-    pub(crate) fn unpadded(mut self, control_ends_line: bool) -> Self {
+    pub(crate) fn unpadded(mut self, control_reference_ends_line: bool) -> Self {
         self.sender = self.sender.without_trailing(&PADDING);
         self.receiver = self.receiver.without_trailing(&PADDING);
-        if control_ends_line {
+        if control_reference_ends_line {
             self.control
                 .truncate(self.control.trim_end_matches(PADDING).len());
         }

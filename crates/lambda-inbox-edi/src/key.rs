@@ -1,4 +1,4 @@
-//! Builds an inbox key from the header values that identify an interchange. Up to ten values are
+//! Builds an inbox key from the header values that identify an interchange. These values are
 //! encoded into the key's two text columns, the scope (`source`) and the id.
 //!
 //! The encoding must be unambiguous, because if two interchanges shared a key, the second would be

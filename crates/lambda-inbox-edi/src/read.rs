@@ -42,7 +42,7 @@ fn suggest_fix(bytes: &[u8]) -> &'static str {
     const FIXES: [(&[&[u8]], &str); 7] = [
         (
             &[b"{", b"[", b"\""],
-            "it looks like JSON: take the interchange out of it first",
+            "it looks like JSON: extract the interchange first",
         ),
         (&[b"<"], "it looks like XML: send the raw interchange"),
         (
@@ -75,7 +75,7 @@ fn suggest_fix(bytes: &[u8]) -> &'static str {
     }
     let tag = bytes.get(..3).unwrap_or_default().to_ascii_uppercase();
     match tag.as_slice() {
-        b"ISA" | b"UNA" | b"UNB" => "segment tags are upper case: correct them at the sender",
+        b"ISA" | b"UNA" | b"UNB" => "segment tags must be upper case: correct them at the sender",
         _ => "send only interchanges that start with ISA, UNA or UNB, or use another key strategy",
     }
 }

@@ -148,7 +148,7 @@ fn parse(isa: &Isa<'_>, encoding: Encoding) -> Result<Header, HeaderFault> {
     }
     Ok(Header {
         interchange: build_interchange(isa)?,
-        control_ends_line: false,
+        control_reference_ends_line: false,
         delimiters: Delimiters {
             element: Delimiter::new(separator, encoding),
             terminator: Terminator::new(terminator_char, encoding),
@@ -157,7 +157,7 @@ fn parse(isa: &Isa<'_>, encoding: Encoding) -> Result<Header, HeaderFault> {
         fixed_segment: 0..encoding.body_offset(isa.text, end_of_isa),
         segments_start: encoding.body_offset(isa.text, after_terminator),
         end: encoding.body_offset(isa.text, after_terminator),
-        is_unmistakable: true,
+        is_definitely_header: true,
     })
 }
 

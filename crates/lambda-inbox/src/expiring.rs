@@ -26,7 +26,8 @@ pub(crate) fn read_retention(env: &Variables<EnvError>) -> Result<Duration, EnvE
         return Err(EnvError::Invalid {
             name: RETENTION_PER_CONSUMER.name,
             value,
-            expected: "nothing, because on DynamoDB and on Redis each function has its own LAMBDA_INBOX_RETENTION",
+            expected: "no value, because on DynamoDB and Redis each function has its own \
+                 LAMBDA_INBOX_RETENTION",
         });
     }
     env.get(RETENTION, |text| humantime::parse_duration(text).ok())

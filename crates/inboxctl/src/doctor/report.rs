@@ -19,7 +19,7 @@ pub(crate) struct Report {
     /// The names of the queues and dead-letter queues whose settings could not be read. Each also
     /// has a line in `not_checked`.
     #[serde(skip)]
-    pub(crate) unread_queues: Vec<String>,
+    pub(crate) unreadable_queues: Vec<String>,
     /// Errors from failed requests, excluding permission errors. Each also has a line in
     /// `not_checked`.
     #[serde(skip)]
@@ -46,8 +46,8 @@ impl Report {
         self.not_checked.extend_from_slice(&deployment.not_checked);
         self.failed_requests
             .extend_from_slice(&deployment.failed_requests);
-        self.unread_queues
-            .extend_from_slice(&deployment.unread_queues);
+        self.unreadable_queues
+            .extend_from_slice(&deployment.unreadable_queues);
     }
 
     /// Separates the accepted findings, sorts the others by severity, and removes duplicates.
@@ -80,7 +80,7 @@ impl Report {
         remove_duplicates(&mut self.accepted);
         remove_duplicates(&mut self.not_checked);
         remove_duplicates(&mut self.assumed);
-        remove_duplicates(&mut self.unread_queues);
+        remove_duplicates(&mut self.unreadable_queues);
     }
 
     /// Returns the non-empty lists that are printed after the findings, each with its title.

@@ -59,7 +59,7 @@ pub(super) async fn check(
     // An unreadable queue or a failed request could conceal message loss. For example, if the
     // dead-letter queue has been deleted, a message that keeps failing eventually expires.
     report.is_inconclusive |=
-        !doctor_report.unread_queues.is_empty() || !doctor_report.failed_requests.is_empty();
+        !doctor_report.unreadable_queues.is_empty() || !doctor_report.failed_requests.is_empty();
     let (mut informational, problems): (Vec<_>, Vec<_>) = doctor_report
         .findings
         .into_iter()

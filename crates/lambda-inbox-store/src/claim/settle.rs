@@ -105,7 +105,7 @@ impl Claim {
                     .close_after_violation(BoundaryViolation::OpenNested, until)
                     .await;
             }
-            Depth::Lowered => return self.roll_back_after_failed_begin(until).await,
+            Depth::BeginFailed => return self.roll_back_after_failed_begin(until).await,
         }
         let task = async move {
             let next = next.and_then(|mut next| {

@@ -40,7 +40,7 @@ pub(crate) enum Depth {
     /// A nested transaction is open, or was dropped and its rollback is queued.
     Nested,
     /// A nested `begin()` failed or was cancelled.
-    Lowered,
+    BeginFailed,
 }
 
 impl Session {
@@ -80,7 +80,7 @@ impl Connection {
         let pg = &self.session.pg;
         let depth = PgTransactionManager::get_transaction_depth(pg);
         if depth < RAISED_DEPTH {
-            Depth::Lowered
+            Depth::BeginFailed
         } else if depth > RAISED_DEPTH || pg.should_flush() {
             Depth::Nested
         } else {

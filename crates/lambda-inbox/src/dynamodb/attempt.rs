@@ -80,7 +80,9 @@ impl<'a> Attempt<'a> {
             let last_reason = verdict.reason.unwrap_or_default();
             verdict = Verdict::new(
                 Outcome::Unknown,
-                format!("it may have committed, and its next delivery will check: {last_reason}"),
+                format!(
+                    "{last_reason}; a request may have committed, and the next delivery will check"
+                ),
             );
         }
         Err(verdict)
@@ -101,7 +103,8 @@ impl<'a> Attempt<'a> {
                 .await?;
             if writes.len() >= ITEMS_MAX {
                 let reason = format!(
-                    "the handler has returned {} writes, but a transaction takes 99 beside the key; split the work into several messages",
+                    "the handler returned {} writes, but at most 99 are allowed; split the work \
+                     into several messages",
                     writes.len()
                 );
                 return Err(Verdict::failed(reason).with_detail(VerdictDetail::HandlerBug));
@@ -148,20 +151,20 @@ fn verdict_for(RequestFailure { kind, detail }: RequestFailure) -> Verdict {
         FailureKind::InDoubt => Verdict::new(Outcome::Unknown, detail),
         FailureKind::Busy => Verdict::new(
             Outcome::Busy,
-            format!("conflicts or throttling have cancelled each try: {detail}"),
+            format!("every attempt was cancelled by a conflict or throttling: {detail}"),
         ),
         FailureKind::ItemNotReturned => Verdict::new(
             Outcome::Busy,
-            "its key was stored meanwhile, and its next delivery compares the bodies",
+            "the key already exists, but DynamoDB did not return its item; the next delivery will \
+             compare the bodies",
         ),
         FailureKind::ConditionFailed => Verdict::failed(format!(
-            "a condition of the handler's does not hold: {detail}"
+            "a condition in the handler's writes failed: {detail}"
         )),
-        FailureKind::Refused => {
-            Verdict::failed(format!("DynamoDB has refused the writes: {detail}"))
-        }
+        FailureKind::Refused => Verdict::failed(format!("DynamoDB rejected the writes: {detail}")),
         FailureKind::Denied => Verdict::outage(Outage(format!(
-            "{detail}; the function needs dynamodb:PutItem on the table of keys, and permission for each of the handler's writes"
+            "{detail}; check the function's credentials, and its permissions for dynamodb:PutItem \
+             on the inbox table and for the handler's writes"
         ))),
     }
 }

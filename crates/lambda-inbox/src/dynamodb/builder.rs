@@ -42,12 +42,12 @@ impl DynamoDbInbox {
         lambda_inbox_connect::check_environment()?;
         let table = DYNAMODB_TABLE.in_env().ok_or(DatabaseEnvError::Missing {
             name: DYNAMODB_TABLE.name,
-            why: "it names the table of keys, whose partition key is the string `id`",
+            why: "set it to the name of the inbox table, whose partition key is the string `id`",
         })?;
         let region = AWS_REGION.in_env().or(AWS_DEFAULT_REGION.in_env());
         let region = region.ok_or(DatabaseEnvError::Missing {
             name: AWS_REGION.name,
-            why: "it is the region of your tables, such as eu-west-1",
+            why: "set it to the region of your tables, such as eu-west-1",
         })?;
         let client = Client::new(&aws::config(region, "DYNAMODB"));
         builder(consumer.into(), client, table, &|name| {

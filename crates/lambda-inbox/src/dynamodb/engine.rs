@@ -167,7 +167,7 @@ fn item_id(record: &Record) -> Result<String, Verdict> {
     // A key that is too long would make DynamoDB reject the lookup for the whole batch.
     if id.len() > ID_BYTES_MAX {
         return Err(Verdict::poison(
-            "its key is longer than DynamoDB's 2,048 bytes; choose a shorter key",
+            "the key exceeds DynamoDB's limit of 2,048 bytes; use a shorter scope or id",
         ));
     }
     Ok(id)

@@ -80,7 +80,7 @@ impl RequestFailure {
     pub(super) fn timed_out() -> Self {
         Self {
             kind: FailureKind::InDoubt,
-            detail: "no answer in time".into(),
+            detail: "no answer before the timeout".into(),
         }
     }
 
@@ -137,7 +137,7 @@ pub(super) fn read_cancellation(
         Some((Some(CONDITION_FAILED), Some(item))) => return Ok(item.clone()),
         Some((Some(CONDITION_FAILED), None)) => FailureKind::ItemNotReturned,
         _ if codes.is_empty() => {
-            details.push("it was cancelled without a reason".into());
+            details.push("TransactionCanceledException without a reason".into());
             FailureKind::Refused
         }
         _ if codes

@@ -113,11 +113,12 @@ impl Table {
     /// Converts a failed lookup into an outage, with advice on how to fix it.
     fn outage(&self, RequestFailure { kind, detail }: &RequestFailure) -> Outage {
         let fix = if *kind == FailureKind::Denied {
-            "the function needs valid credentials, and the permission dynamodb:BatchGetItem on it"
+            "check the function's credentials, and grant it dynamodb:BatchGetItem on that table"
         } else if *kind == FailureKind::InDoubt {
-            "check its capacity, and that the function's network reaches DynamoDB"
+            "check the table's capacity, and that the function can reach DynamoDB"
         } else {
-            "it must exist in this region, with the string `id` as its partition key, and no sort key"
+            "the table must exist in this region, with the string `id` as its partition key, and \
+             no sort key"
         };
         Outage(format!(
             "cannot read the table {} ({DYNAMODB_TABLE}): {detail}; {fix}",

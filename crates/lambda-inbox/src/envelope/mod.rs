@@ -169,7 +169,7 @@ pub(crate) enum ContentError {
 
 /// Returned if a body is not wrapped in the declared envelope. Its message never quotes the body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the body is not an envelope of {}: {problem}", envelope.name())]
+#[error("the body is not an {} envelope: {problem}", envelope.name())]
 pub(crate) struct EnvelopeError {
     envelope: Envelope,
     problem: EnvelopeProblem,
@@ -181,17 +181,17 @@ pub(crate) enum EnvelopeProblem {
     #[error("there is no body")]
     NoBody,
     #[error(
-        "it is an offloaded payload, a pointer to S3; set a payload resolver, or key by \
-         MessageId or Attribute without unwrapping"
+        "it is an offloaded payload, a pointer to S3; set a payload resolver, or use the \
+         MessageId or Attribute key strategy without unwrapping"
     )]
     Offloaded,
     #[error("it is not a JSON object")]
     NotAnObject,
-    #[error("{0} is missing or not text")]
+    #[error("{0} is missing or has the wrong type")]
     Field(&'static str),
-    #[error("its Type is not Notification; confirm subscriptions before sending through them")]
+    #[error("its Type is not Notification; check that the subscription is confirmed")]
     NotANotification,
-    #[error("it has no Type; does the subscription use raw message delivery?")]
+    #[error("the Type field is missing; check whether the subscription uses raw message delivery")]
     RawDelivery,
 }
 

@@ -154,7 +154,7 @@ impl<'de> Deserializer<'de> for RedactingDeserializer {
             Self(Value::Object(fields)) => {
                 visitor.visit_enum(MapAccessDeserializer::new(map_deserializer(fields)))
             }
-            Self(_) => Err(RedactedError::new("expected text or an object")),
+            Self(_) => Err(RedactedError::new("expected a string or an object")),
         }
     }
 

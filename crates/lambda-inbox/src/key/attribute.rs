@@ -5,7 +5,7 @@ use super::{FoundKey, Key, KeyInput, KeyProblem, StrategyError, legacy_key};
 use aws_lambda_events::sqs::SqsMessageAttribute;
 use uuid::Uuid;
 
-const EXPECTED_TYPES: &str = "text, or the 16 bytes of a UUID";
+const EXPECTED_TYPES: &str = "a string, or the 16 bytes of a UUID";
 
 /// Uses a message attribute as the key.
 ///
@@ -60,7 +60,7 @@ impl Attribute {
         let value = match (attributes.get(&self.name), in_sns) {
             (Some(attribute), _) => self.value(attribute)?,
             (None, Some(attribute)) if attribute.data_type != "Binary" => attribute.value.clone(),
-            (None, Some(_)) => return Err(self.wrong_type("binary within SNS".to_owned())),
+            (None, Some(_)) => return Err(self.wrong_type("a binary SNS attribute".to_owned())),
             (None, None) => return Err(KeyProblem::Missing { field: field() }),
         };
         let mut found_key = FoundKey::new(self.scope.clone(), &value, field)?;
@@ -82,7 +82,7 @@ impl Attribute {
                 Ok(uuid) => Ok(uuid.hyphenated().to_string()),
                 Err(_) => Err(self.wrong_type(format!("{} bytes of binary", bytes.len()))),
             },
-            (None, None) => Err(self.wrong_type("without a value".to_owned())),
+            (None, None) => Err(self.wrong_type("empty".to_owned())),
         }
     }
 

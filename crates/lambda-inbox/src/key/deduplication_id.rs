@@ -69,9 +69,9 @@ impl DeduplicationId {
         if matches!(&hash, Some(hash) if hash.is_hex && id.len() == 64 && hash.is_hash_of(body)) {
             return Err(KeyProblem::NotAnIdentity {
                 field: FIELD.to_owned(),
-                problem: "is the SHA-256 of the body (content-based deduplication), so equal bodies \
-                          would be one message; have the producer set ids, or assert that bodies \
-                          never repeat",
+                problem: "is the SHA-256 of the body (content-based deduplication), so identical \
+                     bodies would count as duplicates; have the producer set a new id for each \
+                     event, or use asserted_unique() if bodies never repeat",
             });
         }
         // A queue's name cannot contain a slash, so the first slash separates it from the group.
@@ -95,8 +95,9 @@ impl DeduplicationId {
     fn warn_about_unknown_hash(&self) {
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
-                "{FIELD} looks like a hash; if it is made from the content, the second of two equal events is skipped: \
-                 have the producer set a new id for each event, or if it does, use DeduplicationId::new().asserted_unique()"
+                "{FIELD} looks like a hash; if it is derived from the content, the second of two \
+                 identical events is skipped: have the producer set a new id for each event, or \
+                 use DeduplicationId::new().asserted_unique() if it already does"
             );
         }
     }

@@ -50,8 +50,8 @@ pub enum KeyProblem {
     },
     /// The strategy needs the body, but the body is stored in S3 and no payload resolver is set.
     #[error(
-        "the body is an offloaded payload, a pointer to S3; set a payload resolver, or key by \
-         MessageId or Attribute"
+        "the body is an offloaded payload, a pointer to S3; set a payload resolver, or use the \
+         MessageId or Attribute key strategy"
     )]
     Offloaded,
     /// The field's value does not uniquely identify a message.

@@ -125,7 +125,7 @@ impl Place {
     /// Returns the string or number at this location.
     fn find(&self, body: &str) -> Result<String, KeyProblem> {
         match self.raw(body) {
-            Ok(raw) => self.text(raw, "text or a number"),
+            Ok(raw) => self.text(raw, "a string or a number"),
             Err(NotFound::Missing) => Err(KeyProblem::Missing {
                 field: self.field(),
             }),
@@ -161,7 +161,7 @@ impl Place {
 fn text_or_number(value: &RawValue) -> Result<String, &'static str> {
     let json = value.get();
     match json.as_bytes().first() {
-        Some(b'"') => serde_json::from_str(json).map_err(|_| "text with half of a surrogate pair"),
+        Some(b'"') => serde_json::from_str(json).map_err(|_| "a string with an unpaired surrogate"),
         Some(b'-' | b'0'..=b'9') => Ok(json.to_owned()),
         Some(b'n') => Err("null"),
         Some(b't' | b'f') => Err("a boolean"),

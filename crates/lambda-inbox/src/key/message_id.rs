@@ -136,7 +136,7 @@ pub(super) fn key_from_outbox_id(id: &str) -> Result<FoundKey, KeyProblem> {
     let field = || format!("message attribute {:?}", OUTBOX_ID_ATTRIBUTE);
     let published = uuid_timestamp(id).ok_or_else(|| KeyProblem::NotAnIdentity {
         field: field(),
-        problem: "is not a UUID of version 7, as an outbox sends it",
+        problem: "is not a valid outbox id (a version 7 UUID)",
     })?;
     Ok(FoundKey {
         // If the outbox sends a message twice, each copy gets a different `SentTimestamp`, so use
@@ -166,7 +166,7 @@ pub(super) fn key_from_redrive_stamp(record: &RawRecord) -> Result<FoundKey, Key
     let field = || format!("message attribute {REDRIVE_STAMP_ATTRIBUTE:?}");
     let malformed = || KeyProblem::NotAnIdentity {
         field: field(),
-        problem: "is malformed; it looks like v1;<message id>;<milliseconds>, as a String",
+        problem: "is malformed; expected the string v1;<message id>;<milliseconds>",
     };
     let stamp = record
         .message_attributes

@@ -30,10 +30,11 @@ impl WeakId {
                  the producer set a new id for each event"
             }
             Self::BodyHash => {
-                "MessageDeduplicationId is a hash of the body, which does not tell equal events \
-                 apart; such messages are keyed by the id that AWS assigned, so a producer's \
-                 retry after five minutes is processed again: have the producer set a new id for each \
-                 event, or use DeduplicationId::new().asserted_unique() if bodies never repeat"
+                "MessageDeduplicationId is a hash of the body, which does not tell identical \
+                 events apart; such messages are keyed by the id that AWS assigned, so a \
+                 producer's retry after five minutes is processed again: have the producer set a \
+                 new id for each event, or use DeduplicationId::new().asserted_unique() if bodies \
+                 never repeat"
             }
         }
     }

@@ -357,20 +357,22 @@ pub enum PublishError {
         destination: String,
     },
     /// The destination is a FIFO queue or topic, but the message has no group.
-    #[error("{destination} keeps an order, so say the message's group: .group(order_id)")]
+    #[error("{destination} is a FIFO queue or topic, so set a message group: .group(order_id)")]
     NoGroup {
         /// The queue or topic.
         destination: String,
     },
     /// The group is not a valid SQS message group id.
     #[error(
-        "the name of a group has up to 128 letters, digits and punctuation marks of ASCII, and no blanks"
+        "the name of a group must be at most 128 ASCII letters, digits or punctuation marks, with \
+         no blanks"
     )]
     Group,
     /// The message is too large for its destination.
     #[error(
-        "the body and the attributes have {size} bytes; there must be a body, and at most {max} bytes in all: put large \
-         content into S3 and send its address, or if the destination takes more, say .maximum_message_size(bytes)"
+        "the message is empty or too large ({size} bytes with attributes); there must be a body, \
+         and at most {max} bytes in all: store large content in S3 and send its location, or set \
+         .maximum_message_size(bytes) if the destination allows more"
     )]
     Size {
         /// The size of the message, in bytes.
@@ -383,8 +385,9 @@ pub enum PublishError {
     ///
     /// This happens only in a serializable transaction, or if the tables have not been migrated.
     #[error(
-        "another transaction that publishes to the same group has not ended within the lock_timeout: run the migrate \
-         function, and in a serializable transaction publish late"
+        "another transaction that publishes to the same group has not ended within the \
+         lock_timeout: run the migrate function, and publish as late as possible in a \
+         serializable transaction"
     )]
     GroupInUse {
         /// Tells the inbox to retry the incoming message.
@@ -393,7 +396,8 @@ pub enum PublishError {
     },
     /// The delay is too long, or the destination does not support delays.
     #[error(
-        "a delay of {delay:?} is not possible: SQS takes 15 minutes at most, and none for topics and FIFO queues"
+        "a delay of {delay:?} is not supported: standard queues allow 15 minutes at most, and \
+         topics and FIFO queues allow none"
     )]
     Delay {
         /// The requested delay.
@@ -401,8 +405,10 @@ pub enum PublishError {
     },
     /// The attributes are not valid for SQS.
     #[error(
-        "attributes are texts that are not empty, or numbers; there may be nine besides inbox-id, which the outbox adds; a \
-         name has up to 256 letters, digits, _, - and points, no point first, last or twice in a row, and no AWS. or Amazon. in front"
+        "invalid message attributes: valid attributes are texts (not empty) or numbers; at most \
+         nine are allowed besides inbox-id, which the outbox adds; a name has up to 256 letters, \
+         digits, _, - and periods, with no leading, trailing or consecutive periods, and no AWS. \
+         or Amazon. prefix"
     )]
     Attributes,
     /// The body could not be serialized as JSON.
@@ -410,8 +416,8 @@ pub enum PublishError {
     Body(String),
     /// The statement failed.
     #[error(
-        "the message was not stored in the outbox; if its table or a function is missing, or the role may not use them, \
-         run the migrate function"
+        "the message was not stored in the outbox; if its table or a function is missing, or the \
+         role lacks privileges on them, run the migrate function"
     )]
     Database(#[source] sqlx::Error),
 }

@@ -213,7 +213,8 @@ fn status_after_attempt(row: &OutboxRow, result: SendResult) -> Noted {
 /// The error that is returned if the relay cannot read the outbox or record its results.
 #[derive(thiserror::Error)]
 #[error(
-    "the outbox cannot be used; if its table is missing or the role may not use it, run the migrate function"
+    "the outbox cannot be used; if its table is missing or the role lacks privileges on it, run \
+     the migrate function"
 )]
 pub struct RelayError(#[from] sqlx::Error);
 

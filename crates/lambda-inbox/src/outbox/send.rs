@@ -59,7 +59,9 @@ pub(super) async fn send(rows: &[&OutboxRow], until: Instant) -> Vec<SendResult>
                     Some(address) => send_request(&address, &rows).await,
                     None => same_result_for_all(
                         &rows,
-                        &SendResult::Refused("its destination is no ARN".to_owned()),
+                        &SendResult::Refused(
+                            "no ARN can be parsed from the destination".to_owned(),
+                        ),
                     ),
                 };
                 (indices, results)
@@ -118,7 +120,7 @@ async fn send_request(address: &Address, rows: &[&OutboxRow]) -> Vec<SendResult>
         false => topic::send_to_topic(address, rows).await,
         #[cfg(not(feature = "sns"))]
         false => Err(SendResult::Failed(
-            "this program was built without the feature sns".to_owned(),
+            "this application was built without the sns feature".to_owned(),
         )),
     };
     match results {
@@ -199,7 +201,7 @@ fn entry_results<'a>(
 ) -> Vec<SendResult> {
     let mut results = same_result_for_all(
         rows,
-        &SendResult::Failed("SQS said nothing about it".to_owned()),
+        &SendResult::Failed("AWS's response said nothing about this message".to_owned()),
     );
     let mut set = |id: &str, result| {
         let slot = id

@@ -20,9 +20,9 @@ const CONCURRENT_FETCHES_MAX: usize = 8;
 /// The rejection reason for an outbox message whose id contains no send time. Such a message has a
 /// different `SentTimestamp` each time that the outbox resends it, so an inbox with the
 /// time-ordered layout would not detect the duplicates.
-const MISSING_SEND_TIME_REASON: &str = "the attribute inbox-id holds no send time, which the time-ordered \
-    layout needs: use the keyed layout, or let the sender publish with a fresh id (see \
-    \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
+const MISSING_SEND_TIME_REASON: &str = "the attribute inbox-id contains no send time, which the \
+     time-ordered layout needs: use the keyed layout, or have the sender publish with a fresh id \
+     (see \"A time-ordered receiver\" in docs/guide/outbox-ids.md)";
 
 /// Sets each record's `entry`, which contains its key, or its `rejection` if no key can be
 /// assigned.
@@ -156,7 +156,7 @@ impl Record {
             None => unwrapping.await,
             Some(_) => timeout_at(deadline.pre_handler_until(), unwrapping)
                 .await
-                .map_err(|_| Verdict::failed("its offloaded payload was not fetched in time"))?,
+                .map_err(|_| Verdict::failed("fetching the offloaded payload timed out"))?,
         };
         result.map_err(|error| {
             let id = self.id().unwrap_or_default();

@@ -158,7 +158,7 @@ impl Record {
         }
         if self.raw.is_tombstone() {
             return Verdict::poison(format!(
-                "the record has no body, as a tombstone has none; let the handler take a \
+                "the record is a tombstone, which has no body; change the handler to accept a \
                  Message<Option<T>> ({reason})"
             ));
         }

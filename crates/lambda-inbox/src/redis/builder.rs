@@ -42,7 +42,8 @@ impl RedisInbox {
         lambda_inbox_connect::check_environment()?;
         let url = REDIS_URL.in_env().ok_or(DatabaseEnvError::Missing {
             name: REDIS_URL.name,
-            why: "it looks like rediss://user:password@host:6379, or redis://host:6379 without TLS",
+            why: "set it to a URL such as rediss://user:password@host:6379, or redis://host:6379 \
+                 without TLS",
         })?;
         builder(consumer.into(), url, &|name| std::env::var(name).ok())
     }

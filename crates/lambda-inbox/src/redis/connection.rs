@@ -92,12 +92,12 @@ pub(super) fn describe_error(server: &ConnectionInfo, error: &RedisError) -> Str
             "; check the URL's user and password"
         }
         _ if error.is_timeout() => {
-            "; check the security groups (Serverless has ports 6379 and 6380), and that the URL begins with rediss:// if \
-             the server wants TLS"
+            "; check the security groups (Serverless uses ports 6379 and 6380), and that the URL \
+             begins with rediss:// if the server requires TLS"
         }
         _ if error.is_io_error() => {
-            "; check the address, that the URL begins with rediss:// if the server wants TLS, and that the system or \
-             SSL_CERT_FILE has its certificate authority"
+            "; check the address, that the URL begins with rediss:// if the server requires TLS, \
+             and that the server's CA is in the system's trust store or in SSL_CERT_FILE"
         }
         _ => "",
     };
@@ -118,7 +118,7 @@ pub(super) async fn with_deadline<T>(
     tokio::select! {
             biased;
     output = future => Ok(output),
-            () = timeout => Err(io::Error::new(io::ErrorKind::TimedOut, "it did not answer in time").into()),
+            () = timeout => Err(io::Error::new(io::ErrorKind::TimedOut, "the server did not answer in time").into()),
         }
 }
 
@@ -129,7 +129,8 @@ fn warn_if_eviction_enabled(policy: Option<&str>) {
         WARNING.call_once(|| {
             tracing::warn!(
                 policy,
-                "Redis drops keys if its memory is full, and their messages can run again: set maxmemory-policy to noeviction"
+                "Redis evicts keys when its memory is full, so messages can be processed twice: \
+                 set maxmemory-policy to noeviction"
             );
         });
     }

@@ -130,10 +130,12 @@ impl<'a> Keys<'a> {
             Reply::Done(stored) => Err(self.verdict_for_done(position, stored)),
             Reply::Busy => Err(Verdict::new(
                 Outcome::Busy,
-                "another delivery of the same message is in progress, or was killed and its time is not up yet",
+                "another delivery of the same message is in progress, or was killed and its claim \
+                 has not expired yet",
             )),
             Reply::AbsentOrUnrecognized => Err(Verdict::failed(
-                "its key in Redis holds a value that no inbox has written; keep other data out of `lambda-inbox|*`",
+                "the Redis key holds a value that no inbox wrote; keep other data out of \
+                 `lambda-inbox|*`",
             )),
         }
     }
@@ -148,11 +150,11 @@ impl<'a> Keys<'a> {
         let cause = match self.send(position, Step::Mark(self.retention)).await {
             Ok(Reply::Ok | Reply::Done(_)) => return verdict,
             Ok(Reply::Busy | Reply::AbsentOrUnrecognized) => {
-                "Redis has lost its claim, and another delivery holds the key".to_owned()
+                "Redis lost the claim, and another delivery holds the key".to_owned()
             }
             Err(Outage(reason)) => reason,
         };
-        let reason = format!("its handler has succeeded, but it may run again: {cause}");
+        let reason = format!("{cause}; the handler succeeded, but it may run again");
         Verdict::new(Outcome::Unknown, reason)
     }
 

@@ -158,7 +158,7 @@ pub(crate) enum DecodeError {
 fn field_suffix(field: &str) -> String {
     match field {
         "" => String::new(),
-        _ => format!(": its field {field:?} does not decode"),
+        _ => format!(": its field {field:?} cannot be decoded"),
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct Deployment {
     /// One short line for each value that could not be determined, with a hint on how to check it.
     pub(crate) not_checked: Vec<String>,
     /// The names of the queues and dead-letter queues whose settings could not be read.
-    pub(crate) unread_queues: Vec<String>,
+    pub(crate) unreadable_queues: Vec<String>,
     /// Errors from failed AWS requests, excluding permission errors.
     pub(crate) failed_requests: Vec<String>,
 }

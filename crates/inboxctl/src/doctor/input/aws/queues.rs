@@ -53,7 +53,7 @@ impl AccountReader {
             ..Queue::default()
         };
         let Some((url, attributes)) = self.read_attributes(arn, is_dead_letter_queue).await? else {
-            self.deployment.unread_queues.push(queue.name.clone());
+            self.deployment.unreadable_queues.push(queue.name.clone());
             return Ok((queue, None));
         };
         queue.fix_target = FixTarget::Account(format!(
