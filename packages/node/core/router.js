@@ -1,7 +1,8 @@
 'use strict';
 
-// Determines what kind of event has arrived, and dispatches it: SQS events go to service.js, and
-// other events to streams/ or verify/. Those two are loaded on first use, to keep cold starts short.
+// Determines what kind of event has arrived, and dispatches it: SQS events go to service.js, stream
+// and broker events to streams/, and direct invocations by `inboxctl verify` to verify/. Those two
+// are loaded on first use, to keep cold starts short.
 
 const { read } = require('./record/messages');
 const { processSqsBatch } = require('./service');

@@ -10,8 +10,8 @@
 //    transaction. Key and effect therefore commit together or not at all. If the key already
 //    exists, the message is a duplicate and the handler does not run.
 // 3. The partial batch response lists every message that is not proven to have committed. SQS
-//    redelivers those, and Lambda deletes the others. The exceptions are messages that the
-//    application skips, through the option `mismatch` or `claim.nothing()`.
+//    redelivers those, and Lambda deletes the others. The exceptions are `mismatch: 'skip'` (the
+//    default of `exactlyOnce`), and a handler of `exactlyOnce` that calls `claim.nothing()`.
 //
 // A crash at any point is safe. Before the COMMIT, Postgres rolls back both key and effect, and the
 // redelivery processes the message. After the COMMIT, the redelivery finds the key and is
@@ -49,15 +49,16 @@ async function processSqsBatch(engine, messages) {
 async function processMessages(engine, messages) {
   await engine.skipDuplicates(messages);
 
-  // Duplicates that keep being redelivered suggest that another message crashes the function before
-  // it can respond. The other redelivered messages then wait, so that the duplicates are acknowledged.
+  // If committed messages keep being redelivered, another message probably crashes the function.
+  // Postpone the other redeliveries, so that this invocation can acknowledge the committed ones.
   postpone(messages, engine.invocation.log);
 
-  // For each remaining message (see postgres/transaction.js):
+  // For each remaining message (see postgres/driver-worker.js):
   // - Claim: begin a transaction and insert the key. If another delivery has inserted the same key
   //   but not committed yet, the unique index makes this one wait for the result.
   // - Handle: call the handler with the transaction. If it throws or runs out of time, roll back.
   // - Settle: verify that the handler has not ended or aborted the transaction, and commit.
+  // With `exactlyOnce`, the handler claims and commits, and the inbox then looks up the key.
   await engine.runHandlers(messages);
   return engine.reportVerdicts(messages);
 }

@@ -30,7 +30,7 @@ const UNCONFIRMED_MAX = 500;
 
 /**
  * Looks for a record that ends the process. The records then run one at a time.
- * @typedef {object} Watch
+ * @typedef {object} CrashDetector
  * @property {(message: Message) => Promise<boolean>} begin Returns whether it may run.
  * @property {(message: Message) => Promise<void>} end
  */
@@ -44,13 +44,13 @@ class Lanes {
    * `followsSets` if the sets of a bulk handler have had part of the time. `claimsAhead` if no look-up has tested the connection of the only worker.
    * @param {Invocation} invocation
    * @param {Message[]} messages
-   * @param {{ parking?: Parking, watch?: Watch, followsSets?: boolean, claimsAhead?: boolean }} [options]
+   * @param {{ parking?: Parking, crashDetector?: CrashDetector, followsSets?: boolean, claimsAhead?: boolean }} [options]
    */
-  constructor(invocation, messages, { parking, watch, followsSets = false, claimsAhead = false } = {}) {
+  constructor(invocation, messages, { parking, crashDetector, followsSets = false, claimsAhead = false } = {}) {
     this.invocation = invocation;
     this.messages = messages;
     this.parking = parking;
-    this.watch = watch;
+    this.crashDetector = crashDetector;
     this.followsSets = followsSets;
     this.claimsAhead = claimsAhead;
     this.guard = invocation.form.guard;
@@ -60,7 +60,7 @@ class Lanes {
     this.lanes = lanesOf(open)
       .map(untilPostponed)
       .filter((lane) => lane.length);
-    this.firstLanes = this.lanes.splice(0, this.guard?.isShared || watch ? 1 : atOnce(open, invocation.settings.concurrency));
+    this.firstLanes = this.lanes.splice(0, this.guard?.isShared || crashDetector ? 1 : atOnce(open, invocation.settings.concurrency));
     this.waiting = this.lanes.flat().filter(canRun).length;
   }
 
@@ -91,7 +91,7 @@ class Lanes {
 
   /** @type {(worker: Worker, lane: Message[], before?: Promise<void>) => Promise<void>} */
   async #work(worker, lane, before) {
-    const { guard, watch, invocation } = this;
+    const { guard, crashDetector, invocation } = this;
     const [first] = lane;
     if (this.claimsAhead && this.#limitOf(first)) {
       const outage = await worker.claimAhead?.(first, () => this.#limitOf(first) ?? 0);
@@ -106,7 +106,7 @@ class Lanes {
     };
     for (let message; (message = peek());) {
       if (guard?.isShared) await Promise.resolve(before).then(() => guard.makeWay(invocation.ends));
-      if (watch && canRun(message) && this.#limitOf(message) && !(await watch.begin(message))) {
+      if (crashDetector && canRun(message) && this.#limitOf(message) && !(await crashDetector.begin(message))) {
         lane.splice(0, placeOf(message) === 'stored' ? lane.length : 1);
         continue;
       }
@@ -116,7 +116,7 @@ class Lanes {
       invocation.progress.unstarted = this.waiting + own.length;
       if (canRun(message)) await this.#attempt(worker, message, limit, peek);
       await this.#conclude(message);
-      await watch?.end(message);
+      await crashDetector?.end(message);
       if (message.state.attempt?.obstacle?.isOutage) return;
       if (this.#holdsUpItsGroup(message)) own.length = 0;
     }
@@ -130,7 +130,7 @@ class Lanes {
     /** @type {Next} */
     const next = () => {
       const following = peek();
-      const itsLimit = following && canRun(following) && !this.watch && this.#limitOf(following, longestWithThis());
+      const itsLimit = following && canRun(following) && !this.crashDetector && this.#limitOf(following, longestWithThis());
       return itsLimit ? { message: following, limit: itsLimit } : undefined;
     };
     progress.hasAnyStarted = true;

@@ -1,6 +1,7 @@
 'use strict';
 
-// The engine for bulk handlers, which process a set of messages in one transaction.
+// The engine for bulk handlers, which process a set of messages in one transaction. If a set
+// fails, sets.js halves it until the failing messages are found.
 
 const { PostgresEngine } = require('../postgres/engine');
 const { findDuplicatesInBulk } = require('./look-up');
@@ -12,10 +13,10 @@ class BulkEngine extends PostgresEngine {
   /**
    * @protected
    * @param {Message[]} messages
-   * @param {boolean} areProbablyNew
+   * @param {boolean} mayOmitLookUp
    */
-  lookUp(messages, areProbablyNew) {
-    return findDuplicatesInBulk(this.invocation, messages, areProbablyNew);
+  lookUp(messages, mayOmitLookUp) {
+    return findDuplicatesInBulk(this.invocation, messages, mayOmitLookUp);
   }
 
   /** @param {Message[]} messages */

@@ -18,7 +18,7 @@ const { setsOf, tiesOf, wavesOf } = require('./plan');
 const { claimOf } = require('./sql');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
-/** @import { Parking, Watch } from '../batch/lanes.js' */
+/** @import { Parking, CrashDetector } from '../batch/lanes.js' */
 /** @import { Message } from '../record/messages.js' */
 /** @import { Attempt } from '../record/state.js' */
 
@@ -51,21 +51,21 @@ class Sets {
   /**
    * @param {PostgresInvocation} invocation
    * @param {Message[]} messages
-   * @param {{ parking?: Parking, watch?: Watch }} options
+   * @param {{ parking?: Parking, crashDetector?: CrashDetector }} options
    */
-  constructor(invocation, messages, { parking, watch }) {
+  constructor(invocation, messages, { parking, crashDetector }) {
     this.invocation = invocation;
     this.parking = parking;
-    this.watch = watch;
+    this.crashDetector = crashDetector;
     this.messages = messages.filter((it) => isOpen(it) && !it.parking?.isBehind);
   }
 
   /** Runs each message that is open, and finds out which have committed. */
   async run() {
-    const { parking, watch } = this;
+    const { parking, crashDetector } = this;
     const { consumer, settings, log } = this.invocation;
     try {
-      if (!parking?.runsDue && !watch) await this.#runWaves();
+      if (!parking?.runsDue && !crashDetector) await this.#runWaves();
     } catch (error) {
       if (!this.#hasClaimed) throw error;
       // What is proven stays done.
@@ -74,7 +74,7 @@ class Sets {
     if (this.#isOutage) return;
     const rest = this.messages.filter(isOpen);
     for (const message of rest.filter(canShare)) message.claimSql ??= claimOf(consumer, [message], settings.claimWaitMs);
-    await new Lanes(this.invocation, rest, { parking, watch, followsSets: this.#hasStarted }).run();
+    await new Lanes(this.invocation, rest, { parking, crashDetector, followsSets: this.#hasStarted }).run();
     await this.#reportUnfinishedSearch(rest);
   }
 

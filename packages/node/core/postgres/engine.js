@@ -1,6 +1,6 @@
 'use strict';
 
-// The steps of one invocation on Postgres. service.js calls them in order for an SQS event.
+// The steps of one invocation on Postgres. The router, the service and streams/ call them.
 
 const { Lanes } = require('../batch/lanes');
 const { count, report, warnAboutNilIds } = require('../batch/report');
@@ -9,7 +9,7 @@ const { checkDeployment } = require('./checks');
 const { findDuplicates, queryWithRetry } = require('./look-up');
 
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
-/** @import { Parking, Watch } from '../batch/lanes.js' */
+/** @import { Parking, CrashDetector } from '../batch/lanes.js' */
 /** @import { Message } from '../record/messages.js' */
 
 /** @typedef {PostgresEngine} Engine */
@@ -55,21 +55,21 @@ class PostgresEngine {
     // worker, because with several, a timeout may only mean that the pool is busy.
     const hasOneWorker = Math.min(messages.length, settings.concurrency) === 1;
     const canClaimAhead = hasOneWorker && Boolean(this.#options.canClaimAhead);
-    const areProbablyNew = this.lookUpPolicy?.beginBatch(messages, canClaimAhead) ?? false;
-    this.#claimsAhead = areProbablyNew && canClaimAhead;
+    const mayOmitLookUp = this.lookUpPolicy?.beginBatch(messages, canClaimAhead) ?? false;
+    this.#claimsAhead = mayOmitLookUp && canClaimAhead;
 
     warnAboutNilIds(consumer, messages, log);
-    await this.lookUp(messages, areProbablyNew);
+    await this.lookUp(messages, mayOmitLookUp);
     await checkDeployment(this.invocation, messages, this.#privileges);
   }
 
   /**
    * @protected
    * @param {Message[]} messages
-   * @param {boolean} areProbablyNew
+   * @param {boolean} mayOmitLookUp
    */
-  lookUp(messages, areProbablyNew) {
-    return findDuplicates(this.invocation, messages, areProbablyNew);
+  lookUp(messages, mayOmitLookUp) {
+    return findDuplicates(this.invocation, messages, mayOmitLookUp);
   }
 
   /**
@@ -77,7 +77,7 @@ class PostgresEngine {
    * in order, such as a FIFO group, and a worker runs one lane after the other. If the result of a
    * COMMIT is unknown, the message counts as failed unless `confirmCommits` finds its key.
    * @param {Message[]} messages
-   * @param {{ parking?: Parking, watch?: Watch }} [streamHooks] They record the failures and crashes of stream records.
+   * @param {{ parking?: Parking, crashDetector?: CrashDetector }} [streamHooks] They record the failures and crashes of stream records.
    */
   runHandlers(messages, streamHooks = {}) {
     return new Lanes(this.invocation, messages, { ...streamHooks, claimsAhead: this.#claimsAhead }).run();
@@ -94,8 +94,8 @@ class PostgresEngine {
   }
 
   /**
-   * Fails the invocation if the database was unusable, unless a message is done. Only a response
-   * can acknowledge that message, so the outage is then left for the next invocation to report.
+   * Fails the invocation if the database was unusable, unless a message can be acknowledged.
+   * That needs a response, so the next invocation then reports the outage.
    * @param {Message[]} messages
    */
   failOnOutage(messages) {
@@ -105,6 +105,7 @@ class PostgresEngine {
     const madeProgress = messages.some(({ state, item: streamRecord }) => state.isDone && (!streamRecord || state.attempt));
     if (!outage || madeProgress) return;
     count(this.invocation.consumer, ['outages']);
+    // `form` has the steps in which `createInbox` and `exactlyOnce` differ.
     this.invocation.form.giveUp(outage.claimError);
   }
 

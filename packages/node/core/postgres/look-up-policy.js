@@ -27,7 +27,7 @@ class LookUpPolicy {
    */
   beginBatch(messages, canClaimAhead) {
     const mayOmit = this.#expectsNew && (canClaimAhead || clock.now() - this.#lastEnded < IDLE_MAX_MS);
-    // A batch that fails its invocation never reaches `endBatch`.
+    // Reset the policy now, because a failed invocation never reaches `endBatch`.
     this.requireLookUp();
     return mayOmit && messages.every(needsNoLookUp);
   }
@@ -45,7 +45,7 @@ class LookUpPolicy {
 }
 
 /**
- * Returns whether this is a first delivery from a standard queue. In a FIFO group, a claim that gets
+ * Returns whether this is a runnable first delivery from a standard queue. In a FIFO group, a claim that gets
  * no response would block all messages behind it.
  * @param {Message} message
  */

@@ -3,14 +3,14 @@
 // Processes the events of Kinesis, DynamoDB Streams, Kafka and Amazon MQ.
 //
 // These sources cannot redeliver an individual record, so the invocation fails unless every record
-// has committed or is in the table `inbox_parked`. There, a record is either stored, and is retried
-// automatically, or parked, and waits for an operator.
+// has committed or is in the table `inbox_parked`. A row there is either stored (retried
+// automatically) or parked (waiting for an operator).
 
 const { partialBatchResponse } = require('../batch/response');
 const { clock } = require('../ground/clock');
 const { printable } = require('../ground/errors');
 const { RESERVE_MS, isOpen, mayStillCommit, placeOf } = require('../record/messages');
-const { Starts } = require('./parking/crashes');
+const { CrashDetector } = require('./parking/crashes');
 const { Parking } = require('./parking/table');
 
 /** @import { Response } from '../../index.js' */
@@ -26,6 +26,7 @@ const { Parking } = require('./parking/table');
  * @type {(engine: Engine, event: unknown, messages: Message[]) => Promise<Response>}
  */
 async function processStreamBatch(engine, event, messages) {
+  // The next SQS batch needs its look-up, even if this invocation fails early.
   engine.lookUpPolicy?.requireLookUp();
   try {
     const parking = new Parking(engine.invocation);
@@ -41,10 +42,10 @@ async function processStreamBatch(engine, event, messages) {
 
 /** @type {(engine: Engine, parking: ParkingTable, messages: Message[]) => Promise<Response>} */
 async function processRecords(engine, parking, messages) {
-  const crashDetector = new Starts(parking);
+  const crashDetector = new CrashDetector(parking);
   await engine.skipDuplicates(messages);
   await crashDetector.open(engine.invocation.consumer, messages);
-  await engine.runHandlers(messages, { parking, watch: crashDetector.isWatched ? crashDetector : undefined });
+  await engine.runHandlers(messages, { parking, crashDetector: crashDetector.isWatched ? crashDetector : undefined });
   await parking.close();
   await crashDetector.close(messages);
   const verdicts = await engine.reportVerdicts(messages);
@@ -66,7 +67,8 @@ async function processDueRecords(engine, parking, source) {
     await engine.runHandlers(due, { parking });
     await parking.close();
     await engine.reportVerdicts(due);
-    // If no record is done or parked, the next iteration would get the same records.
+    // If no record is done or parked, the next iteration would get the same records. Also stop if a
+    // handler that timed out could still commit.
     if (due.every((message) => isOpen(message) || placeOf(message) === 'stored') || due.some(mayStillCommit)) return;
   }
 }

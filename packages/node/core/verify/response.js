@@ -7,10 +7,10 @@ const { withoutStack } = require('../batch/report');
 const { partialBatchResponse } = require('../batch/response');
 
 /**
- * The answer is also printed, because a wrapper may replace the response.
+ * Also prints the result, because middleware may replace the response.
  * @param {import('../batch/invocation.js').Invocation} invocation
  * @param {import('../record/messages.js').Message[]} messages
- * @param {object} [warnings] The database's warnings about the deployment, if it was asked.
+ * @param {object} [warnings] The database's warnings about the deployment. Only a processed probe has them.
  */
 function verifyResponse({ consumer, form }, messages, warnings) {
   const judged = judgeBatch(messages, form.judgeAttempt);

@@ -1,5 +1,6 @@
-"""Determines what kind of event has arrived, and dispatches it: SQS events go to service.py, and
-other events to streams/ or verify/. Those two are imported on first use, to keep cold starts short."""
+"""Determines what kind of event has arrived, and dispatches it: SQS events go to service.py, stream
+and broker events to streams/, and direct invocations by `inboxctl verify` to verify/. Those two
+are imported on first use, to keep cold starts short."""
 
 from __future__ import annotations
 

@@ -8,8 +8,8 @@ already processed. The inbox makes that harmless:
    transaction. Key and effect therefore commit together or not at all. If the key already exists,
    the message is a duplicate and the handler does not run.
 3. The partial batch response lists every message that is not proven to have committed. SQS
-   redelivers those, and Lambda deletes the others. The exceptions are messages that the
-   application skips, through the option `mismatch` or `claim.nothing()`.
+   redelivers those, and Lambda deletes the others. The exceptions are `mismatch="skip"` (the
+   default of `exactly_once`), and a handler of `exactly_once` that calls `claim.nothing()`.
 
 A crash at any point is safe. Before the COMMIT, Postgres rolls back both key and effect, and the
 redelivery processes the message. After the COMMIT, the redelivery finds the key and is
@@ -35,17 +35,19 @@ async def process_sqs_batch(engine: PostgresEngine, messages: list[Message]) -> 
     engine.update_look_up_policy(messages)
 
     # Apply the backoff to the failed messages, and list them in the partial batch response.
+    # inbox/create.py then sends the outbox.
     return await respond(engine.invocation, verdicts)
 
 
 async def process_messages(engine: PostgresEngine, messages: list[Message]) -> Judged:
     """Processes the messages, and returns each with its verdict: the outcome and its reason."""
     await engine.skip_duplicates(messages)
-    # From here on, an outage does not exit the process if the response would acknowledge a message.
+    # In an outage, the process may exit to get new connections. From here on, it must not exit if
+    # one of these messages can be acknowledged.
     engine.invocation.response_messages = messages
 
-    # Duplicates that keep being redelivered suggest that another message crashes the function before
-    # it can respond. The other redelivered messages then wait, so that the duplicates are acknowledged.
+    # If committed messages keep being redelivered, another message probably crashes the function.
+    # Postpone the other redeliveries, so that this invocation can acknowledge the committed ones.
     postpone(messages, engine.invocation.log)
 
     # For each remaining message (see postgres/transaction.py):
@@ -53,5 +55,6 @@ async def process_messages(engine: PostgresEngine, messages: list[Message]) -> J
     #   but not committed yet, the unique index makes this one wait for the result.
     # - Handle: call the handler with the transaction. If it raises or runs out of time, roll back.
     # - Settle: verify that the handler has not ended or aborted the transaction, and commit.
+    # With `exactly_once`, the handler claims and commits, and the inbox then looks up the key.
     await engine.run_handlers(messages)
     return await engine.report_verdicts(messages)

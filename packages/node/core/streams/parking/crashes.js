@@ -37,7 +37,7 @@ const seen = new Set();
 const startRow = (row) => row.slice(0, -1) + (parseInt(row.slice(-1), 16) ^ 1).toString(16);
 
 /** The starts of one batch. */
-class Starts {
+class CrashDetector {
   /** Whether the records must run one at a time, each between `begin` and `end`. */
   isWatched = false;
   #counts = false;
@@ -100,4 +100,4 @@ class Starts {
   }
 }
 
-module.exports = { STARTS_MAX, Starts, startRow };
+module.exports = { STARTS_MAX, CrashDetector, startRow };

@@ -29,7 +29,7 @@ class Parking(Protocol):
     async def note_try(self, message: Message, why: str) -> None: ...
 
 
-class Watch(Protocol):
+class CrashDetector(Protocol):
     """Looks for a record that ends the process. The records then run one at a time."""
 
     async def begin(self, message: Message) -> bool: ...
@@ -39,13 +39,21 @@ class Watch(Protocol):
 class Lanes:
     """The messages of a lane run one after the other."""
 
-    def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None):
-        self._invocation, self._form, self._messages, self._parking, self._watch = invocation, invocation.form, messages, parking, watch
+    def __init__(
+        self, invocation: Invocation, messages: list[Message], parking: Parking | None = None, crash_detector: CrashDetector | None = None
+    ):
+        self._invocation, self._form, self._messages, self._parking, self._crash_detector = (
+            invocation,
+            invocation.form,
+            messages,
+            parking,
+            crash_detector,
+        )
         # An ordered source needs each outcome at once, because a group waits for it. So does one whose failures we must note.
         self._confirms_each = parking is not None or any(message.group is not None for message in messages)
         self._unconfirmed: list[Message] = []
         unfinished = [message for message in messages if message.is_open and not message.is_behind]
-        workers = 1 if self._watch else at_once(unfinished, invocation.settings.concurrency)
+        workers = 1 if self._crash_detector else at_once(unfinished, invocation.settings.concurrency)
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
         self._waiting = Waiting(unfinished, lambda it: it.state.can_run)
         self._turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
@@ -80,7 +88,12 @@ class Lanes:
                     lane[0].state.note_attempt(outage)
                     return
             while message := self._peek(lane):
-                if self._watch and message.state.can_run and self._turn_of(message) and not await self._watch.begin(message):
+                if (
+                    self._crash_detector
+                    and message.state.can_run
+                    and self._turn_of(message)
+                    and not await self._crash_detector.begin(message)
+                ):
                     self._waiting.remove(lane.popleft())
                     self._stop_group_if_failed(message, lane)
                     continue
@@ -103,8 +116,8 @@ class Lanes:
             message.state.note_attempt(attempt)
             self._note_time(message, attempt, limit, began)
         await self._conclude(message)
-        if self._watch:
-            await self._watch.end(message)
+        if self._crash_detector:
+            await self._crash_detector.end(message)
         self._stop_group_if_failed(message, lane)
 
     def _stop_group_if_failed(self, message: Message, lane: deque[Message]) -> None:
@@ -131,7 +144,11 @@ class Lanes:
     def _next(self, lane: deque[Message], succeeded: Message, began: float) -> tuple[Message, float] | None:
         self._note_success(succeeded, began)
         message = self._peek(lane)
-        return (message, limit) if message and message.state.can_run and not self._watch and (limit := self._turn_of(message)) else None
+        return (
+            (message, limit)
+            if message and message.state.can_run and not self._crash_detector and (limit := self._turn_of(message))
+            else None
+        )
 
     def _turn_of(self, message: Message) -> float | None:
         return self._turns.turn(self._invocation.left, self._waiting.besides(message), message.receives)

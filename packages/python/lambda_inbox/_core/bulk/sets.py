@@ -10,7 +10,7 @@ from collections import deque
 from typing import NamedTuple
 
 from ..batch.invocation import Invocation
-from ..batch.lanes import Lanes, Parking, Watch
+from ..batch.lanes import CrashDetector, Lanes, Parking
 from ..batch.turns import TURNS_MAX
 from ..ground.errors import Outage, first_line
 from ..outcome.verdict import is_busy
@@ -52,8 +52,8 @@ class _Failed(NamedTuple):
 class Sets:
     """One batch of a bulk handler."""
 
-    def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None, watch: Watch | None):
-        self._invocation, self._parking, self._watch = invocation, parking, watch
+    def __init__(self, invocation: Invocation, messages: list[Message], parking: Parking | None, crash_detector: CrashDetector | None):
+        self._invocation, self._parking, self._crash_detector = invocation, parking, crash_detector
         self._messages = [it for it in messages if it.is_open and not it.is_behind]
         self._has_started = self._has_claimed = False
         self._busy_claims = 0
@@ -64,7 +64,7 @@ class Sets:
         """Runs each message that is open, and finds out which have committed."""
         invocation = self._invocation
         try:
-            if not self._watch and not (self._parking and self._parking.runs_due):
+            if not self._crash_detector and not (self._parking and self._parking.runs_due):
                 await self._run_waves()
         except _Unserved:
             return
@@ -77,7 +77,7 @@ class Sets:
         rest = [it for it in self._messages if it.is_open]
         for message in filter(_can_share, rest):
             message.claim_sql = message.claim_sql or claim_of(invocation.consumer, [message], invocation.settings.claim_wait_ms)
-        await Lanes(invocation, rest, self._parking, self._watch).run(follows_sets=self._has_started)
+        await Lanes(invocation, rest, self._parking, self._crash_detector).run(follows_sets=self._has_started)
         await self._report_unfinished_search(rest)
 
     async def _run_waves(self) -> None:

@@ -1,9 +1,9 @@
-"""The steps of one invocation on Postgres. service.py calls them in order for an SQS event."""
+"""The steps of one invocation on Postgres. The router, the service and streams/ call them."""
 
 from __future__ import annotations
 
 from ..batch.invocation import Invocation
-from ..batch.lanes import Lanes, Parking, Watch
+from ..batch.lanes import CrashDetector, Lanes, Parking
 from ..batch.report import report, warn_about_nil_ids
 from ..outcome.outcomes import Judged
 from ..record.messages import Message
@@ -17,11 +17,12 @@ class PostgresEngine:
         """Without `look_up_policy`, every batch is looked up."""
         self.invocation = invocation
         self.look_up_policy = look_up_policy
-        self._are_probably_new = False
+        self._may_omit_look_up = False
         self._claims_ahead = False
 
     async def check_tables(self) -> None:
         """Raises unless the inbox's tables are safe to use. Call it before the first query for a key."""
+        # `form` has the steps in which `create_inbox` and `exactly_once` differ.
         await self.invocation.form.check_tables(self.invocation)
 
     async def skip_duplicates(self, messages: list[Message]) -> None:
@@ -30,22 +31,24 @@ class PostgresEngine:
         invocation = self.invocation
         if self.look_up_policy:
             can_claim_ahead = self._can_claim_ahead(messages)
-            self._are_probably_new = self.look_up_policy.begin_batch(messages, can_claim_ahead)
-            self._claims_ahead = self._are_probably_new and can_claim_ahead
+            self._may_omit_look_up = self.look_up_policy.begin_batch(messages, can_claim_ahead)
+            self._claims_ahead = self._may_omit_look_up and can_claim_ahead
 
         warn_about_nil_ids(invocation.consumer, messages, invocation.log)
-        await self._look_up(messages, self._are_probably_new)
+        await self._look_up(messages, self._may_omit_look_up)
         if messages:
             await check_deployment(invocation, messages)
 
-    async def run_handlers(self, messages: list[Message], parking: Parking | None = None, watch: Watch | None = None) -> None:
+    async def run_handlers(
+        self, messages: list[Message], parking: Parking | None = None, crash_detector: CrashDetector | None = None
+    ) -> None:
         """Claims, handles and settles each remaining message. If the result of a COMMIT is unknown,
         the message counts as failed unless `confirm_commits` finds its key.
 
-        `parking` and `watch` record the failures and crashes of stream records.
+        `parking` and `crash_detector` record the failures and crashes of stream records.
         """
-        await self._run_loop(messages, parking, watch)
-        if self._are_probably_new:
+        await self._run_messages(messages, parking, crash_detector)
+        if self._may_omit_look_up:
             await self._ping_if_claims_failed(messages)
 
     async def report_verdicts(self, messages: list[Message]) -> Judged:
@@ -58,8 +61,8 @@ class PostgresEngine:
         return verdicts
 
     def fail_on_outage(self, messages: list[Message]) -> None:
-        """Fails the invocation if the database was unusable, unless a message is done. Only a response
-        can acknowledge that message, so the outage is then left for the next invocation to report."""
+        """Fails the invocation if the database was unusable, unless a message can be acknowledged.
+        That needs a response, so the next invocation then reports the outage."""
         attempts = (message.state.attempt for message in messages)
         error = next((attempt.claim_error for attempt in attempts if attempt and attempt.is_outage), None)
         # A stream cannot acknowledge individual records (`item`), so its skipped duplicates do not count.
@@ -82,13 +85,13 @@ class PostgresEngine:
         has_one_worker = min(len(messages), self.invocation.settings.concurrency) == 1
         return has_one_worker and self.invocation.form.supports_early_claim
 
-    async def _look_up(self, messages: list[Message], are_probably_new: bool) -> None:
-        await find_duplicates(self.invocation, messages, are_probably_new)
+    async def _look_up(self, messages: list[Message], may_omit_look_up: bool) -> None:
+        await find_duplicates(self.invocation, messages, may_omit_look_up)
 
-    async def _run_loop(self, messages: list[Message], parking: Parking | None, watch: Watch | None) -> None:
-        """A lane is a list of messages that run in order, such as a FIFO group, and a worker runs one
-        lane after the other."""
-        await Lanes(self.invocation, messages, parking, watch).run(claims_ahead=self._claims_ahead)
+    async def _run_messages(self, messages: list[Message], parking: Parking | None, crash_detector: CrashDetector | None) -> None:
+        """Runs the messages in lanes. A lane is a list of messages that run in order, such as a FIFO
+        group, and a worker runs one lane after the other."""
+        await Lanes(self.invocation, messages, parking, crash_detector).run(claims_ahead=self._claims_ahead)
 
     async def _ping_if_claims_failed(self, messages: list[Message]) -> None:
         """If no claim succeeded and the cause is unclear, checks that the database is reachable. The

@@ -21,7 +21,7 @@ class LookUpPolicy:
     def begin_batch(self, messages: list[Message], can_claim_ahead: bool) -> bool:
         """Returns whether this batch can omit the look-up."""
         may_omit = self._expects_new and (can_claim_ahead or clock.wall_time() - self._last_ended < IDLE_MAX)
-        # A batch that fails its invocation never reaches `end_batch`.
+        # Reset the policy now, because a failed invocation never reaches `end_batch`.
         self.require_look_up()
         return may_omit and all(map(_needs_no_look_up, messages))
 
@@ -37,6 +37,6 @@ class LookUpPolicy:
 
 
 def _needs_no_look_up(message: Message) -> bool:
-    """Returns whether this is a first delivery from a standard queue. In a FIFO group, a claim that
+    """Returns whether this is a runnable first delivery from a standard queue. In a FIFO group, a claim that
     gets no response would block all messages behind it."""
     return not message.item and message.group is None and message.state.can_run and message.receives == 1

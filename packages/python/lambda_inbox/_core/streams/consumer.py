@@ -1,8 +1,8 @@
 """Processes the events of Kinesis, DynamoDB Streams, Kafka and Amazon MQ.
 
 These sources cannot redeliver an individual record, so the invocation fails unless every record has
-committed or is in the table `inbox_parked`. There, a record is either stored, and is retried
-automatically, or parked, and waits for an operator.
+committed or is in the table `inbox_parked`. A row there is either stored (retried
+automatically) or parked (waiting for an operator).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 from ..ground.errors import Incomplete, printable
 from ..postgres.engine import PostgresEngine
 from ..record.messages import Message
-from .parking.crashes import Starts
+from .parking.crashes import CrashDetector
 from .parking.sources import sources_to_run
 from .parking.table import Parking
 
@@ -20,12 +20,13 @@ from .parking.table import Parking
 async def process_stream_batch(engine: PostgresEngine, event: object, messages: list[Message]) -> dict[str, Any]:
     """Processes the event's records, and then those in the table that are due. The response lists no
     failures, which every event source mapping takes as success, even without ReportBatchItemFailures."""
+    # The next SQS batch needs its look-up, even if this invocation fails early.
     if engine.look_up_policy:
         engine.look_up_policy.require_look_up()
     parking = Parking(engine.invocation)
     has_due_records = await parking.look_up(messages)
     await _process_records(engine, parking, messages)
-    # From here on, an outage must not exit the process before the response acknowledges the records.
+    # The records can now be acknowledged, so an outage must no longer exit the process.
     engine.invocation.response_messages = messages
     if has_due_records:
         for source in await sources_to_run(engine.invocation, event, messages, parking.knows_sources):
@@ -34,7 +35,7 @@ async def process_stream_batch(engine: PostgresEngine, event: object, messages: 
 
 
 async def _process_records(engine: PostgresEngine, parking: Parking, messages: list[Message]) -> None:
-    crash_detector = Starts(parking)
+    crash_detector = CrashDetector(parking)
     await engine.skip_duplicates(messages)
     await crash_detector.open(engine.invocation.consumer, messages)
     await engine.run_handlers(messages, parking, crash_detector if crash_detector.is_watched else None)

@@ -11,7 +11,7 @@ from ..record.messages import Message
 
 
 def verify_response(invocation: Invocation, messages: list[Message], warnings: object = None) -> dict[str, Any]:
-    """The answer is also printed, because a wrapper may replace the response."""
+    """Also prints the result, because middleware may replace the response."""
     fields: dict[str, object] = {"consumer": invocation.consumer, "engine": invocation.form.engine, "records": len(messages)}
     if warnings is not None:
         fields["warnings"] = warnings

@@ -44,7 +44,7 @@ def start_row(row: str) -> str:
     return f"{row[:-1]}{int(row[-1], 16) ^ 1:x}"
 
 
-class Starts:
+class CrashDetector:
     """The starts of one batch. If it `is_watched`, the records must run one at a time, each between `begin` and `end`."""
 
     def __init__(self, table: Table):
