@@ -94,6 +94,7 @@ class Border(unittest.TestCase):
         for root, extension, code in [
             ("packages/node/core", "js", "const load = () => require('./{}/part');"),
             ("packages/python/lambda_inbox/_core", "py", "def load():\n    from .{}.part import Part"),
+            ("packages/python/lambda_inbox/_core", "py", "from lambda_inbox._core.{} import part"),
         ]:
             for extra in "streams", "bulk", "verify":
                 with self.subTest(root=root, extra=extra):
