@@ -26,12 +26,12 @@ const PHRASES = [
 
 /** @type {(error: any, writes: object[]) => Answer} */
 function answerOf(error, writes) {
-  if (error instanceof Late) return { kind: 'unclear', reason: 'no answer came in time' };
+  if (error instanceof Late) return { kind: 'unclear', reason: 'no answer before the timeout' };
   const [code, status] = [String(error?.code ?? error?.name), error?.$metadata?.httpStatusCode];
   const reason = withPhrase(code, error?.message);
   if (DENIED.test(code)) return { kind: 'denied', reason };
   // The SDK adds $metadata once it has tried to send.
-  if (!error?.$metadata) return { kind: 'failed', reason: `the client has refused the request with ${reason}` };
+  if (!error?.$metadata) return { kind: 'failed', reason: `the client rejected the request with ${reason}` };
   if (!(status >= 400 && status < 500) || code === 'TransactionInProgressException') return { kind: 'unclear', reason };
   if (code === 'TransactionCanceledException') return cancelled(error.CancellationReasons ?? [], writes);
   return { kind: BUSY.test(code) ? 'unclear' : 'failed', reason };
@@ -43,7 +43,11 @@ function answerOf(error, writes) {
  */
 function cancelled(reasons, writes) {
   if (reasons[0]?.Code === 'ConditionalCheckFailed') {
-    return { kind: 'known', item: reasons[0].Item, reason: 'its key is stored, but DynamoDB has not said for which body' };
+    return {
+      kind: 'known',
+      item: reasons[0].Item,
+      reason: 'the key already exists, but DynamoDB did not return its item; the next delivery will compare the bodies',
+    };
   }
   /** @type {Answer[]} */
   const answers = reasons.flatMap(({ Code = 'None', Message }, place) => {

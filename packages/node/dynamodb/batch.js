@@ -35,11 +35,12 @@ const SOURCES = { kinesis: 'Kinesis', dynamodb: 'a DynamoDB stream', kafka: 'Kaf
 
 /** @type {Record<string, string>} */
 const READ_FIXES = {
-  denied: "check the function's credentials, and allow it dynamodb:BatchGetItem on that table",
+  denied: "check the function's credentials, and grant it dynamodb:BatchGetItem on that table",
   failed: "LAMBDA_INBOX_DYNAMODB_TABLE must name a table in the client's region, with the partition key `id` (a string) and no sort key",
-  unclear: "check the table's capacity, and that the function's network reaches DynamoDB",
+  unclear: "check the table's capacity, and that the function can reach DynamoDB",
 };
-const WRITE_FIX = "check the function's credentials, and allow it dynamodb:PutItem on the table of keys, and each write of the handler";
+const WRITE_FIX =
+  "check the function's credentials, and its permissions for dynamodb:PutItem on the inbox table and for the handler's writes";
 
 /** The handler has not returned in time. */
 class Stopped extends Error {}
@@ -102,14 +103,15 @@ class Batch {
   /** @param {Message[]} messages */
   async findDuplicates(messages) {
     for (const message of messages.filter((it) => it.key && Buffer.byteLength(this.idOf(it)) > ID_BYTES_MAX)) {
-      message.state.noteDefect("its key is longer than the 2,048 bytes that DynamoDB allows; shorten the key's scope");
+      message.state.noteDefect("the key exceeds DynamoDB's limit of 2,048 bytes; use a shorter scope or id");
     }
     const sound = messages.filter(({ state }) => state.canRun);
     const ids = [...new Set(sound.map((it) => this.idOf(it)))];
     const turn = { until: this.invocation.ends - RESERVE_MS };
     while (ids.length && clock.now() < turn.until) {
       const answer = await this.table.read(ids.splice(0, KEYS_MAX), turn, (item) => this.remember(item));
-      if (answer.kind !== 'done') throw this.outage(`reading the table ${this.table.name}: ${answer.reason}; ${READ_FIXES[answer.kind]}`);
+      if (answer.kind !== 'done')
+        throw this.outage(`cannot read the table ${this.table.name}: ${answer.reason}; ${READ_FIXES[answer.kind]}`);
     }
     for (const message of sound) this.skipIfStored(message);
   }
@@ -121,7 +123,11 @@ class Batch {
     const turn = { until: clock.now() + limit };
     /** @type {Attempt} */
     const attempt = await this.commit(message, turn).catch((error) => {
-      return { stage: 'claimed', error: error || new Error('it was rejected without a reason'), wasStopped: error instanceof Stopped };
+      return {
+        stage: 'claimed',
+        error: error || new Error("the handler's promise was rejected without a reason"),
+        wasStopped: error instanceof Stopped,
+      };
     });
     if (!turn.isInDoubt || !attempt.error) return attempt;
     const why = attempt.obstacle?.reason || reason(attempt.error, 0);

@@ -7,7 +7,7 @@ const { nextTurn } = require('../core/ground/deadline');
 const { checked } = require('./writes');
 
 const LATE =
-  'a write was added after its handler had returned, and IS NOT STORED: await that work, and write for...of in place of forEach(async ...)';
+  'a write was added after its handler had returned, and IS NOT STORED: await that work, and use for...of instead of forEach(async ...)';
 
 /** @typedef {{ returned?: unknown, error?: Error, report: (text: string) => void }} Run */
 

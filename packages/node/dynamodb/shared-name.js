@@ -26,7 +26,7 @@ function warnIfShared({ consumer, log }, message, item) {
   const isSentLater = Number(message.record.attributes?.SentTimestamp) > Date.parse(textIn(item, 'processed_at')) + FAN_OUT_MS;
   if (!queue || queue === ours.queue || (name && name === ours.function_name) || isSentLater) return false;
   const text =
-    `several functions share the consumer name ${consumer}: ${printable(name || 'a program')} has processed a message from ` +
+    `several functions share the consumer name ${consumer}: ${printable(name || 'a consumer')} has processed a message from ` +
     `${printable(queue)}. This function skips its own copy, and ITS WORK NEVER HAPPENS. Follow "Two functions under one name" in the ` +
     'guide "Operating"';
   log('warn', text);

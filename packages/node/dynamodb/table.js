@@ -21,8 +21,8 @@ const SENDS_MAX = 8;
 const [ANSWER_MS, OVERTIME_MS] = [2000, 500];
 
 const CLIENTS =
-  'createDynamoDBInbox takes `DynamoDBDocument.from(client)` of @aws-sdk/lib-dynamodb in place of a DynamoDBDocumentClient, or ' +
-  '`new DynamoDB()` of @aws-sdk/client-dynamodb in place of a DynamoDBClient; both also have `send`';
+  'createDynamoDBInbox takes `DynamoDBDocument.from(client)` from @aws-sdk/lib-dynamodb instead of a DynamoDBDocumentClient, or `new ' +
+  'DynamoDB()` from @aws-sdk/client-dynamodb instead of a DynamoDBClient; both also have `send`';
 
 class Table {
   /**
@@ -33,7 +33,7 @@ class Table {
   constructor(client, name, keptMs) {
     // Version 2 of the SDK has no `send`. Its methods have the same names, but return without sending.
     if (!client?.send || !(client.transactWrite ?? client.transactWriteItems)) throw new TypeError(CLIENTS);
-    if (!name || typeof name !== 'string') throw new TypeError('name the table of keys in LAMBDA_INBOX_DYNAMODB_TABLE, or in the option table');
+    if (!name || typeof name !== 'string') throw new TypeError("the inbox table's name is missing: set LAMBDA_INBOX_DYNAMODB_TABLE or the table option");
     prepare(client);
     this.client = client;
     this.name = name;

@@ -16,13 +16,13 @@ const FIELDS = ['TableName', 'Key', 'Item', 'UpdateExpression', 'ConditionExpres
  */
 function checked(writes) {
   if (!Array.isArray(writes)) throw new TypeError('the handler must return a list of writes, or [] if there is nothing to do');
-  if (writes.length > WRITES_MAX) throw new TypeError(`the handler has returned ${writes.length} writes, and at most ${WRITES_MAX} fit; split the message`);
+  if (writes.length > WRITES_MAX) throw new TypeError(`the handler returned ${writes.length} writes, but at most ${WRITES_MAX} are allowed; split the work into several messages`);
   for (const [place, write] of writes.entries()) {
     const kind = Object.keys(write ?? {}).filter((name) => write[name]).join();
     if (!KINDS.includes(kind)) throw new TypeError(`write ${place + 1} must be an object with one of Put, Update, Delete and ConditionCheck`);
     if (!write[kind].TableName) throw new TypeError(`write ${place + 1} has no TableName`);
     const unknown = Object.keys(write[kind]).find((name) => !FIELDS.includes(name) && !name.startsWith('Return'));
-    if (unknown) throw new TypeError(`write ${place + 1} has the field ${printable(unknown)}, but DynamoDB takes only ${FIELDS.join(', ')}`);
+    if (unknown) throw new TypeError(`write ${place + 1} has the field ${printable(unknown)}, but DynamoDB accepts only ${FIELDS.join(', ')}`);
   }
   return copy(writes);
 }

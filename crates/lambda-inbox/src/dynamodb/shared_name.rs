@@ -32,7 +32,7 @@ pub(super) fn warn(consumer: &str, item: &Item) {
         consumer,
         "several functions share the consumer name {consumer}: {} has processed a message from {}. This function skips its own copy, \
          and ITS WORK NEVER HAPPENS. Follow \"Two functions under one name\" in the guide \"Operating\"",
-        name.unwrap_or("another application").escape_debug(),
+        name.unwrap_or("a consumer").escape_debug(),
         text(item, QUEUE).escape_debug()
     );
     metrics::increment(metrics::SHARED_NAMES, consumer);

@@ -169,7 +169,7 @@ pub(crate) enum ContentError {
 
 /// Returned if a body is not wrapped in the declared envelope. Its message never quotes the body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the body is not an {} envelope: {problem}", envelope.name())]
+#[error("the body is not an envelope from {}: {problem}", envelope.name())]
 pub(crate) struct EnvelopeError {
     envelope: Envelope,
     problem: EnvelopeProblem,

@@ -32,13 +32,13 @@ const proxies = new WeakSet();
 
 const LOCKING_READ = /\bfor\s+(no\s+key\s+|key\s+)?(update|share)\b|advisory_xact_lock/i;
 
-const WAITS = 'it waited for a second connection of the pool: use tx or the option join, or make the pool larger';
+const WAITS = 'it waited for a second connection from the pool: use tx, enable join, or increase the pool size';
 const KEPT =
-  'the handler uses a connection that cannot join, because it was taken before it began or by a bound connect: call pool.connect() in the handler';
+  'the handler used a connection that was acquired before it began or through a bound connect(), and so cannot join: call pool.connect() in the handler';
 const NO_CONTEXT =
-  "has no asynchronous context, so it has not joined the running message. If it is the handler's, it can happen twice. The native engine " +
-  'of Prisma 5 and 6 causes this: use Prisma 7, or 6.16 or later with engineType = "client", and pass the PrismaClient to createInbox. ' +
-  'Bind other callbacks of the handler with AsyncResource.bind, and start background work in inbox.outside()';
+  "has no asynchronous context, so it did not join the message's transaction. If the handler sent it, it can happen twice. The native " +
+  'engine of Prisma 5 and 6 causes this: use Prisma 7, or 6.16 or later with engineType = "client", and pass the PrismaClient to ' +
+  "createInbox. Bind the handler's other callbacks with AsyncResource.bind, and start background work in inbox.outside()";
 
 /** @type {(pool: any) => Checkout} */
 const ofPool = (pool) => ({

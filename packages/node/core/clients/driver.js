@@ -106,7 +106,7 @@ const lacksStandby = () => new Error('the wait for the synchronous standby was c
 
 /** The connection of a transaction that has ended may already work for the next message. */
 function hasEnded() {
-  const text = "this message's transaction has ended: await each query in the handler, and send no COMMIT or ROLLBACK of your own";
+  const text = "this message's transaction has ended: await each query in the handler, and do not send COMMIT or ROLLBACK yourself";
   // The server has this code for a refused COMMIT.
   return Object.assign(new Error(text), { code: '2D000' });
 }

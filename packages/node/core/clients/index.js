@@ -8,15 +8,15 @@ const { refuseUnfit } = require('./unfit');
 /** @import { Client } from './driver.js' */
 
 const HINT =
-  'createInbox takes a Pool of node-postgres, an instance of postgres.js, pg-promise, Drizzle, Prisma, Kysely, Knex, Sequelize or ' +
-  'TypeORM 0.3 or later, or an adapter with the functions transaction and query';
+  'createInbox takes a node-postgres Pool, an instance of postgres.js, pg-promise, Drizzle, Prisma, Kysely, Knex, Sequelize or TypeORM ' +
+  '0.3 or later, or an adapter with transaction and query functions';
 
 const JOIN_NEEDS =
   'join needs node-postgres: a Pool, or Prisma, Drizzle, Knex, TypeORM, pg-promise or a current release of Sequelize 6 on it. With ' +
-  'Kysely, make a Pool, and pass it both to createInbox and to new PostgresDialect({ pool }). With other clients, use tx and the option ' +
-  'strict';
+  'Kysely, create a Pool, and pass it both to createInbox and to new PostgresDialect({ pool }). With other clients, use tx and the ' +
+  'strict option';
 
-const POOL_IS_FOR_KYSELY = 'the option pool is only for Kysely, because the inbox finds the pool of other clients by itself: remove it';
+const POOL_IS_FOR_KYSELY = 'the pool option is only for Kysely, because the inbox finds the pool of other clients by itself: remove it';
 
 /** @type {(db: any, options: { joins: boolean, pool?: unknown }) => Client} */
 function clientOf(db, { joins, pool }) {
@@ -28,7 +28,7 @@ function clientOf(db, { joins, pool }) {
     outsideOfATransaction(db, !has('$connect'));
     return joins ? require('./orms/prisma-joined').joinedPrisma(db) : require('./orms/prisma').prisma(db);
   }
-  if (has('then')) throw new TypeError(`${HINT}, and not a promise or a query of one: await it first`);
+  if (has('then')) throw new TypeError(`${HINT}, not a promise or a query: await the promise first`);
   if (has('unsafe')) return require('./postgres-js').postgresJs(outsideOfATransaction(db, !has('reserve')));
   if (has('connect', 'query', 'on') && !has('createQueryRunner')) return require('./node-postgres').nodePostgres(db);
   if (has('selectFrom', 'executeQuery')) return require('./orms/kysely').kysely(outsideOfATransaction(db, db.isTransaction), pool);
@@ -43,8 +43,7 @@ function clientOf(db, { joins, pool }) {
 
 /** @type {(db: any, isTransaction: boolean) => any} */
 function outsideOfATransaction(db, isTransaction) {
-  if (isTransaction)
-    throw new TypeError('createInbox begins and commits each transaction itself: give it the client, and not a transaction');
+  if (isTransaction) throw new TypeError('createInbox begins and commits each transaction itself: give it the client, not a transaction');
   return db;
 }
 

@@ -99,8 +99,8 @@ function hold(reserved, wrap) {
 function checkVersion(sql) {
   if (typeof sql.batch === 'function') return;
   throw new TypeError(
-    'createInbox needs version 4 of postgres.js, because version 3 can connect again in the middle of a transaction and commit the ' +
-      'rest without the key: npm install postgres@4',
+    'createInbox needs version 4 of postgres.js, because version 3 can reconnect in the middle of a transaction and commit the rest ' +
+      'without the key: npm install postgres@4',
   );
 }
 

@@ -24,10 +24,10 @@ const scopes = new AsyncLocalStorage();
 
 const SAVEPOINT = /^(savepoint|release|rollback(?:\s+\w+)?\s+to)\s+(?:savepoint\s+)?(\S+)/;
 
-const AWAIT = 'await each query, and write for...of in place of forEach(async ...)';
+const AWAIT = 'await each query, and use for...of instead of forEach(async ...)';
 const UNDONE =
-  'the rollback of a nested transaction has also undone other work of the handler, which ran at the same time: await each nested ' +
-  'transaction before you go on';
+  'the rollback of a nested transaction has also undone other work that the handler ran concurrently: await each nested transaction ' +
+  'before you continue';
 
 class Queries {
   /** @type {Set<Promise<void>>} */
@@ -53,7 +53,7 @@ class Queries {
 
   /** Notes a query that has just been sent. @type {<T>(sql: string, answer: Promise<T>) => Promise<T>} */
   note(sql, answer) {
-    if (this.#stage === 'draining') this.#fault ??= `the handler has returned, and its work on tx went on: ${AWAIT}`;
+    if (this.#stage === 'draining') this.#fault ??= `the handler returned, but its work on tx went on: ${AWAIT}`;
     const statements = this.#savepoints.size || /savepoint/i.test(sql) ? statementsOf(sql) : [];
     const begun = statements.flatMap((statement) => this.#read(statement) ?? []);
     if (begun.length) this.#beginning = begun;
@@ -64,7 +64,7 @@ class Queries {
         return await answer;
       } catch (error) {
         if (this.#stage === 'handling') throw error;
-        this.#fault ??= `a query of tx has failed after the handler had returned (${reason(error, 0)}): ${AWAIT}`;
+        this.#fault ??= `a query on tx failed after the handler had returned (${reason(error, 0)}): ${AWAIT}`;
         followed.catch(() => {});
         throw error;
       } finally {
@@ -121,7 +121,8 @@ class Queries {
     const [, verb, name] = SAVEPOINT.exec(words.toLowerCase()) ?? [];
     const savepoint = verb?.startsWith('rollback') ? this.#savepoints.get(name) : undefined;
     if (savepoint?.isTangled) this.#fault ??= UNDONE;
-    if (savepoint?.isShared) this.doubt = `${UNDONE}. If that work is a callback within it, bind that with AsyncResource.bind`;
+    if (savepoint?.isShared)
+      this.doubt = `${UNDONE}. If that work is a callback inside the nested transaction, bind it with AsyncResource.bind`;
   }
 
   /** Waits for what the handler has left running. We refuse none of it, because an error that nobody awaits would end the process. */

@@ -31,15 +31,14 @@ const context = new AsyncLocalStorage();
 /** @type {Run | undefined} */
 let lastJoined;
 
-const OUTSIDE = 'If it must survive a rollback, put it into inbox.outside()';
-const STALE =
-  'a write came from a timer, queue or socket of an earlier message, and cannot join: bind its callback with AsyncResource.bind';
+const OUTSIDE = 'If it must survive a rollback, run it in inbox.outside()';
+const STALE = "a write came from an earlier message's timer, queue or socket, and cannot join: bind its callback with AsyncResource.bind";
 const REFUSED_AFTER_FAILURE = 'and it was refused, because a message has failed. The retry of that message will repeat the write';
 const REFUSED_AFTER_COMMIT =
-  'and it was refused, because a message has failed that may have sent it. If the write belongs to the earlier message, which has ' +
+  'and it was refused, because it may have come from a message that has failed. If the write belongs to the earlier message, which has ' +
   'committed, it MAY BE LOST';
-const AWAIT_IT = 'await that work, or put it into inbox.outside() if it may be repeated or lost';
-const USE_TX = 'use tx, or call createInbox with the option join';
+const AWAIT_IT = 'await that work, or run it in inbox.outside() if it may be repeated or lost';
+const USE_TX = 'use tx, or call createInbox with the join option';
 
 /** @type {(text: string, place?: string) => string} */
 const withPlace = (text, place) => (place ? `${text} (at ${place})` : text);

@@ -8,7 +8,7 @@ const OTHER_DATABASE = /mysql|mariadb|singlestore|sqlite|mssql|sqlserver|oracle|
 const OVER_HTTP = /NeonHttp|XataHttp|PgRemote/i;
 
 const PRISMA_8 =
-  'createInbox does not take a client of Prisma 8. Make a Pool of node-postgres, pass it to Prisma with postgres({ contract, pg: pool }), ' +
+  'createInbox does not accept a Prisma 8 client. Create a node-postgres Pool, pass it to Prisma with postgres({ contract, pg: pool }), ' +
   "and call createInbox(name, pool, { join: true }). Prisma's queries then join the message's transaction";
 
 /** @param {any} db */

@@ -115,7 +115,7 @@ function refuseRounded(header) {
 function byOutbox({ raw, sns }) {
   const id = text(raw, 'inbox-id') ?? sns?.attributes['inbox-id']?.value;
   if (id === undefined) return undefined;
-  const problem = OUTBOX_ID.test(id) ? undefined : 'its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it';
+  const problem = OUTBOX_ID.test(id) ? undefined : 'its attribute "inbox-id" is not a valid outbox id (a version 7 UUID)';
   return { source: 'outbox', id, problem };
 }
 
@@ -125,7 +125,7 @@ function byStamp({ raw }) {
   if (stamp === undefined) return undefined;
   const [, id, sentAt] = /^v1;([^;]+);(\d+)$/.exec(stamp) ?? [];
   if (id && BigInt(sentAt) < 2n ** 64n) return { source: 'sqs', id, sentAt };
-  return { source: 'sqs', id: '', problem: 'its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>' };
+  return { source: 'sqs', id: '', problem: 'its attribute "inbox-redrive" is malformed; expected the string v1;<message id>;<milliseconds>' };
 }
 
 /** @type {Find} */
@@ -138,7 +138,7 @@ function byMessageId({ raw: { messageId, attributes }, item }) {
 /** @type {(found: Found) => Found} */
 function checked(found) {
   if (found.problem || (fits(found.source) && fits(storedId(found.id)))) return found;
-  return { ...found, problem: `its id from "${found.field ?? found.source}" ${PART_RULE}; the producer must set another` };
+  return { ...found, problem: `its id from "${found.field ?? found.source}" ${PART_RULE}; the producer must set a valid id` };
 }
 
 /**

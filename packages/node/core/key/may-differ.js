@@ -25,7 +25,7 @@ function mayDifferOf(pointers) {
 function pathOf(pointer) {
   const names = namesOf(pointer);
   if (names?.length && !names.some((name) => /^\+?\d+$/.test(name) && BigInt(name) < 2n ** 64n)) return names;
-  throw new TypeError(`mayDiffer has "${pointer}", which names no field; write /sentAt, or /items/checkedAt for that field of each item`);
+  throw new TypeError(`mayDiffer has "${pointer}", which names no field; use a pointer such as /sentAt, or /items/checkedAt for that field of each item`);
 }
 
 /** @type {(a: string[], b: string[]) => number} */

@@ -82,7 +82,7 @@ function readerOf(pointer) {
     if (!values.length) throw new Error(`${field} is missing; check the key option, and that the producer sets this field`);
     if (values.length > 1) throw new Error(`${field} occurs more than once in its object`);
     const value = /^[-\d]/.test(values[0]) ? values[0] : stringOf(values[0]);
-    if (value === undefined) throw new Error(`${field} is neither valid text nor a number`);
+    if (value === undefined) throw new Error(`${field} is neither a valid string nor a number`);
     return value;
   };
 }
@@ -90,7 +90,7 @@ function readerOf(pointer) {
 /** @type {(key: { from: Function, scope: string }) => Strategy} */
 function byFunction({ from, scope }) {
   if (typeof from !== 'function' || Reflect.get(from, Symbol.toStringTag))
-    throw new TypeError('key.from must be a function, and not an async one');
+    throw new TypeError('key.from must be a regular function, not an async one');
   checkScope(scope);
   const { attributesOf, parse } = require('../source/body');
   /** @param {Subject} subject */
@@ -145,25 +145,26 @@ function byDeduplicationId(assertedUnique) {
   /** @type {Find} */
   const find = ({ raw, text }) => {
     const [id, group] = ['MessageDeduplicationId', 'MessageGroupId'].map((name) => String(Object(raw.attributes)[name] ?? ''));
-    if (!id || !group) throw new Error('it has no MessageDeduplicationId or no MessageGroupId; only FIFO queues have both');
+    if (!id || !group) throw new Error('the message has no MessageDeduplicationId or no MessageGroupId; only FIFO queues have both');
     const found = { source: `${(raw.eventSourceARN ?? 'unknown').split(':').pop()}/${group}`, id, field: 'MessageDeduplicationId' };
     const hash = assertedUnique ? undefined : hashLike(id);
     // SQS writes 64 hexadecimal digits. Other spellings are a producer's, and must not become dead letters.
     if (hash?.isHex && id.length === 64 && isHashOf(hash, raw.body ?? '')) {
-      const problem = 'its MessageDeduplicationId is the SHA-256 of the body, so equal bodies would be one message';
+      const problem = 'its MessageDeduplicationId is the SHA-256 of the body, so identical bodies would count as duplicates';
       throw new Error(`${problem}; ${fix} if bodies never repeat`);
     }
     if (hash && isHashOfMessage(hash, raw, text)) {
       const advice =
-        'MessageDeduplicationId is a hash of the body, which does not tell equal events apart; such messages are keyed by the id that ' +
-        `AWS assigned, so a producer's retry after five minutes is processed again: ${fix} if bodies never repeat`;
+        'MessageDeduplicationId is a hash of the body, which does not tell identical events apart; such messages are keyed by the id ' +
+        `that AWS assigned, so a producer's retry after five minutes is processed again: ${fix} if bodies never repeat`;
       return { ...found, isWeak: true, advice };
     }
     // 32 digits are usually a UUID without hyphens, and many random ids look like base64.
     if (!hash?.isHex || hash.algorithm === 'md5' || hasWarned) return found;
     hasWarned = true;
-    const advice = 'MessageDeduplicationId looks like a hash; if it is made from the content, the second of two equal events is skipped';
-    return { ...found, advice: `${advice}: ${fix} if it does` };
+    const advice =
+      'MessageDeduplicationId looks like a hash; if it is derived from the content, the second of two identical events is skipped';
+    return { ...found, advice: `${advice}: ${fix} if it already does` };
   };
   return { find };
 }
@@ -183,7 +184,7 @@ function checkScope(scope) {
 /** @type {(key: any, ...names: string[]) => any} */
 function only(key, ...names) {
   const unknown = Object.keys(key).find((name) => !names.includes(name));
-  if (unknown) throw new TypeError(`this key has no option "${unknown}"; it has ${names.join(', ')}`);
+  if (unknown) throw new TypeError(`this key has no option "${unknown}"; the valid options are ${names.join(', ')}`);
   return key;
 }
 

@@ -58,7 +58,9 @@ class Outbox {
       const uncommitted = await require('./relay').relay({ clients: this.#clients, log: this.#log, transaction }, published, ends);
       this.#published = [...uncommitted, ...this.#published];
     } catch (error) {
-      this.#log('warn', 'messages stay in the outbox until its next scheduled run', { reason: /** @type {any} */ (error)?.message });
+      this.#log('warn', "messages stay in the outbox until the relay's next scheduled run", {
+        reason: /** @type {any} */ (error)?.message,
+      });
     }
   }
 
@@ -71,7 +73,7 @@ class Outbox {
         sendable.push(published);
       } else if (!this.#hasWarned) {
         this.#hasWarned = true;
-        const fix = `to send them at once, set the option ${service} to a client for ${region}`;
+        const fix = `to send them immediately, set the option ${service} to a client for ${region}`;
         this.#log('warn', `messages stay in the outbox until the relay sends them: ${fix}`, { destination: arn });
       }
     }
@@ -83,7 +85,7 @@ class Outbox {
 function checkClient(client, option) {
   const service = option.toUpperCase();
   if (client !== undefined && (typeof client?.send !== 'function' || client.config?.serviceId !== service)) {
-    throw new TypeError(`the option ${option} takes \`new ${service}Client()\` or \`new ${service}()\` of @aws-sdk/client-${option}`);
+    throw new TypeError(`the option ${option} takes \`new ${service}Client()\` or \`new ${service}()\` from @aws-sdk/client-${option}`);
   }
 }
 

@@ -31,7 +31,7 @@ function json(value, name, unwanted) {
   try {
     text = JSON.stringify(value, function (key, it) {
       // A Buffer has turned itself into an object by now.
-      if (ArrayBuffer.isView(this[key])) throw new TypeError('it has bytes; encode them, for example as base64');
+      if (ArrayBuffer.isView(this[key])) throw new TypeError('it contains bytes; encode them, for example as base64');
       return typeof it === 'bigint' ? `${mark}${it}` : plain(it);
     });
   } catch (error) {
@@ -49,8 +49,8 @@ function json(value, name, unwanted) {
 function plain(value) {
   if (value instanceof Map) return Object.fromEntries(value);
   if (value instanceof Set) return [...value];
-  if (typeof value?.then === 'function') throw new TypeError('it has a promise; await that first');
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new TypeError('it has NaN or an infinite number');
+  if (typeof value?.then === 'function') throw new TypeError('it contains a promise; await the promise first');
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new TypeError('it contains NaN or an infinite number');
   return value;
 }
 

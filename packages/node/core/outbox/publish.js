@@ -30,10 +30,10 @@ const INTEGER_MAX = 2 ** 31 - 1;
 async function publish(run, destination, body, options, trace, isTraced) {
   const { group, delaySeconds, attributes, maximumMessageSize, freshId, causedBy, ...unknown } = options ?? {};
   for (const name in unknown) {
-    throw new TypeError(`publish has no option "${name}"; it has group, delaySeconds, attributes, maximumMessageSize, freshId and causedBy`);
+    throw new TypeError(`publish has no option "${name}"; the valid options are group, delaySeconds, attributes, maximumMessageSize, freshId and causedBy`);
   }
   const address = addressOf(destination);
-  if (!destination) throw new TypeError('the destination is empty or undefined: is its variable set?');
+  if (!destination) throw new TypeError('the destination is empty or undefined: check that its environment variable is set');
   // The error does not quote it, because it is the body if the arguments were swapped.
   if (!address) {
     throw new TypeError(

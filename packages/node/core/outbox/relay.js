@@ -30,7 +30,7 @@ async function relay(sender, published, ends) {
   const beginUntil = until - (until - clock.now()) / 10;
   const uncommitted = [];
   for (let start = 0; start < published.length; ) {
-    if (clock.now() >= beginUntil) throw new Error('the time was up');
+    if (clock.now() >= beginUntil) throw new Error('there was no time left to send them');
     const some = published.slice(start, start + ROWS_MAX);
     const wanted = { ids: some.map(({ rowId }) => rowId), transactions: [...new Set(some.map(({ transactionId }) => transactionId))] };
     let page = { hasMore: false, open: /** @type {string[]} */ ([]) };

@@ -78,7 +78,7 @@ async function ask(client, address, rows, until) {
   return rows.map((row) => {
     if (response?.Successful?.some((/** @type {{ Id: string }} */ { Id }) => Id === row.id)) return { row, result: 'sent' };
     const failed = response?.Failed?.find((/** @type {{ Id: string }} */ { Id }) => Id === row.id);
-    if (!failed) return failure(row, false, 'AWS said nothing about it');
+    if (!failed) return failure(row, false, "AWS's response said nothing about this message");
     // Emulators blame themselves for a message that they refuse.
     const isRefused = (failed.SenderFault || /^Invalid/.test(failed.Code)) && !NOT_OF_A_MESSAGE.test(failed.Code);
     return failure(row, isRefused, `${failed.Code}: ${failed.Message ?? ''}`);

@@ -69,7 +69,7 @@ function read(event, reading) {
   const records = event?.Records;
   if (!Array.isArray(records) || !records.every((record) => record?.messageId)) {
     throw new TypeError(
-      'this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or Amazon MQ',
+      'this event is not from SQS, Kinesis, DynamoDB, Kafka or Amazon MQ: it has no Records, or a record has no messageId',
     );
   }
   if (reading.needsText && records.some(hasDecodedBody)) require('../source/middleware').refuseDecoded();

@@ -24,10 +24,10 @@ const OPTIONS = [...READING_OPTIONS, 'mismatch', 'concurrency', 'retention', 'tr
 function onceOnRedis(consumer, client, handler, options = {}) {
   checkConsumer(consumer);
   if (typeof client?.eval !== 'function' || typeof handler !== 'function') {
-    throw new TypeError('onceOnRedis takes a name, a client of node-redis, ioredis or iovalkey (not a promise of one), and a handler');
+    throw new TypeError('onceOnRedis takes a name, a node-redis, ioredis or iovalkey client (not a promise), and a handler');
   }
   for (const name in options) {
-    if (!OPTIONS.includes(name)) throw new TypeError(`onceOnRedis has no option "${name}"; it has ${OPTIONS.join(', ')}`);
+    if (!OPTIONS.includes(name)) throw new TypeError(`onceOnRedis has no option "${name}"; the valid options are ${OPTIONS.join(', ')}`);
   }
   const concurrency = options.concurrency ?? Number(process.env.LAMBDA_INBOX_CONCURRENCY?.trim() || 100);
   if (!Number.isInteger(concurrency) || concurrency < 1) {
@@ -73,8 +73,8 @@ function onceOnRedis(consumer, client, handler, options = {}) {
     // Lambda would freeze that handler, and thaw it after a later delivery has gone on with its group.
     const breaksOrder = messages.some((message) => message.group !== undefined && claimOf.get(message)?.state === 'running');
     if (process.env.AWS_LAMBDA_FUNCTION_NAME && (isUnusable || breaksOrder)) {
-      const why = breaksOrder ? ', because a handler of a FIFO group still runs; give remote calls a timeout' : '';
-      console.error(`lambda-inbox: ${consumer} ends, and the whole batch comes again${why}`);
+      const why = breaksOrder ? ', because a handler of a FIFO group still runs; set a timeout on remote calls' : '';
+      console.error(`lambda-inbox: ${consumer} is exiting, and the whole batch will be redelivered${why}`);
       process.exit(1);
     }
     return partialBatchResponse(judged);

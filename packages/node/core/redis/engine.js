@@ -176,7 +176,7 @@ class RedisBatch {
       await result;
       if (!message.isIgnored) this.#progress.longestSuccess = Math.max(this.#progress.longestSuccess ?? 0, clock.now() - began);
     } catch (error) {
-      claim.error = error || new Error('it was rejected without a reason');
+      claim.error = error || new Error("the handler's promise was rejected without a reason");
     }
     claim.state = 'ending';
   }
@@ -216,7 +216,7 @@ class RedisBatch {
     if (claim?.state !== 'done') return false;
     const { state, key, fingerprint = '' } = message;
     if (claim.runner === message || agrees(fingerprint, claim.fingerprint ?? '')) state.noteKeyFound();
-    else state.noteMismatch(`the same key was marked for another body: ${causeOfMismatch(key)}`, this.settings.mismatch);
+    else state.noteMismatch(`the same key was already processed with another body: ${causeOfMismatch(key)}`, this.settings.mismatch);
     return state.isDone;
   }
 
@@ -249,11 +249,11 @@ function attemptOf(message, { state, runner, error }) {
     if (state === 'done') return { stage: 'committed' };
     if (unlisted(error) instanceof Permanent) return { stage: 'claimed', error };
     if (error) return hindered('aborted', `failed and comes back: ${reason(error)}`);
-    if (state === 'running') return hindered('aborted', 'comes back, because its handler has not ended in time; it keeps its claim');
-    return hindered('unconfirmed', 'has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN');
+    if (state === 'running') return hindered('aborted', 'comes back, because its handler has not ended in time; its key stays claimed');
+    return hindered('unconfirmed', 'was handled, but Redis did not confirm that it is marked as done, so it comes back AND MAY RUN AGAIN');
   }
   if (state === 'done') return { stage: 'known' };
-  if (state === 'foreign') return hindered('aborted', 'comes back, because its key in Redis has a value that is not from the inbox');
+  if (state === 'foreign') return hindered('aborted', 'comes back, because its Redis key holds a value that no inbox wrote');
   return state === 'busy' || runner ? hindered('contended', 'comes back, because another delivery has claimed it') : undefined;
 }
 

@@ -26,7 +26,7 @@ const [ANSWER_MS, INSIST_MS, PAUSE_MS] = [5000, 30_000, 200];
  */
 async function ask(client, [name, token, value], kept, ends) {
   const until = Math.min(clock.now() + INSIST_MS, ends - RESERVE_MS / 2);
-  let [answer, problem] = [/** @type {string | undefined} */ (undefined), 'no answer came in time'];
+  let [answer, problem] = [/** @type {string | undefined} */ (undefined), 'no answer before the timeout'];
   const send = async () => {
     try {
       const values = [token, value, String(value === token ? Math.max(Math.ceil(ends - clock.now()), 1) : kept)];

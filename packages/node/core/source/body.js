@@ -28,7 +28,7 @@ async function decode({ record }, { schema, json = true }) {
 /** @type {(schema: any) => void} */
 function checkSchema(schema) {
   if (schema != null && typeof schema['~standard']?.validate !== 'function' && typeof schema !== 'function') {
-    throw new TypeError('schema must be a Standard Schema, as zod (from 3.24 on) and valibot make them, or a function that returns the body');
+    throw new TypeError('schema must be a Standard Schema, such as a zod (3.24 or later) or valibot schema, or a function that returns the body');
   }
 }
 
@@ -50,7 +50,7 @@ async function validated(body, schema) {
     if (error instanceof Permanent) throw error;
     // A Standard Schema returns what does not fit. If it throws, a service that it asks may be down, so the message is retried.
     const Kind = schema['~standard'] ? Error : Permanent;
-    throw new Kind(`the schema threw ${error?.name}, whose text may quote the body; throw Permanent to log a reason`);
+    throw new Kind(`the schema threw ${error?.name} (its message is hidden, because it may quote the body); throw Permanent to log a reason`);
   }
   if (result.issues) throw new Permanent(`the body does not fit the schema: ${require('./schema-error').misfit(result.issues, schema)}`);
   return result.value;

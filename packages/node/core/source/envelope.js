@@ -32,7 +32,7 @@ function unwrap(content, envelopes) {
       Object.assign(content, open(validJson(content.text)));
     } catch (/** @type {any} */ error) {
       // eslint-disable-next-line preserve-caught-error -- The log shows only the first cause.
-      throw new Error(`the body is not an envelope of ${service}: ${error.message}`);
+      throw new Error(`the body is not an envelope from ${service}: ${error.message}`);
     }
   }
 }
@@ -51,8 +51,8 @@ function envelopeAround(text) {
  */
 function openSns(json) {
   const fields = read(json, ['Type', 'MessageId', 'TopicArn', 'Message', 'Subject', 'Timestamp'], ['MessageAttributes']);
-  if (fields.Type === undefined) throw new Error('it has no Type; does the subscription use raw message delivery?');
-  if (fields.Type !== 'Notification') throw new Error('its Type is not Notification; confirm subscriptions before sending through them');
+  if (fields.Type === undefined) throw new Error('the Type field is missing; check whether the subscription uses raw message delivery');
+  if (fields.Type !== 'Notification') throw new Error('its Type is not Notification; check that the subscription is confirmed');
   const listed = fieldsOf(fields.MessageAttributes === 'null' ? '{}' : (fields.MessageAttributes ?? '{}')) ?? lacks('MessageAttributes');
   const attributes = listed.map(([name, attribute]) => {
     const { Type, Value } = read(attribute, ['Type', 'Value']);
@@ -138,7 +138,7 @@ function read(json, texts, others = []) {
 
 /** @type {(name: string) => never} */
 function lacks(name) {
-  throw new Error(`${name} is missing or has another type`);
+  throw new Error(`${name} is missing or has the wrong type`);
 }
 
 /** @type {<T>(work: () => T) => T | undefined} */

@@ -26,7 +26,7 @@ function itemsOf(event, partitionOrder = true) {
   }
   if (event?.lambdaInbox === 'parked') return [];
   if (event?.window != null && event.state != null) {
-    throw new TypeError('the event is of a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0');
+    throw new TypeError('the event is from a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0');
   }
   const records = Array.isArray(event?.Records) ? event.Records : [];
   const source = [...records, event].find((it) => it?.eventSource != null)?.eventSource;

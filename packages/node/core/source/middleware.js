@@ -11,8 +11,8 @@ const { decode, utf8 } = require('./item');
 /** @type {() => never} */
 function refuseDecoded() {
   throw new TypeError(
-    'a middleware has decoded the records of this event, and the inbox needs them as Lambda sends them; remove that middleware from ' +
-      "this function, such as Middy's event-normalizer or Powertools' parser",
+    'a middleware has decoded the records of this event, but the inbox needs them as Lambda sends them; remove that middleware from this ' +
+      "function, such as Middy's event-normalizer or Powertools' parser",
   );
 }
 

@@ -33,14 +33,14 @@ class Answer(NamedTuple):
 
 def answer_of(error: Any, writes: list[Any]) -> Answer:
     if isinstance(error, TimeoutError):
-        return Answer("unclear", "no answer came in time")
+        return Answer("unclear", "no answer before the timeout")
     status, code = response_of(error)
     reason = _with_phrase(code or type(error).__name__, error)
     if re.search(DENIED, reason):
         return Answer("denied", reason)
     # An ArithmeticError is from a Decimal with too many digits.
     if isinstance(error, (TypeError, ValueError, AttributeError, ArithmeticError)) or is_a(error, "botocore", "ParamValidationError"):
-        return Answer("failed", f"the client has refused the request with {reason}")
+        return Answer("failed", f"the client rejected the request with {reason}")
     if not 400 <= status < 500 or code == "TransactionInProgressException":
         return Answer("unclear", reason)
     if code == "TransactionCanceledException":
@@ -51,7 +51,11 @@ def answer_of(error: Any, writes: list[Any]) -> Answer:
 def _cancelled(reasons: list[Any], writes: list[Any]) -> Answer:
     """There is one reason for each write, and the key's is the first. Only that one can mean a duplicate."""
     if reasons[0].get("Code") == "ConditionalCheckFailed":
-        return Answer("known", "its key is stored, but DynamoDB has not said for which body", reasons[0].get("Item"))
+        return Answer(
+            "known",
+            "the key already exists, but DynamoDB did not return its item; the next delivery will compare the bodies",
+            reasons[0].get("Item"),
+        )
     subjects = [f"write {place} (table {printable(it.get('TableName'))})" for place, write in enumerate(writes, 1) for it in write.values()]
     answers = []
     for subject, it in zip(["the key", *subjects], reasons):

@@ -33,7 +33,7 @@ def warn_if_shared(invocation: Invocation, message: Message, item: dict[str, Any
             return False
     invocation.log(
         "warn",
-        f"several functions share the consumer name {invocation.consumer}: {printable(name or 'a program')} has processed a message from "
+        f"several functions share the consumer name {invocation.consumer}: {printable(name or 'a consumer')} has processed a message from "
         f'{printable(queue)}. This function skips its own copy, and ITS WORK NEVER HAPPENS. Follow "Two functions under one name" in the '
         'guide "Operating"',
     )

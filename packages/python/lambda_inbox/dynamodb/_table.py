@@ -22,8 +22,8 @@ SENDS_MAX = 8
 ANSWER, OVERTIME = 2.0, 0.5
 
 CLIENTS = (
-    'create_dynamodb_inbox takes boto3.resource("dynamodb") or boto3.client("dynamodb"), also for an `async def` handler. It takes no '
-    "Table: each write names its own, and LAMBDA_INBOX_DYNAMODB_TABLE names the table of keys"
+    'create_dynamodb_inbox takes boto3.resource("dynamodb") or boto3.client("dynamodb"), even for an `async def` handler. It does not '
+    "accept a Table: each write names its own, and LAMBDA_INBOX_DYNAMODB_TABLE names the inbox table"
 )
 
 
@@ -68,7 +68,7 @@ class Table:
         if not hasattr(client, "transact_write_items") or is_a(client, "aiobotocore", "AioBaseClient"):
             raise TypeError(CLIENTS)
         if not name or not isinstance(name, str):
-            raise TypeError("name the table of keys in LAMBDA_INBOX_DYNAMODB_TABLE, or in the option table")
+            raise TypeError("the inbox table's name is missing: set LAMBDA_INBOX_DYNAMODB_TABLE or the table option")
         prepare(client)
         self.name, self._client, self._kept, self.is_plain = name, client, kept_ms // 1000, _takes_plain_values(client)
 

@@ -16,11 +16,10 @@ const { SavepointStack } = require('./savepoint-stack');
 /** @import { Fence } from '../fence.js' */
 /** @import { Run } from '../run.js' */
 
-const UNFINISHED =
-  'the handler has returned, and still has a connection or a transaction of its own: await that work, and release the connection';
+const UNFINISHED = 'the handler returned, but still has a connection or a transaction open: await that work, and release the connection';
 
 const STILL_RUNNING =
-  'work of a failed handler is still running after its message has ended. If it shares a limiter or queue with later messages, its ' +
+  "a failed handler's work is still running after its transaction has ended. If it shares a limiter or queue with later messages, its " +
   'writes can happen twice: wait for it with Promise.allSettled before you throw, or start it in inbox.outside() if it may be repeated';
 
 /** Our wait ends this long before the message's time limit, so that a timeout does not hide the handler's own error. */

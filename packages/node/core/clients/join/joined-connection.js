@@ -34,12 +34,12 @@ const MODES = /^set\s+transaction\s+(?!snapshot)/i;
 const READ = /^\(*(select|with|show)\b(?!.*(;|set_config|advisory|pg_notify))/is;
 
 const CURSOR = 'a cursor, a stream or COPY cannot join: run it on tx, or if it only reads, in inbox.outside()';
-const LOCK = 'a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction';
-const GAVE_UP =
-  'a transaction has given up while it waited for its turn: await one transaction after the other, or with Prisma raise maxWait';
+const LOCK =
+  'a lock of the session (pg_advisory_lock) would be released before the message commits: use pg_advisory_xact_lock in a transaction';
+const GAVE_UP = "a transaction has given up waiting for another one to finish: await transactions one at a time, or raise Prisma's maxWait";
 const MIXED = 'one query has both a transaction and a write outside of it, which cannot join: send them as two queries';
-const TWICE = 'the handler has begun two transactions on tx at once: take a connection of the pool for each';
-const LEFT_OPEN = "a connection went back to the pool in an open transaction: send BEGIN and COMMIT on one client of the pool's connect()";
+const TWICE = 'the handler began two transactions on tx at once: use a separate connection from the pool for each';
+const LEFT_OPEN = 'a connection was released in an open transaction: send BEGIN and COMMIT on one client from pool.connect()';
 const STALE_ROWS =
   'has ON COMMIT DELETE ROWS, but with join it still has the rows of an earlier transaction: empty it with TRUNCATE at the start of each one';
 const UNREADABLE_NAME =
@@ -287,7 +287,7 @@ class JoinedConnection {
     const { stack } = this;
     const level = levelOf(words);
     if (isStronger(level, 'read committed') && isStronger(level, first(await stack.control('SHOW transaction_isolation')))) {
-      throw this.#fail(`a transaction of the handler asks for ${level}: call createInbox with the option isolationLevel: '${level}'`);
+      throw this.#fail(`a transaction in the handler requires ${level}: call createInbox with the option isolationLevel: '${level}'`);
     }
     if (!/\bread\s+only\b/i.test(words)) return;
     if (this.#transaction) this.#transaction.isReadOnly = true;

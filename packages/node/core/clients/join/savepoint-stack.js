@@ -31,8 +31,8 @@ const CONFLICTS = /^(40001|40P01)$/;
 
 /** The fix for each of the other errors. @type {Record<string, string | undefined>} */
 const FIXES = {
-  25001: 'remove it, or put it into inbox.outside()',
-  '2D000': 'remove the COMMIT, name the constraints in SET CONSTRAINTS, or put it into inbox.outside()',
+  25001: 'remove it, or run it in inbox.outside()',
+  '2D000': 'remove the COMMIT, name the constraints in SET CONSTRAINTS, or run it in inbox.outside()',
   55006: 'cursors and deferred checks can last until the message ends, so close the cursors first, or use DELETE',
   '55P04': 'add the enum value in a migration, or in inbox.outside()',
   '42P03': 'a joined commit does not close cursors, so close each named cursor',
@@ -43,7 +43,7 @@ const STALLED =
   'waits for a transaction that the handler has open: pass that transaction to the query. With join, all queries share one connection, so they have to wait while a transaction is open or a plain SET is in effect';
 
 const CANCELLED =
-  'a query was cancelled or has timed out. With join that fails the message, because a cancel may be meant for another query';
+  'a query was cancelled or timed out. With join, this fails the message, because the cancellation may have been meant for another query';
 
 /**
  * What we know about a real connection, across messages.

@@ -48,7 +48,7 @@ function knex(db) {
       const client = await pool.acquireConnection();
       /** @param {boolean} closes */
       const giveBack = (closes) => {
-        if (closes) client.__knex__disposed = 'lambda-inbox has closed it';
+        if (closes) client.__knex__disposed = 'closed by lambda-inbox';
         return pool.releaseConnection(client);
       };
       return hold(client, giveBack, lend);

@@ -14,10 +14,10 @@ const { wrap } = require('../wrap');
 
 /** @import { Client, Handle, OrmAdapter, Watchable } from '../driver.js' */
 
-const FIX = 'use tx, or call createInbox with the Pool and the option join';
+const FIX = 'use tx, or call createInbox with the Pool and the join option';
 
 const OTHER_POOL =
-  "the option pool is not the Pool of this Kysely's PostgresDialect, so Kysely now runs the transactions on connections of its own, " +
+  "the pool option is not the Pool of this Kysely's PostgresDialect, so Kysely now runs the transactions on connections of its own, " +
   'which is slower: pass the same Pool to both. If it is the same, upgrade to Kysely 0.27 or later';
 
 /** @type {(db: any, pool?: any) => Client} */
@@ -25,7 +25,7 @@ function kysely(db, pool) {
   const adapter = kyselyAdapter(db);
   if (pool === undefined) return adapter;
   if (typeof pool?.totalCount !== 'number')
-    throw new TypeError("the option pool must be the node-postgres Pool of Kysely's PostgresDialect");
+    throw new TypeError("the pool option must be the node-postgres Pool of Kysely's PostgresDialect");
   const { size, idle } = nodePostgres(pool);
   let isInitialized = false;
   let hasSetupQueries = false;

@@ -20,7 +20,7 @@ const ours = new Map();
 /** @type {WeakMap<object, InstanceType<typeof Queries>>} */
 const ended = new WeakMap();
 
-const FIX = 'use tx, also in each Prisma extension, or call createInbox with the Pool and the option join';
+const FIX = 'use tx, including in every Prisma extension, or call createInbox with the Pool and the join option';
 
 /** @type {(db: any) => Client} */
 function prisma(db) {

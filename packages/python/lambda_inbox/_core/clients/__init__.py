@@ -12,8 +12,8 @@ from .drivers import is_connection, link_of
 from .refusals import refuse_foreign, refuse_unsafe
 
 CLIENTS = (
-    "create_inbox takes a pool of psycopg, psycopg2 or asyncpg, a function that connects with one of them, an engine or a sessionmaker of "
-    "SQLAlchemy, Django's `connection`, or an adapter with the methods `transaction` and `query`"
+    "create_inbox takes a psycopg, psycopg2 or asyncpg pool, a function that connects with one of them, a SQLAlchemy engine or "
+    "sessionmaker, Django's `connection`, or an adapter with the methods `transaction` and `query`"
 )
 
 
@@ -104,11 +104,11 @@ class Connecting(Client):
             raise Unusable.by_mode(not self.is_async)
         made = await _value(made)
         if is_connection(made) and getattr(made, "closed", False):
-            raise Unusable("the function passed to create_inbox has returned a closed connection: let it connect anew at each call")
+            raise Unusable("the function passed to create_inbox returned a closed connection: it must open a new one on each call")
         if any(made is it for it in self._connections):
             raise Unusable(
-                "the function passed to create_inbox has returned the same connection twice, and each message needs its own: let it "
-                "connect anew at each call, or call create_inbox with a pool"
+                "the function passed to create_inbox returned the same connection twice, but each message needs its own: make it connect "
+                "anew on each call, or call create_inbox with a pool"
             )
         if is_connection(made):
             self._connections.add(made)

@@ -38,7 +38,7 @@ class Django(Client):
 
     def check_can_join(self) -> None:
         if not IS_KNOWN:
-            raise Unusable(f"the option join does not support Django {get_version()}: remove it, because models use the transaction anyway")
+            raise Unusable(f"join does not support Django {get_version()}: remove it, because models use the transaction anyway")
 
     async def open(self) -> Link:
         connection = self._connection()
@@ -142,7 +142,7 @@ class AtomicLoan(Loan):
 
     def _check_block(self) -> None:
         if self.tx.closed_in_transaction or self.tx.savepoint_ids:
-            raise BoundaryViolation("the handler has closed Django's connection, or has left an `atomic` open: remove that call")
+            raise BoundaryViolation("the handler closed Django's connection, or left an `atomic` block open: remove that call")
 
 
 class HeldAtomicLoan(AtomicLoan):

@@ -37,7 +37,7 @@ class PsycopgPool(Client):
             await _value(self._pool.open())
         if (loop := self._workers_loop()) and loop is not asyncio.get_running_loop():
             raise Unusable(
-                "the pool was opened on another event loop, so it cannot replace a connection: make it with open=False, and let the "
+                "the pool was opened on another event loop, so it cannot replace a connection: create it with open=False, and let the "
                 "inbox open it"
             )
         link = PsycopgLink(await _value(self._take()), lambda it, _: self._pool.putconn(it))

@@ -21,7 +21,7 @@ from .loan import Commit, Loan
 HOOKS = ("after_commit", "after_transaction_end", "after_rollback", "after_soft_rollback")
 
 SECOND_CONNECTION = (
-    "the session has taken a second connection, which cannot commit together with the message's key: let `binds` and `get_bind` choose "
+    "the session acquired a second connection, which cannot commit together with the message's key: let `binds` and `get_bind` choose "
     "only the inbox's engine, and read from another engine in a session of its own"
 )
 NESTED_HOOK = (
@@ -76,7 +76,7 @@ class SessionLoan(Loan):
         if wanted := options.pop("isolation_level", None):
             level = connection.exec_driver_sql("SHOW transaction_isolation").scalar().upper()
             if level_of(wanted) not in ISOLATION_LEVELS[: ISOLATION_LEVELS.index(level) + 1]:
-                raise TypeError(f"the handler asks for the isolation level {wanted}, and its transaction has begun with {level}")
+                raise TypeError(f"the handler requires the isolation level {wanted}, but its transaction began with {level}")
         # Version 1.4 sets them on a copy.
         connection._execution_options = connection.execution_options(**options).get_execution_options()
         return connection

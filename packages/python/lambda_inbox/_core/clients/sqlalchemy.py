@@ -61,12 +61,12 @@ class SqlAlchemy(Client):
     def check_can_join(self) -> None:
         if not IS_KNOWN:
             raise Unusable(
-                f"the option join does not support SQLAlchemy {__version__}: install 'SQLAlchemy>=1.4.24,<2.2', or pass tx to the code "
-                "that writes, and set strict=True"
+                f"join does not support SQLAlchemy {__version__}: install 'SQLAlchemy>=1.4.24,<2.2', or pass tx to the code that writes, "
+                "and set strict=True"
             )
         if self._maker and self._has_special_sessions():
             raise Unusable(
-                "the option join does not support sessions with twophase, or with an isolation_level in their execution_options: set "
+                "join does not support sessions with twophase, or with an isolation_level in their execution_options: set "
                 "isolation_level on the engine or in create_inbox"
             )
 

@@ -203,7 +203,7 @@ def _by_outbox(subject: Subject) -> Found | None:
         id = subject.sns.attributes["inbox-id"].value
     if re.fullmatch(OUTBOX_ID, id.strip(WHITE_SPACE)):
         return Found("outbox", id)
-    return Found("outbox", id, problem='its attribute "inbox-id" is not a UUID of version 7, as an outbox sends it')
+    return Found("outbox", id, problem='its attribute "inbox-id" is not a valid outbox id (a version 7 UUID)')
 
 
 def _by_stamp(record: Record) -> Found | None:
@@ -212,13 +212,13 @@ def _by_stamp(record: Record) -> Found | None:
     parts = re.fullmatch(r"v1;([^;]+);0*([0-9]{1,20})", stamp)
     if parts and int(parts[2]) < 2**64:
         return Found("sqs", parts[1], parts[2])
-    return Found("sqs", "", problem='its attribute "inbox-redrive" is not v1;<message id>;<milliseconds>')
+    return Found("sqs", "", problem='its attribute "inbox-redrive" is malformed; expected the string v1;<message id>;<milliseconds>')
 
 
 def _checked(found: Found) -> Found:
     if found.problem or (fits(found.source) and fits(stored_id(found.id))):
         return found
-    return found._replace(problem=f'its id from "{found.field or found.source}" {PART_RULE}; the producer must set another')
+    return found._replace(problem=f'its id from "{found.field or found.source}" {PART_RULE}; the producer must set a valid id')
 
 
 def _text(record: Record, name: str) -> str | None:

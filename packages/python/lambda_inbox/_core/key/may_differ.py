@@ -25,7 +25,9 @@ def _path_of(pointer: str) -> tuple[str, ...]:
     names = names_of(pointer)
     if names and not any(re.fullmatch(r"\+?[0-9]+", name) and int(name) < 2**64 for name in names):
         return names
-    raise ValueError(f'may_differ has "{pointer}", which names no field; write /sentAt, or /items/checkedAt for that field of each item')
+    raise ValueError(
+        f'may_differ has "{pointer}", which names no field; use a pointer such as /sentAt, or /items/checkedAt for that field of each item'
+    )
 
 
 def _escaped(character: str) -> str:

@@ -110,26 +110,28 @@ class DeduplicationId:
             raw = subject.raw
             id, group = system_attribute(raw, "MessageDeduplicationId"), system_attribute(raw, "MessageGroupId")
             if not id or not group:
-                raise ValueError("it has no MessageDeduplicationId or no MessageGroupId; only FIFO queues have both")
+                raise ValueError("the message has no MessageDeduplicationId or no MessageGroupId; only FIFO queues have both")
             queue = str(raw.get("eventSourceARN") or "unknown").rpartition(":")[2]
             found = Found(f"{queue}/{group}", id, field="MessageDeduplicationId")
             hash = None if self.asserted_unique else hash_like(id)
             # SQS writes 64 hexadecimal digits. Other spellings are a producer's, and must not become dead letters.
             if hash and hash.is_hex and len(id) == 64 and is_hash_of(hash, text_of(raw) or ""):
-                problem = "its MessageDeduplicationId is the SHA-256 of the body, so equal bodies would be one message"
+                problem = "its MessageDeduplicationId is the SHA-256 of the body, so identical bodies would count as duplicates"
                 raise ValueError(f"{problem}; {fix} if bodies never repeat")
             if hash and is_hash_of_message(hash, raw, subject.text):
                 advice = (
-                    "MessageDeduplicationId is a hash of the body, which does not tell equal events apart; such messages are keyed by "
-                    "the id that AWS assigned, so a producer's retry after five minutes is processed again"
+                    "MessageDeduplicationId is a hash of the body, which does not tell identical events apart; such messages are keyed "
+                    "by the id that AWS assigned, so a producer's retry after five minutes is processed again"
                 )
                 return found._replace(is_weak=True, advice=f"{advice}: {fix} if bodies never repeat")
             # 32 digits are usually a UUID without hyphens, and many random ids look like base64.
             if not hash or not hash.is_hex or hash.algorithm == "md5" or has_warned:
                 return found
             has_warned = True
-            advice = "MessageDeduplicationId looks like a hash; if it is made from the content, the second of two equal events is skipped"
-            return found._replace(advice=f"{advice}: {fix} if it does")
+            advice = (
+                "MessageDeduplicationId looks like a hash; if it is derived from the content, the second of two identical events is skipped"
+            )
+            return found._replace(advice=f"{advice}: {fix} if it already does")
 
         return find
 
@@ -180,7 +182,7 @@ class Custom:
 
     def _finder(self) -> Find:
         if not callable(self.function) or inspect.iscoroutinefunction(self.function):
-            raise TypeError("Custom takes a scope and a function, and not an async one")
+            raise TypeError("Custom takes a scope and a regular function, not an async one")
         _checked(self.scope)
 
         def find(subject: Subject) -> Found:
@@ -225,7 +227,7 @@ def _reader(pointer: str) -> Callable[[Any], str]:
         if len(values) > 1:
             raise ValueError(f"{field} occurs more than once in its object")
         if not isinstance(values[0], bytes) and not is_text(values[0]):
-            raise ValueError(f"{field} is neither valid text nor a number")
+            raise ValueError(f"{field} is neither a valid string nor a number")
         return values[0].decode() if isinstance(values[0], bytes) else str(values[0])
 
     return read

@@ -54,7 +54,7 @@ class Outbox:
 
                 self._published += await Relay(self._clients, self._log, deadline(ends, NOTE), is_async).send(transaction, published)
         except Exception as error:  # noqa: BLE001 - nothing here may fail a batch that has committed
-            self._log("warn", "messages stay in the outbox until its next scheduled run", {"reason": str(error)})
+            self._log("warn", "messages stay in the outbox until the relay's next scheduled run", {"reason": str(error)})
 
     def _take_sendable(self) -> list[Published]:
         """A client of another region would send to the queue with the same name there."""
@@ -68,6 +68,6 @@ class Outbox:
                     sendable.append(published)
                 elif not self._has_warned:
                     self._has_warned = True
-                    fix = f"to send them at once, set the option {address.service} to a client for {address.region}"
+                    fix = f"to send them immediately, set the option {address.service} to a client for {address.region}"
                     self._log("warn", f"messages stay in the outbox until the relay sends them: {fix}", {"destination": address.arn})
         return sendable

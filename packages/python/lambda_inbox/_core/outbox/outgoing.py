@@ -54,4 +54,4 @@ def _plain(value: Any) -> object:
     if isinstance(value, (set, frozenset)):
         # A set's order differs between processes, and a handler that runs again must publish the same body.
         return sorted(value, key=str)
-    raise TypeError(f"it has a value of the type {type(value).__name__}; convert it to a string, a number, a list or a dict")
+    raise TypeError(f"it contains a value of type {type(value).__name__}; convert it to a string, a number, a list or a dict")

@@ -57,7 +57,7 @@ async def publish(
     caused_by: object = None,
 ) -> Published:
     if not destination:
-        raise ValueError("the destination is empty or None: is its variable set?")
+        raise ValueError("the destination is empty or None: check that its environment variable is set")
     # The error does not quote it, because it is the body if the arguments were swapped.
     if not (address := address_of(destination)):
         raise ValueError(

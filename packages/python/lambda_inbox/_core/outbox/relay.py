@@ -40,7 +40,7 @@ class Relay:
         uncommitted = []
         while some := published[:ROWS_MAX]:
             if clock.now() >= self._begin_until:
-                raise TimeoutError("the time was up")
+                raise TimeoutError("there was no time left to send them")
             page = await self._send_page(transaction, some)
             if not page["has_more"]:
                 uncommitted += [it for it in some if it.transaction_id in page["open"]]

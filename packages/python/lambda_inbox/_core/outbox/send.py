@@ -108,7 +108,7 @@ def _answer(row: Row, response: Any) -> Answer:
             # Emulators blame themselves for a message that they refuse.
             is_refused = (entry.get("SenderFault") or code.startswith("Invalid")) and not NOT_OF_A_MESSAGE.search(code)
             return _failure(row, is_refused, f"{code}: {entry.get('Message', '')}")
-    return _failure(row, False, "AWS said nothing about it")
+    return _failure(row, False, "AWS's response said nothing about this message")
 
 
 def _failure(row: Row, is_refused: bool, error: str) -> Answer:

@@ -32,7 +32,7 @@ def unwrapped(subject: Subject, envelopes: list[str]) -> Subject:
             else:
                 event_bridge, text = open_event_bridge(text)
         except ValueError as error:
-            raise ValueError(f"the body is not an envelope of {'SNS' if envelope == 'sns' else 'EventBridge'}: {error}") from None
+            raise ValueError(f"the body is not an envelope from {'SNS' if envelope == 'sns' else 'EventBridge'}: {error}") from None
     published = {
         name: {"dataType": kind, "binaryValue" if kind == "Binary" else "stringValue": value}
         for name, (kind, value) in (sns.attributes.items() if sns else ())

@@ -111,5 +111,5 @@ def origin_of(given: object) -> Cause | None:
     if not isinstance(given, InboxMessage):
         raise TypeError("caused_by takes one of the messages that the handler received")
     if isinstance(given, _LazyMessage) and "_origin" not in vars(given):
-        raise TypeError("name the message that the handler received, not a copy from dataclasses.replace")
+        raise TypeError("pass the message that the handler received, not a copy from dataclasses.replace")
     return vars(given).get("_origin")

@@ -111,8 +111,7 @@ def _read(event: object, reading: Reading) -> list[Message]:
     records = event.get("Records") if isinstance(event, dict) else None
     if not isinstance(records, list) or not all(_get(record, "messageId") for record in records):
         raise TypeError(
-            "this event is not from SQS: it has no Records, or one without a messageId; nor is it from Kinesis, DynamoDB, Kafka or "
-            "Amazon MQ"
+            "this event is not from SQS, Kinesis, DynamoDB, Kafka or Amazon MQ: it has no Records, or a record has no messageId"
         )
     if reading.needs_text and any(map(has_decoded_body, records)):
         refuse_decoded()

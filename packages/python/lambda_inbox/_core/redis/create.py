@@ -55,7 +55,7 @@ def once_on_redis(
     """
     check_consumer(consumer)
     if not hasattr(client, "pipeline"):
-        raise TypeError("once_on_redis takes a name, and a client of redis-py or valkey-py")
+        raise TypeError("once_on_redis takes a name and a redis-py or valkey-py client")
     policy = mismatch_of(mismatch)
     tracer = tracer_of(tracer)
     kept = kept_ms(retention)
@@ -91,7 +91,7 @@ def once_on_redis(
                 log.error("%s cannot use Redis: %s", consumer, problem)
             _count(consumer, metrics_of(judged) + (["outages"] if problem else []))
             if problem and not any(message.state.is_done for message in messages):
-                end_process(log_of(consumer), "ends, and the whole batch comes again; what is done will be skipped")
+                end_process(log_of(consumer), "is exiting, and the whole batch will be redelivered; processed messages will be skipped")
             failed = dict.fromkeys(message.record["messageId"] for message in messages if not message.state.is_done)
             return {"batchItemFailures": [{"itemIdentifier": id} for id in failed]}
 

@@ -73,11 +73,13 @@ class _Claim:
                 return hindered("aborted", f"failed and comes back: {_text(self.error)}")
             if self.state == "done":
                 return Attempt("committed")
-            return hindered("unconfirmed", "has run, but Redis has not confirmed its mark, so it comes back AND MAY RUN AGAIN")
+            return hindered(
+                "unconfirmed", "was handled, but Redis did not confirm that it is marked as done, so it comes back AND MAY RUN AGAIN"
+            )
         if self.state == "done":
             return Attempt("known")
         if self.state == "foreign":
-            return hindered("aborted", "comes back, because its key in Redis has a value that is not from the inbox")
+            return hindered("aborted", "comes back, because its Redis key holds a value that no inbox wrote")
         return hindered("contended", "comes back, because another delivery has claimed it") if self.state == "busy" or self.runner else None
 
 
@@ -118,7 +120,9 @@ class RedisBatch:
             if not (claim := self._claims.get(id(message))) or claim.state != "done":
                 continue
             if claim.is_for_another_body(message):
-                message.state.note_mismatch(f"the same key was marked for another body: {cause_of_mismatch(message.key)}", self._mismatch)
+                message.state.note_mismatch(
+                    f"the same key was already processed with another body: {cause_of_mismatch(message.key)}", self._mismatch
+                )
             else:
                 message.state.note_key_found()
 

@@ -39,7 +39,7 @@ def check_schema(schema: Any) -> None:
     is_function = callable(schema) and not is_type and not inspect.iscoroutinefunction(schema)
     is_model = isinstance(schema, type) and hasattr(schema, "model_validate_json")
     if schema is not None and not is_function and not is_model and (is_type or not hasattr(schema, "validate_json")):
-        raise TypeError("schema must be a model of pydantic 2, a TypeAdapter around any other type, or a function that is not async")
+        raise TypeError("schema must be a pydantic 2 model, a TypeAdapter around any other type, or a function that is not async")
 
 
 def parse(text: str, decoder: json_module.JSONDecoder = DECODER) -> Any:
@@ -79,7 +79,10 @@ def _validated(body: Any, text: str | None, schema: Any) -> Any:
     except Permanent:
         raise
     except Exception as error:  # noqa: BLE001 - it is the user's code, and the text may quote the body
-        reason = f"the schema raised {type(error).__name__}, whose text may quote the body; raise Permanent to log a reason"
+        reason = (
+            f"the schema raised {type(error).__name__} (its message is hidden, because it may quote the body); raise Permanent to log a "
+            "reason"
+        )
         # pydantic reports what does not fit. If a validator raises something else, a service may be down, so the message is retried.
         failure = RuntimeError(reason) if validate else Permanent(reason)
         if type(error).__module__.startswith("pydantic_core") and hasattr(error, "errors"):

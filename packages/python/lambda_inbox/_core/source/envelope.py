@@ -47,9 +47,9 @@ def open_sns(text: str | None) -> tuple[SnsEnvelope, str]:
     """See "HTTP/HTTPS notification JSON format" in the SNS Developer Guide. Raises a ValueError if the text is no notification."""
     fields = _read(_tree(text), ("Type", "MessageId", "TopicArn", "Message", "Subject", "Timestamp"), ("MessageAttributes",))
     if fields.get("Type") is None:
-        raise ValueError("it has no Type; does the subscription use raw message delivery?")
+        raise ValueError("the Type field is missing; check whether the subscription uses raw message delivery")
     if fields["Type"] != "Notification":
-        raise ValueError("its Type is not Notification; confirm subscriptions before sending through them")
+        raise ValueError("its Type is not Notification; check that the subscription is confirmed")
     if (listed := fields.get("MessageAttributes")) is not None and not is_object(listed):
         raise _lacks("MessageAttributes")
     attributes = {name: _attribute(_read(attribute, ("Type", "Value"))) for name, attribute in listed or ()}
@@ -161,4 +161,4 @@ def _needed(fields: dict[str, Any], name: str) -> str:
 
 
 def _lacks(name: str) -> ValueError:
-    return ValueError(f"{name} is missing or has another type")
+    return ValueError(f"{name} is missing or has the wrong type")

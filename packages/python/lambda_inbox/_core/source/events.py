@@ -28,7 +28,7 @@ def items_of(event: Any, partition_order: bool = True) -> list[Item] | None:
     if _get(event, "lambdaInbox") == "parked":
         return []
     if _get(event, "window") is not None and _get(event, "state") is not None:
-        raise TypeError("the event is of a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0")
+        raise TypeError("the event is from a tumbling window, whose state the inbox cannot keep; set TumblingWindowInSeconds to 0")
     records = event["Records"] if isinstance(_get(event, "Records"), list) else []
     source = next((it["eventSource"] for it in [*records, event] if _get(it, "eventSource") is not None), None)
     arn = _text(event, "eventSourceArn")

@@ -11,8 +11,8 @@ from .item import Item, Record, _decode, _utf8
 
 def refuse_decoded(_value: object = None) -> NoReturn:
     raise TypeError(
-        "a middleware has decoded the records of this event, and the inbox needs them as Lambda sends them; remove that middleware "
-        "from this function, such as Powertools' event_parser, and pass the model to create_inbox as its schema"
+        "a middleware has decoded the records of this event, but the inbox needs them as Lambda sends them; remove that middleware from "
+        "this function, such as Powertools' event_parser, and pass the model to create_inbox as its schema"
     )
 
 

@@ -11,8 +11,8 @@ from ..base import Client, Link, PlainLink
 from .loan import JoinedLoan
 
 CANNOT_JOIN = (
-    "the option join needs a synchronous client: psycopg, psycopg2, SQLAlchemy on one of them, or Django. With any other, pass tx to "
-    "the code that writes, and set strict=True"
+    "join needs a synchronous client: psycopg, psycopg2, SQLAlchemy on one of them, or Django. With any other, pass tx to the code that "
+    "writes, and set strict=True"
 )
 
 

@@ -16,8 +16,8 @@ from .joined_connection import JoinedConnection
 from .joined_cursor import join_cursor
 
 JOINED_ALREADY = (
-    "inbox.outside has used a session or connection that has joined the message's transaction: "
-    "open a new one within it, in Flask by a new app_context(); or pass your scoped_session to create_inbox"
+    "code in inbox.outside used a session or connection that has joined the message's transaction: open a new one there (in Flask, with "
+    "a new app_context()), or pass your scoped_session to create_inbox"
 )
 
 # Each proxy has its own values for these attributes.

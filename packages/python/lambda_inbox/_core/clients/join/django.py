@@ -58,5 +58,7 @@ class JoinedDjangoLoan(JoinedLoan):
     def _check_block(self) -> None:
         if self.tx.in_atomic_block or not self.tx.autocommit:
             self.fail(
-                BoundaryViolation("the handler has returned or has closed Django's connection within its own transaction: end that first")
+                BoundaryViolation(
+                    "the handler returned or closed Django's connection within its own transaction: commit or roll back first"
+                )
             )

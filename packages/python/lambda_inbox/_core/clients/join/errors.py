@@ -6,14 +6,14 @@ error too, unless the application has set that timeout: see joined_lock_timeouts
 CONFLICTS = ("40001", "40P01")
 
 REFUSALS = {
-    "25001": "a statement that needs a transaction of its own, or none, cannot join the message's transaction: remove it, or put it into "
+    "25001": "a statement that needs a transaction of its own, or none, cannot join the message's transaction: remove it, or run it in "
     "inbox.outside",
     "2D000": "a procedure or DO block that commits cannot join the message's transaction, nor can SET CONSTRAINTS ALL IMMEDIATE: remove "
-    "the COMMIT, name the constraints, or put it into inbox.outside",
-    "55006": "a statement such as TRUNCATE or ALTER TABLE has found its table in use (55006), because with join, cursors and deferred "
-    "checks can last until the message ends: close the cursors first, or use DELETE",
+    "the COMMIT, name the constraints, or run it in inbox.outside",
+    "55006": "a statement such as TRUNCATE or ALTER TABLE found its table in use (55006), because with join, cursors and deferred checks "
+    "can last until the message ends: close the cursors first, or use DELETE",
     "55P04": "a new enum value cannot be used before the message has committed (55P04): add it in a migration, or in inbox.outside",
-    "42P03": "a cursor with that name exists already (42P03), because with join, a commit does not close cursors: close each named cursor",
+    "42P03": "a cursor with that name already exists (42P03), because with join, a commit does not close cursors: close each named cursor",
     "53200": "the server is out of memory or locks (53200), and with join, all locks last until the message ends: use fewer tables and "
     "advisory locks in one message, or raise max_locks_per_transaction",
 }

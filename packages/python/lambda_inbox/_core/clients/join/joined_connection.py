@@ -27,11 +27,13 @@ UNSUPPORTED = r"(?i)^prepare\s+transaction|^set\s+session\s+characteristics|\ban
 LOCKS = r"(?i)\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b"
 DROPPED_AT_COMMIT = rf"(?is)^create\s[\w\s]*?table\s+(?:if not exists\s+)?{TABLE}.*\bon\s+commit\s+drop"
 
-SESSION_LOCK = "a lock of the session would end before the message commits: use pg_advisory_xact_lock in a transaction"
-STRONGER_LEVEL = "the handler asks for {}, and its transaction has begun with {}: call create_inbox with the option isolation_level"
+SESSION_LOCK = (
+    "a lock of the session (pg_advisory_lock) would be released before the message commits: use pg_advisory_xact_lock in a transaction"
+)
+STRONGER_LEVEL = "the handler requires {}, but its transaction began with {}: call create_inbox with the option isolation_level"
 UNCOMMITTED_READ = (
-    "a statement uses the table {}, which another of the handler's connections has changed or locked and not committed; joined, it "
-    "would see those rows: commit first, or use one session for both"
+    "a statement uses the table {}, which another of the handler's connections has changed or locked without committing; with join, the "
+    "statement would see those rows: commit first, or use one session for both"
 )
 UNREADABLE_SETTING = (
     "the inbox cannot read which setting a set_config call changes, so with join, a local value lasts until the message ends instead of "

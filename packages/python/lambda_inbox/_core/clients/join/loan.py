@@ -11,7 +11,7 @@ from .connection_proxy import ConnectionProxy, Psycopg2Proxy, PsycopgProxy
 from .joined_connection import JoinedConnection
 from .outer_transaction import OuterTransaction
 
-UNCOMMITTED = "a session or connection has written, and has neither committed nor rolled back: call its commit() before the handler returns"
+UNCOMMITTED = "a session or connection has writes that are neither committed nor rolled back: call its commit() before the handler returns"
 
 
 class JoinedLoan(Loan):

@@ -106,4 +106,4 @@ class OuterTransaction:
                     connection.end(commits=False)
 
     def refuse(self, what: str) -> NoReturn:
-        self.loan.fail(BoundaryViolation(f"{what} cannot join the message's transaction: remove it, or put it into inbox.outside"))
+        self.loan.fail(BoundaryViolation(f"{what} cannot join the message's transaction: remove it, or run it in inbox.outside"))

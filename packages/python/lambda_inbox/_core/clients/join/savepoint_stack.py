@@ -19,8 +19,8 @@ from ..loan import Loan
 from .setting_changes import SettingChange
 
 OVERLAP = (
-    "two of the handler's transactions have overlapped, and the rollback of one would undo the other's writes: end the first before "
-    "the second writes, or put the second into inbox.outside"
+    "two of the handler's transactions overlapped, and the rollback of one would undo the other's writes: end the first before the "
+    "second writes, or run the second in inbox.outside"
 )
 
 # Returns the written tables, or NULL if the innermost savepoint has not written. The transaction and each open savepoint lock their

@@ -26,7 +26,7 @@ ROLES = ("role", "session_authorization")
 # The values with which code clears a setting instead of using RESET.
 CLEARED = r"(?i)[\s,=](?:''|null|default)(?:$|\s*[,:])"
 
-CROSSED = "a plain SET on one of the handler's connections would reach another, because with join they are one: use SET LOCAL"
+CROSSED = "a plain SET on one of the handler's connections would affect another, because with join they share a session: use SET LOCAL"
 
 
 class SessionSettings:

@@ -17,7 +17,7 @@ from ...ground.statement import text_of
 from .run import Run, run_on
 
 # Even a read would miss what the handler has committed.
-OTHER_THREAD = "Django's connection of another thread cannot join: query in the handler's own thread, or use inbox.outside"
+OTHER_THREAD = "another thread's Django connection cannot join: query in the handler's own thread, or use inbox.outside"
 
 
 @cache

@@ -11,8 +11,8 @@ from ...ground.statement import savepoint_in, statements_of, writes_in
 from ..loan import Loan
 
 UNDONE = (
-    "a nested transaction has rolled back, and that undoes what another task has written through tx meanwhile: await nested "
-    "transactions one after the other"
+    "a nested transaction rolled back, which undoes what another task wrote through tx in the meantime: await nested transactions one at "
+    "a time"
 )
 
 # A task that is made within a nested transaction inherits it.

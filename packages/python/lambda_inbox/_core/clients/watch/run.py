@@ -17,11 +17,14 @@ from ..loan import Loan
 from .nesting import Nesting
 
 OUTSIDE = (
-    "the handler writes outside of tx ({}), so that write can happen twice: use tx, or call create_inbox with the option join; "
-    "if the write must survive a rollback, put it into inbox.outside"
+    "the handler writes outside of tx ({}), so that write can happen twice: use tx, or call create_inbox with the join option; if the "
+    "write must survive a rollback, run it in inbox.outside"
 )
-NOT_JOINED = "the handler writes outside of tx ({}), on a connection that was taken before it began and cannot join: take it in the handler"
-FAILED = "a write was refused, because the handler that started its thread or job has failed: start a lasting thread in inbox.outside"
+NOT_JOINED = (
+    "the handler writes outside of tx ({}), on a connection that was acquired before it began and cannot join: acquire the connection in "
+    "the handler"
+)
+FAILED = "a write was refused, because the handler that started its thread or job has failed: start long-lived threads in inbox.outside"
 
 
 class Run(Scope):
@@ -94,9 +97,9 @@ class Run(Scope):
 
     def cause_of_stop(self) -> str:
         if self.waits_for_pool:
-            return "; it waited for a second connection, while tx has one of the pool: use tx, the option join, or a larger pool"
+            return "; it waited for a second connection from the pool: use tx, enable join, or increase the pool size"
         if self.stray_write:
-            return f"; its write on a second connection ({self.stray_write}) may have waited for a lock of tx: use tx, or the option join"
+            return f"; its write on a second connection ({self.stray_write}) may have waited for a lock held by tx: use tx, or enable join"
         return ""
 
 
