@@ -111,13 +111,14 @@ fn script(schema: &Schema, role: &Role, duty: Duty) -> String {
         }
         Duty::Consumer | Duty::Prune => script,
     };
-    schema
-        .rewrite_script(&script)
-        .replace(
-            &default_schema_clause,
-            &format!("SCHEMA {} ", schema.quoted()),
-        )
-        .replace(duty.default_role(), role.name())
+    // Split at the role first, because the schema's name may contain the default role's name.
+    let schema_clause = format!("SCHEMA {} ", schema.quoted());
+    let parts = script.split(duty.default_role()).map(|part| {
+        schema
+            .rewrite_script(part)
+            .replace(&default_schema_clause, &schema_clause)
+    });
+    parts.collect::<Vec<_>>().join(role.name())
 }
 
 /// Returns whether another session created or changed the same role concurrently, which causes
@@ -164,6 +165,14 @@ mod tests {
             assert!(statements.contains("ON SCHEMA \"Other\" TO"), "{sql}");
             assert!(!statements.contains("lambda_inbox"), "{sql}");
         }
+    }
+
+    #[test]
+    fn a_schema_whose_name_contains_the_default_role_keeps_its_name() {
+        let schema = Schema::new("lambda_inbox_consumers").unwrap();
+        let sql = script(&schema, &Role::new("app").unwrap(), Duty::Consumer);
+        let grant = r#"ON SCHEMA "lambda_inbox_consumers" TO "app""#;
+        assert!(sql.contains(grant), "{sql}");
     }
 
     #[test]
