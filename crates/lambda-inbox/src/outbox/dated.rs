@@ -16,6 +16,7 @@ use uuid::{Builder, Uuid};
 // All times in this file are in milliseconds, and timestamps count from the Unix epoch.
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
+/// The first Monday after the Unix epoch, which was a Thursday.
 const FIRST_MONDAY: u64 = 4 * DAY;
 
 /// The maximum age of the timestamp in a new id. A receiving inbox with the time-ordered layout

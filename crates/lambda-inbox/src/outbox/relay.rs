@@ -70,6 +70,7 @@ pub async fn relay_to(
         .iter()
         .map(|destination| (destination, None::<String>, false));
     let mut cursors: VecDeque<_> = initial_cursors.collect();
+    // As in `send_all`, no request starts in the last 10% of the available time.
     let latest_start = until - until.saturating_duration_since(Instant::now()) / 10;
     while Instant::now() < latest_start
         && let Some((destination, after, has_sent)) = cursors.pop_front()

@@ -116,10 +116,10 @@ pub(super) async fn with_deadline<T>(
         yield_now().await;
     };
     tokio::select! {
-            biased;
-    output = future => Ok(output),
-            () = timeout => Err(io::Error::new(io::ErrorKind::TimedOut, "the server did not answer in time").into()),
-        }
+        biased;
+        output = future => Ok(output),
+        () = timeout => Err(io::Error::new(io::ErrorKind::TimedOut, "the server did not answer in time").into()),
+    }
 }
 
 /// Warns, only once, if the server's `maxmemory-policy` lets it evict keys.

@@ -52,6 +52,7 @@ impl Server {
         // be parsed as the host, and appear in error messages.
         let url = Some(url.trim()).filter(|url| !url.contains('#'))?;
         let info = url.into_connection_info().ok()?;
+        // An unescaped `/` or `?` has the same effect, and leaves the `@` after the host.
         let after_host = url.split_once("://")?.1.split_once(['/', '?']);
         if after_host.is_some_and(|(_, rest)| rest.contains('@')) {
             return None;
