@@ -65,7 +65,7 @@ pub(crate) struct Deadline {
     end: Option<Instant>,
     /// The time that was available when the invocation began.
     total: Duration,
-    /// How much later than `end` Lambda's real deadline is.
+    /// The time that was subtracted from Lambda's real deadline to get `end`.
     shortening: Duration,
     timing: Timing,
 }
@@ -114,8 +114,8 @@ impl Deadline {
         self.end.map(|_| self.total)
     }
 
-    /// Returns this invocation's timing settings. The reserve is lower than configured if it
-    /// exceeded the function's timeout.
+    /// Returns this invocation's timing settings. If the configured reserve is longer than the
+    /// function's timeout, these settings have a reduced reserve.
     pub(crate) fn timing(&self) -> &Timing {
         &self.timing
     }

@@ -128,10 +128,13 @@ impl Connection {
     /// one consumer. The transaction is READ COMMITTED, read-write and durable. On a direct
     /// connection, it has its own timeouts and inherits no settings from an earlier handler.
     ///
-    /// This takes one round trip. It takes two if the connection is new, or if it has been idle for
-    /// more than five seconds and the claim may take more than a second. Reading existing rows adds
-    /// one more, which happens if the only key already exists, or if another delivery commits one
-    /// of several keys while this claim waits. Looking up legacy keys adds two more.
+    /// This normally takes one round trip. The following cases add more:
+    ///
+    /// - One for BEGIN, if the connection is new. The same applies if it has been idle for more
+    ///   than five seconds and the claim may take more than a second.
+    /// - One to read the existing row, if a single key is claimed and it already exists. With
+    ///   several keys, this is needed if another delivery commits one while this claim waits.
+    /// - Two to look up legacy keys, if any entry has one.
     ///
     /// Cancel safe: dropping the future closes the connection.
     ///

@@ -130,7 +130,7 @@ pub async fn publish_again(
     schema: &Schema,
     row: &OutboxRow,
 ) -> sqlx::Result<bool> {
-    // A waiting row is not locked, because a sender may currently hold its lock.
+    // Avoid locking a waiting row, because that would block if a sender holds its lock.
     let sql = format!(
         "WITH same AS (\
            SELECT id, status FROM {outbox} WHERE id = $1::text::uuid \

@@ -57,9 +57,9 @@ use std::future::Future;
 /// commit together with all keys. The rules for the transaction and for cancellation are the same
 /// as for [`Handler`](crate::Handler).
 ///
-/// Redelivered messages are passed to the handler in smaller sets, to isolate a bad one. A message
-/// runs alone from its third receive in a batch of 10, from its fifth in a batch of 100, and from
-/// its eighth in a batch of 10,000. Set `maxReceiveCount` to that receive count plus two.
+/// Redelivered messages are passed to the handler in smaller sets, to isolate a bad one. In a batch
+/// of 10, a message is handled on its own once its receive count reaches 3. That takes 5 receives
+/// in a batch of 100, and 8 in a batch of 10,000. Set `maxReceiveCount` to that count plus two.
 /// Otherwise, a message that hangs can take others to the dead-letter queue with it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle batches of messages with a body of type `{T}`",

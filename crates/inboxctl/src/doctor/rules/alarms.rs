@@ -21,9 +21,10 @@ pub(crate) fn watched_function(alarm: &Alarm) -> Option<&str> {
     (watches_inbox_metric(alarm) && alarm.dimensions.len() == 1).then_some(name.as_str())
 }
 
-/// Returns whether [`never_firing`] could report an alarm with this namespace and metric, depending
-/// on its dimensions. If so, the caller should list the alarm's unknown values as not checked. Pass
-/// `None` for a namespace or metric that is unknown.
+/// Returns whether an alarm with this namespace and metric may be one that never fires (see
+/// [`never_firing`]). Pass `None` for a namespace or metric that is unknown.
+///
+/// Callers use this to decide whether to list an alarm with unknown values as not checked.
 pub(crate) fn may_never_fire(namespace: Option<&str>, metric: Option<&str>) -> bool {
     match namespace {
         Some(INBOX_NAMESPACE) => true,

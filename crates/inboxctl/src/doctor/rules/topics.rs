@@ -126,8 +126,9 @@ fn match_principal(principal: &Value) -> Access {
 
 /// Returns whether any name in the list matches `wanted`, ignoring case.
 ///
-/// A name is compared only up to its first wildcard or unresolved value. If that prefix matches,
-/// the result is unknown unless the rest is a single `*`.
+/// A name is compared only up to its first wildcard or unresolved value. For example, if `wanted`
+/// is `sns:Publish`, then `sns:*` is `Allowed` and `sqs:*` is `Denied`. `sns:*ish` is `Unknown`,
+/// because the only wildcard that is evaluated is a single trailing `*`.
 fn match_names(list: &Value, wanted: &str) -> Access {
     let wanted = wanted.to_lowercase();
     let results = as_list(list).iter().map(|item| {
