@@ -88,7 +88,7 @@ pub(crate) fn check(facts: &Facts, is_local: bool) -> Report {
         let findings = database
             .tables
             .iter()
-            .filter_map(|table| rule(table, database));
+            .filter_map(|table| rule(table, &database.schema));
         report.findings.extend(findings);
     }
     report
@@ -390,11 +390,11 @@ fn unsent_outbox(database: &DatabaseFacts) -> Option<Finding> {
 
 /// Reports a key table that lacks one of its two safeguards: the primary key, or the enabled
 /// trigger that stops a handler from committing the transaction itself.
-fn unguarded_table(table: &TableFacts, database: &DatabaseFacts) -> Option<Finding> {
+fn unguarded_table(table: &TableFacts, schema: &str) -> Option<Finding> {
     (table.is_guarded == Some(false)).then(|| Finding {
         severity: Severity::Error,
         code: "table-not-guarded",
-        subject: format!("{}.{}", database.schema, table.table),
+        subject: format!("{}.{}", schema, table.table),
         location: Location::default(),
         seen: match table.has_primary_key {
             true => "The table's trigger is missing or disabled.",
@@ -411,7 +411,7 @@ fn unguarded_table(table: &TableFacts, database: &DatabaseFacts) -> Option<Findi
             true => MIGRATE_COMMAND.to_owned(),
             false => format!(
                 "ALTER TABLE \"{}\".{} ADD PRIMARY KEY ({});",
-                database.schema,
+                schema,
                 table.table,
                 match table.table.as_str() {
                     "inbox" => "message_id, source, consumer",
@@ -422,8 +422,8 @@ fn unguarded_table(table: &TableFacts, database: &DatabaseFacts) -> Option<Findi
     })
 }
 
-fn many_dead_rows(table: &TableFacts, database: &DatabaseFacts) -> Option<Finding> {
-    let name = format!("{}.{}", database.schema, table.table);
+fn many_dead_rows(table: &TableFacts, schema: &str) -> Option<Finding> {
+    let name = format!("{}.{}", schema, table.table);
     let vacuumed = table
         .vacuumed_seconds
         .map(|seconds| show(Duration::from_secs_f64(seconds)));
@@ -439,11 +439,33 @@ fn many_dead_rows(table: &TableFacts, database: &DatabaseFacts) -> Option<Findin
             vacuumed.map_or("never".to_owned(), |ago| format!("{ago} ago"))
         ),
         why: "Vacuum is not keeping up, so the table grows and claims get slower.".to_owned(),
-        fix: format!("VACUUM {name};   -- if it frees nothing, look for a transaction that has been open for a long time"),
+        fix: format!(
+            "VACUUM \"{}\".{};   -- if it frees nothing, look for a long-running transaction",
+            schema, table.table
+        ),
     })
 }
 
 /// Returns the subject for a finding about the whole schema.
 fn schema_subject(database: &DatabaseFacts) -> String {
     format!("schema {} of {}", database.schema, database.database)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_suggested_vacuum_keeps_the_case_of_the_schema() {
+        let table = TableFacts {
+            table: "inbox".to_owned(),
+            rows: 0,
+            dead_rows: DEAD_ROWS_MAX + 1,
+            vacuumed_seconds: None,
+            has_primary_key: true,
+            is_guarded: Some(true),
+        };
+        let fix = many_dead_rows(&table, "Billing").unwrap().fix;
+        assert!(fix.starts_with(r#"VACUUM "Billing".inbox;"#), "{fix}");
+    }
 }
