@@ -123,7 +123,7 @@ write() {
 }
 
 if [ -L "$home" ] || { [ -e "$home" ] && [ ! -O "$home" ]; }; then
-    say "error: $home belongs to somebody else: run this in another folder"
+    say "error: $home belongs to another user: run this in another folder"
     exit 3
 elif [ "$1" = stop ] && [ ! -e "$home" ]; then
     say "This folder has no sandbox. To stop one, run this in the folder in which you started it."
@@ -139,7 +139,7 @@ else
         account=', and account 7 holds 100'
     fi
     if [ -e "$home/url" ] && control status; then
-        say "Postgres was running already. To delete it: $0 --stop"
+        say "Postgres is already running. To delete it: $0 --stop"
     else
         remove
         start
