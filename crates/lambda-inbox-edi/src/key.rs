@@ -1,5 +1,5 @@
-//! Builds an inbox key from the header values that identify an interchange. These values are
-//! encoded into the key's two text columns, the scope (`source`) and the id.
+//! Builds an inbox key from the header values that identify an interchange. By default, up to ten
+//! values are encoded into the key's two text columns, the scope (`source`) and the id.
 //!
 //! The encoding must be unambiguous, because if two interchanges shared a key, the second would be
 //! dropped as a duplicate. Inside a value, `:`, `/`, `%` and control characters are therefore

@@ -44,9 +44,9 @@ pub(super) struct Run<'a> {
 /// What a run remembers about earlier messages, so that it redrives each message only once and
 /// keeps FIFO groups in order.
 ///
-/// A message that is left in the DLQ blocks its group for the whole run, even after its visibility
-/// timeout expires. This state is not saved: SQS delivers each group in order, so the next run sees
-/// the blocking message first.
+/// A selected message that cannot be sent back blocks its group for the whole run, even after its
+/// visibility timeout expires. This state is not saved: SQS delivers each group in order, so the
+/// next run sees the blocking message first.
 #[derive(Default)]
 pub(super) struct RunHistory {
     /// Maps each message's original id to the MessageId of the first copy that this run selected.

@@ -233,7 +233,8 @@ impl Connection {
         }
         // AND CHAIN starts a new transaction at the same isolation level, and is faster than BEGIN.
         // That transaction resets the session for the next message. `lock_timeout` is set here
-        // because a schema change can block the next claim before it has set its own timeout.
+        // because a schema change can block the next claim on a table lock, before that claim has
+        // set its own timeout.
         let sql = format!(
             "COMMIT AND CHAIN; {}; SET LOCAL lock_timeout = {}; {execute}",
             clean_up_and_begin_sql(),

@@ -98,9 +98,9 @@ async fn position_sql(
         return Ok("NULL".to_owned());
     }
     let schema = schema.quoted();
-    // RDS Proxy pins a session whose SQL contains `nextval`, so behind a pooler, call a wrapper
-    // function instead. A schema older than version 16 lacks the wrapper, and falls back to
-    // `nextval`.
+    // RDS Proxy pins a session whose SQL contains `nextval`, so call a wrapper function instead,
+    // unless the connection is known to be direct. A schema older than version 16 lacks the
+    // wrapper, and falls back to `nextval`.
     let function = format!("{schema}.next_outbox_position()");
     let next_position = match !can_prepare && function_exists(connection, &function).await? {
         true => function,

@@ -14,8 +14,8 @@ use crate::tables::ddl::LOCK_TIMEOUT;
 
 /// Returns a query for the objects that have the wrong owner. Its columns are `name`, `present`
 /// (the current owner), `owner` (the correct one), `is_time_ordered`, `schema`, `loses_nothing`
-/// (whether the current owner can still use the object after the transfer) and `statement` (the
-/// ALTER that transfers it).
+/// (whether the transfer is safe: the current owner can still use the object, and a function can
+/// still use the inbox's tables) and `statement` (the ALTER that transfers the object).
 pub(crate) fn wrong_owners_sql(schema: &Schema) -> String {
     schema.rewrite_script(include_str!("wrong_owners.sql"))
 }

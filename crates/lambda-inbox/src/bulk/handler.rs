@@ -59,8 +59,8 @@ use std::future::Future;
 ///
 /// Redelivered messages are passed to the handler in smaller sets, to isolate a bad one. In a batch
 /// of 10, a message is handled on its own once its receive count reaches 3. That takes 5 receives
-/// in a batch of 100, and 8 in a batch of 10,000. Set `maxReceiveCount` to that count plus two.
-/// Otherwise, a message that hangs can take others to the dead-letter queue with it.
+/// in a batch of 100, and 8 in a batch of 10,000. Set `maxReceiveCount` to at least that count plus
+/// two. Otherwise, a message that hangs can take others to the dead-letter queue with it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle batches of messages with a body of type `{T}`",
     label = "not a bulk handler",

@@ -262,9 +262,9 @@ impl InboxBuilder {
 
     /// Fetches bodies that the SQS extended client libraries have stored in S3, but only from these
     /// buckets. Without a resolver, a handler that accepts raw records, text or a
-    /// `serde_json::Value` receives the S3 pointer instead of the body. A message whose body was
-    /// not fetched is rejected if anything needs that body, such as a typed handler, an SQL
-    /// statement or a key strategy that reads it.
+    /// `serde_json::Value` receives the S3 pointer instead of the body. If there is no resolver and
+    /// anything needs the actual body, such as a typed handler, an SQL statement or a key strategy
+    /// that reads it, the message is rejected.
     pub fn payload_resolver<B: Into<String>>(
         mut self,
         buckets: impl IntoIterator<Item = B>,

@@ -82,7 +82,8 @@ impl CrashState {
     }
 
     /// Returns whether a process has crashed while only this record was running. With a bulk
-    /// handler, this is also true for the first record of a batch that has crashed twice.
+    /// handler and a source that has no delivery limit, this is also true for the first record of a
+    /// batch that has crashed twice.
     pub(crate) fn has_crashed_in_isolation(&self) -> bool {
         self.unfinished_starts.is_some_and(|starts| starts > 0)
     }
