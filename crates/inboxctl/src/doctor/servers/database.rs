@@ -394,7 +394,7 @@ fn unguarded_table(table: &TableFacts, schema: &str) -> Option<Finding> {
     (table.is_guarded == Some(false)).then(|| Finding {
         severity: Severity::Error,
         code: "table-not-guarded",
-        subject: format!("{}.{}", schema, table.table),
+        subject: format!("{schema}.{}", table.table),
         location: Location::default(),
         seen: match table.has_primary_key {
             true => "The table's trigger is missing or disabled.",
@@ -423,7 +423,7 @@ fn unguarded_table(table: &TableFacts, schema: &str) -> Option<Finding> {
 }
 
 fn many_dead_rows(table: &TableFacts, schema: &str) -> Option<Finding> {
-    let name = format!("{}.{}", schema, table.table);
+    let name = format!("{schema}.{}", table.table);
     let vacuumed = table
         .vacuumed_seconds
         .map(|seconds| show(Duration::from_secs_f64(seconds)));
