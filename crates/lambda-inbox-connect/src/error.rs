@@ -41,8 +41,8 @@ pub enum ConnectError {
     },
     /// The certificate does not match the host name.
     #[error(
-        "the certificate of {host} is for another name; connect to the RDS endpoint, not to an \
-         alias or an IP address"
+        "the certificate of {host} was issued for another name; connect to the RDS endpoint, not \
+         to an alias or an IP address"
     )]
     OtherName {
         /// The server's host name.
@@ -60,8 +60,8 @@ pub enum ConnectError {
     },
     /// The connection cannot be encrypted.
     #[error(
-        "no TLS with {host}; enable it on the server, or set LAMBDA_INBOX_DB_TLS or sslmode to disable, \
-         if you trust the network"
+        "no TLS with {host} could be negotiated; enable TLS on the server, or set \
+         LAMBDA_INBOX_DB_TLS or sslmode to disable if you trust the network"
     )]
     NoTls {
         /// The server's host name.
@@ -114,7 +114,7 @@ pub enum ConnectError {
     },
     /// The secret is not a JSON object with a password.
     #[error(
-        "the secret {arn} is no JSON object with a password, as in \
+        "there is no JSON object with a password in the secret {arn}; use the format \
          {{\"username\":\"app\",\"password\":\"...\"}}"
     )]
     SecretMalformed {

@@ -150,7 +150,7 @@ fn with_iam(
     let required = |value: Option<String>, Setting { name, .. }| {
         value.ok_or(DatabaseEnvError::Missing {
             name,
-            why: "a token is made for one user, host and region",
+            why: "a token is made for one user, host and region, so set all three",
         })
     };
     let endpoint = crate::iam::Endpoint {

@@ -71,7 +71,7 @@ impl Tls {
             PgSslMode::VerifyFull => return,
             _ if is_local(options) => return,
             PgSslMode::VerifyCa => {
-                "any server with a certificate of a trusted authority is accepted"
+                "any server with a certificate from a trusted authority is accepted"
             }
             PgSslMode::Require => {
                 "any server at this address is accepted, whatever its certificate"

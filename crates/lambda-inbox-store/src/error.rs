@@ -253,7 +253,7 @@ fn is_encoding_error(server_error: &dyn DatabaseError) -> bool {
 /// The redacted error of a user's statement. It replaces a server message that may quote a body,
 /// such as "invalid input syntax for type bigint", and keeps only the SQLSTATE and object names.
 #[derive(Debug, thiserror::Error)]
-#[error("the server's message is left out, because it may quote the body{place} (SQLSTATE {code})")]
+#[error("the server's message is hidden, because it may quote the body{place} (SQLSTATE {code})")]
 struct StatementRefused {
     code: String,
     /// The objects that the error names, formatted for appending to the message, such as

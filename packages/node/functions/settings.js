@@ -40,7 +40,7 @@ function pruneSettings(options, spell = (option) => option) {
   if (foreign) {
     throw new TypeError(
       `LAMBDA_INBOX_${foreign} works only in the prune for Rust; unset it, and set LAMBDA_INBOX_RETENTION and ` +
-        'LAMBDA_INBOX_SOURCE_RETENTION to the longest times that these consumers need',
+        'LAMBDA_INBOX_SOURCE_RETENTION to the longest retention periods that these consumers need',
     );
   }
   /** @type {(option: keyof PruneOptions, parse: (value: any, name: string) => any, otherwise: { value?: string, say?: string }) => any} */

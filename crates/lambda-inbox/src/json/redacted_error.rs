@@ -16,7 +16,7 @@ use serde_json::error::Category;
 use std::fmt::{self, Display};
 
 /// The fallback description, for when a more specific one could reveal part of the body.
-const GENERIC_PROBLEM: &str = "a value does not fit the handler's type";
+const GENERIC_PROBLEM: &str = "a value does not match the handler's type";
 
 /// Returns why `body` is not a valid `T`, for example "field `order.amount`: expected i64".
 pub(crate) fn describe_error<T: DeserializeOwned>(body: &str, error: &serde_json::Error) -> String {

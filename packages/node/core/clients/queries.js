@@ -53,7 +53,7 @@ class Queries {
 
   /** Notes a query that has just been sent. @type {<T>(sql: string, answer: Promise<T>) => Promise<T>} */
   note(sql, answer) {
-    if (this.#stage === 'draining') this.#fault ??= `the handler returned, but its work on tx went on: ${AWAIT}`;
+    if (this.#stage === 'draining') this.#fault ??= `the handler returned, but its work on tx went on running: ${AWAIT}`;
     const statements = this.#savepoints.size || /savepoint/i.test(sql) ? statementsOf(sql) : [];
     const begun = statements.flatMap((statement) => this.#read(statement) ?? []);
     if (begun.length) this.#beginning = begun;

@@ -52,7 +52,7 @@ function parseSecret(text, arn) {
   } catch {
     // The parser's error quotes the secret.
   }
-  throw new Error(`the secret ${arn} is no JSON object with a password, as in {"username":"app","password":"..."}`);
+  throw new Error(`there is no JSON object with a password in the secret ${arn}; use the format {"username":"app","password":"..."}`);
 }
 
 /** @type {(arn: string, region?: string, stage?: string) => Promise<string>} */

@@ -84,7 +84,7 @@ function fromParts() {
     throw new Error('a database is named, but not how to log in; set LAMBDA_INBOX_DB_SECRET_ARN, or LAMBDA_INBOX_DB_AUTH=iam, or DATABASE_URL instead');
   }
   for (const [name, value] of Object.entries({ HOST: host, USER: user, REGION: region, NAME: database })) {
-    if (!value) throw new Error(`LAMBDA_INBOX_DB_${name} is not set; a token is made for one user, host and region`);
+    if (!value) throw new Error(`LAMBDA_INBOX_DB_${name} is not set; a token is made for one user, host and region, so set all three`);
   }
   if (/^(disable|prefer)$/i.test(mode ?? '')) {
     throw new Error('LAMBDA_INBOX_DB_TLS lets the IAM token travel unencrypted; unset it, or use verify-full, verify-ca or require');

@@ -104,7 +104,7 @@ function reason(thrown, depth = 20) {
     return [texts.join('; caused by '), ...frames.slice(0, depth)].join('\n');
   } catch {
     // A handler can throw anything, and its record must still be parked.
-    return 'Error: it has no text';
+    return 'Error: (no message)';
   }
 }
 

@@ -26,7 +26,7 @@ const { checkResult } = require('./result');
  * @property {string} [level]
  */
 
-const LATE = 'a query on tx came after its message had committed, and HAS NOT RUN: await all work that the handler starts';
+const LATE = 'a query on tx was issued after its message had committed, and HAS NOT RUN: await all work that the handler starts';
 
 /** `origin` is where the handler was given to us. @type {(inbox: Inbox, call: Call, kind: { isBulk: boolean, origin: Error }) => Handler} */
 function handlerOf({ client, rules, publications, level }, call, { isBulk, origin }) {

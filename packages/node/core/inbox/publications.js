@@ -8,8 +8,7 @@ const { first } = require('../ground/sql');
 
 /** @import { Run } from '../clients/run.js' */
 
-const PUBLISHED_LATE =
-  'a call to publish came after its handler had ended, so the message was not stored: await the code that calls publish';
+const PUBLISHED_LATE = 'publish was called after its handler had ended, so the message was not stored: await the code that calls publish';
 const PUBLISH_TAKES_TX =
   'publish takes the transaction first, so that the message is sent only if the transaction commits: inbox.publish(tx, queue, body)';
 

@@ -24,21 +24,21 @@ const IN_THE_TABLE = 'an earlier delivery has parked it or stored it for a retry
 const SWALLOWED =
   'an SQL statement failed, and the handler continued; let the error propagate, or if the failure is expected, use ON CONFLICT DO ' +
   'NOTHING or a nested transaction';
-const ENDED = 'the handler has ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
+const ENDED = 'the handler ended the transaction itself; remove its COMMIT or ROLLBACK, and throw an error to roll back';
 const UNGUARDED =
-  "the handler has ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART OF " +
+  "the handler ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART OF " +
   'ITS WORK MAY HAVE COMMITTED: check its effect, and run the migrations';
 const LEVEL = 'the transaction begins before the handler runs; to set its isolation level, call createInbox with the option isolationLevel';
 
 const ONE_EACH = 'use one function for each database (see the guide "Several databases")';
 const UNCOMMITTED =
-  'the transaction has ended without an error, but has not committed; await each query in the handler. If the client chooses between ' +
+  'the transaction ended without an error, but did not commit; await each query in the handler. If the client chooses between ' +
   `several databases, the inbox queried the wrong one: ${ONE_EACH}`;
 const KEY_GONE =
   "the claim found the message's key, but the next query did not. If this keeps happening, the client chooses between several " +
   `databases or reads a replica: ${ONE_EACH}`;
 const ELSEWHERE =
-  'comes back, because the handler has claimed it in another database than the one that `query` uses, so the inbox never sees the ' +
+  'comes back, because the handler has claimed it in another database, not the one that `query` uses, so the inbox never sees the ' +
   `commit: connect both to the same primary, or ${ONE_EACH}`;
 
 const UNCLAIMED =

@@ -24,7 +24,7 @@ const { Steps, claimSqlOf } = require('./steps');
 /** How long a claim before its message's turn waits for another delivery. The answer to the previous message's COMMIT waits with it. */
 const NEXT_WAIT_MS = 5;
 
-const IN_DOUBT = 'the hook has not run, because the COMMIT was not confirmed; if the message did commit, the hook will never run';
+const IN_DOUBT = 'the hook did not run, because the COMMIT was not confirmed; if the message did commit, the hook will never run';
 
 /** @param {Handler} handler */
 const sendsSavepoint = ({ rules }) => Boolean(rules.beginsWithSavepoint);

@@ -15,16 +15,16 @@ const { endsWithin, within } = require('../ground/deadline');
 /** @import { Attempt } from '../record/state.js' */
 
 const SHARED =
-  'all messages share one connection, so they run one at a time, and a handler that hangs makes the process exit: write new Pool(...) in ' +
+  'all messages share one connection, so they run one at a time, and a handler that hangs makes the process exit: use new Pool(...) in ' +
   'place of new Client(...), and take a connection from it for each message';
 const POSTGRES_3 =
   'version 3 of postgres.js can reconnect in the middle of a transaction and commit the rest without the key. Because the inbox has to ' +
   'guard against that, a slow handler keeps the others waiting, and one that hangs makes the process exit. To upgrade, run npm install ' +
   'postgres@4';
 const STUCK =
-  'a handler still runs and no other connection is safe to use, so the process is exiting and the whole batch will be redelivered. Set ' +
+  'a handler is still running and no other connection is safe to use, so the process is exiting and the whole batch will be redelivered. Set ' +
   'a timeout on remote calls, and use a pool with more connections than `concurrency`';
-const ENDED = "another handler has ended this claim's transaction; each handler needs a connection of its own";
+const ENDED = "another handler ended this claim's transaction; each handler needs a connection of its own";
 
 const WHERE_AM_I = "SELECT concat(pg_backend_pid(), ' ', extract(epoch FROM now()))";
 const HAS_WRITTEN = 'SELECT CAST(pg_current_xact_id_if_assigned() IS NOT NULL AS text)';

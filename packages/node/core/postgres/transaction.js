@@ -20,7 +20,7 @@ const { driverWorker } = require('./driver-worker');
 const CONFLICT_PAUSES_MS = [10, 20, 40];
 
 const NOT_LENT =
-  'the client begins its transactions in a way that the inbox does not know, so the inbox now runs them on connections of its own, ' +
+  'the client begins its transactions in a way that the inbox does not recognize, so the inbox now runs them on connections of its own, ' +
   'which is slower';
 
 /** @type {(client: Client, invocation: PostgresInvocation, handler: Handler) => Worker} */

@@ -46,7 +46,7 @@ def prune_settings(options: Mapping[str, Any], spellings: Mapping[str, str] | No
     if foreign := next(filter(_variable, ONLY_OF_RUST), None):
         raise ValueError(
             f"LAMBDA_INBOX_{foreign} works only in the prune for Rust; unset it, and set LAMBDA_INBOX_RETENTION and "
-            "LAMBDA_INBOX_SOURCE_RETENTION to the longest times that these consumers need"
+            "LAMBDA_INBOX_SOURCE_RETENTION to the longest retention periods that these consumers need"
         )
 
     def read(option: str, parse: Callable[[Any, str], T], *, default: str | None = None, say: str = "") -> T:

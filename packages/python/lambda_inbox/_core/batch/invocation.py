@@ -75,7 +75,7 @@ class Form(ABC):
 
     async def query(self, invocation: Invocation, sql: str) -> Any:
         """Runs SQL outside of any transaction."""
-        raise NotImplementedError("only a form on Postgres runs SQL")
+        raise NotImplementedError("only an inbox on Postgres can run SQL")
 
     def give_up(self, invocation: Invocation, error: Exception) -> NoReturn:
         """The database does not answer. The messages are retried, and what has committed is skipped."""

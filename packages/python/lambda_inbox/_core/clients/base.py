@@ -266,5 +266,5 @@ async def enter(manager: Any) -> Any:
 
 
 async def leave(manager: Any, rolls_back: bool = False) -> None:
-    error = RuntimeError("the inbox rolls this transaction back") if rolls_back else None
+    error = RuntimeError("the inbox is rolling back this transaction") if rolls_back else None
     await _value((getattr(manager, "__aexit__", None) or manager.__exit__)(error and type(error), error, None))

@@ -28,7 +28,7 @@ def read_secret(arn: str, stage: str | None) -> dict[str, str]:
             values = {name: str(value) for name, value in secret.items() if value not in (None, "")}
             if re.fullmatch(" *[0-9]{1,5} *", values.get("port", "5432")):
                 return values
-    raise RuntimeError(f'the secret {arn} is no JSON object with a password, as in {{"username":"app","password":"..."}}')
+    raise RuntimeError(f'there is no JSON object with a password in the secret {arn}; use the format {{"username":"app","password":"..."}}')
 
 
 def _advice(arn: str, error: Exception) -> str:

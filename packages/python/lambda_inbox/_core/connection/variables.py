@@ -87,7 +87,7 @@ def _url_by_token() -> str:
     def needed(name: str, default: str = "") -> str:
         if value := _variable(name) or default:
             return value
-        raise RuntimeError(f"LAMBDA_INBOX_{name} is not set; a token is made for one user, host and region")
+        raise RuntimeError(f"LAMBDA_INBOX_{name} is not set; a token is made for one user, host and region, so set all three")
 
     host, port, user = needed("DB_HOST"), _port(None), needed("DB_USER")
     region, name = needed("DB_REGION", os.environ.get("AWS_REGION", "")), needed("DB_NAME")

@@ -30,7 +30,7 @@ class BoundaryViolation(Exception):
     @classmethod
     def swallowed(cls) -> BoundaryViolation:
         return cls(
-            "the handler has caught an SQL error and continued, but its transaction had failed: let the error propagate, or run that "
+            "the handler caught an SQL error and continued, but its transaction had failed: let the error propagate, or run that "
             "statement in a savepoint (a nested transaction)"
         )
 
@@ -102,7 +102,7 @@ def first_line(error: BaseException) -> str:
     try:
         text = str(error)
     except Exception:  # noqa: BLE001 - a handler can raise anything, and its record must still be parked
-        text = "it has no text"
+        text = "(no message)"
     # pg8000 prints all fields of the server's error in one line. So does `repr` with the other drivers.
     message = next((it["M"] for it in map(_fields, _chain(error)) if it), "...")
     text = re.sub(r"\{'S': '.*", lambda _: message, text)

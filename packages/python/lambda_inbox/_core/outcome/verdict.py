@@ -23,12 +23,12 @@ NO_TIME = "too little time was left to start it"
 GROUP_BLOCKED = "an earlier message of its group did not finish, so this message waits to preserve the order"
 
 UNGUARDED = (
-    "the handler has ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART "
+    "the handler ended the transaction itself, but the message's key was stored. If the inbox's trigger is disabled, ONLY A PART "
     "OF ITS WORK MAY HAVE COMMITTED: check its effect, and run the migrations"
 )
 ONE_EACH = 'use one function for each database (see the guide "Several databases")'
 UNCOMMITTED = (
-    "BoundaryViolation: the transaction has ended without an error, but has not committed; does the adapter commit? If the client chooses "
+    "BoundaryViolation: the transaction ended without an error, but did not commit; does the adapter commit? If the client chooses "
     f"between several databases, the inbox queried the wrong one: {ONE_EACH}"
 )
 KEY_GONE = (
@@ -36,7 +36,7 @@ KEY_GONE = (
     f"databases or reads a replica: {ONE_EACH}"
 )
 ELSEWHERE = (
-    "comes back, because the handler has claimed it in another database than the one that `query` uses, so the inbox never sees the "
+    "comes back, because the handler has claimed it in another database, not the one that `query` uses, so the inbox never sees the "
     f"commit: connect both to the same primary, or {ONE_EACH}"
 )
 UNCLAIMED = (

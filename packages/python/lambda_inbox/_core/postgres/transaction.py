@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 NEXT_WAIT_MS = 5
 
 TASK_LEFT = (
-    "a handler has left a task running, and its message commits without it. That is fine for a library's background task. If the task "
+    "a handler left a task running, and its message commits without it. That is fine for a library's background task. If the task "
     "should write, await it"
 )
 PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema"
@@ -63,9 +63,9 @@ LOCK_TIMEOUT_FIX = (
     "; with join, a lock timeout fails the message even if it is caught. To skip a step that is blocked, use NOWAIT, or SET LOCAL "
     "lock_timeout in that step's transaction"
 )
-THREAD_LEFT = "the handler has left a thread running, and the thread failed or did not finish. If that thread should write, wait for it"
+THREAD_LEFT = "the handler left a thread running, and the thread failed or did not finish. If that thread should write, wait for it"
 HOOK_FAILED = "a hook after the commit has failed"
-IN_DOUBT = "the hook has not run, because the COMMIT was not confirmed; if the message did commit, the hook will never run"
+IN_DOUBT = "the hook did not run, because the COMMIT was not confirmed; if the message did commit, the hook will never run"
 CANNOT_DISCARD = (
     "the adapter cannot discard the connection of a handler that was stopped or has left a task running, so its transaction stays "
     "open until that code finishes; add a `discard` method to the adapter"
