@@ -113,7 +113,7 @@ pub(crate) enum VerdictDetail {
     /// The database was unusable, which can fail the whole invocation.
     Outage,
     /// The record is acknowledged although it has not committed, because the mismatch policy says
-    /// to skip it or because an earlier delivery has parked it.
+    /// to skip it or because an earlier delivery has parked it (set it aside in a table).
     Skipped,
     /// A transaction with several records failed, and the record at fault is unknown.
     FailedInSet,
@@ -121,8 +121,8 @@ pub(crate) enum VerdictDetail {
     Stopped {
         /// How long the handler had run.
         running_time: Duration,
-        /// If true, this timeout does not cause a stream record to be parked. The handler might
-        /// have finished if other handlers had not used part of the invocation's time.
+        /// If true, a stream record is not parked for this timeout, because other handlers used
+        /// part of the invocation's time and this one might otherwise have finished.
         is_exempt_from_parking: bool,
     },
     /// The handler has a bug that someone must fix.

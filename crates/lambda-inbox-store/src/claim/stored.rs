@@ -84,10 +84,10 @@ impl Transaction {
     /// Reads the rows of `entries` and ends the transaction, which must not have inserted any key.
     /// When this returns, the rows are on disk.
     ///
-    /// This takes one round trip, which includes a flush if any entry has the one-flush flag.
-    /// Otherwise, a second round trip follows if a stored row turns out to need a flush. That
-    /// happens if the server has synchronous standbys, or while the one-flush setting is being
-    /// changed.
+    /// If any entry has the one-flush flag, the read and the flush take one round trip. If none has
+    /// it, the rows are read first, and a second round trip follows only if one needs a flush. A
+    /// row needs a flush if the server has synchronous standbys, or if it was stored with the flag,
+    /// for example before `LAMBDA_INBOX_ONE_FLUSH` was disabled.
     pub(super) async fn read_and_end(
         self,
         entries: &[Arc<Entry>],

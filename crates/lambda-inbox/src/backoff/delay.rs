@@ -95,8 +95,8 @@ fn longest_safe_delay(record: &Record, queue: QueueConfig) -> Duration {
     // A message that is already old when it first fails may have no spare time. It should still
     // back off, so allow it a quarter of its remaining retention period, divided evenly among its
     // receives.
-    let minimum_delay = queue.retention.saturating_sub(age) / 4 / receives_max.max(1);
-    spare_time.max(minimum_delay).max(queue.visibility_timeout)
+    let fallback_limit = queue.retention.saturating_sub(age) / 4 / receives_max.max(1);
+    spare_time.max(fallback_limit).max(queue.visibility_timeout)
 }
 
 /// Returns a record's delay before it is limited by the retention period, or `None` to keep the

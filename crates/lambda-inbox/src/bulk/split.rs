@@ -103,9 +103,9 @@ impl<'a> Splitter<'a> {
 
 /// Applies a verdict to every record in a set, when the record at fault could not be isolated.
 ///
-/// SQS increments each message's receive count, which makes the sets smaller in the next delivery.
-/// Streams have no receive count, so the failure is counted against the first record instead, which
-/// also makes the next set smaller.
+/// The next delivery uses smaller sets, because the set size shrinks as the receive count grows.
+/// SQS increments that count itself. For streams, the inbox derives it from recorded failures, so
+/// the failure is counted against the set's first record.
 pub(super) fn give_up_on_set(batch: &Batch, set: &mut RecordSet, verdict: &Verdict) {
     let mut is_failure_unassigned = !matches!(verdict.outcome, Outcome::NotStarted | Outcome::Busy);
     set.set_verdicts(batch, |record| {

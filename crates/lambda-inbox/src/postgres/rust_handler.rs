@@ -83,8 +83,9 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         worker: &mut Worker<'_>,
         set: &mut RecordSet,
     ) -> Result<Option<(Claim, Vec<Message<T>>)>, AttemptError> {
-        // This set's COMMIT proves that earlier commits are on disk only if its claim was sent
-        // together with the previous COMMIT. Otherwise, confirm the earlier commits now.
+        // With `LAMBDA_INBOX_ONE_FLUSH`, earlier commits may not be on disk yet. If this set's
+        // claim was sent together with the previous COMMIT, committing this set will confirm them
+        // too. Otherwise, confirm them now.
         if !worker.was_claimed_in_advance(set) {
             worker.confirm_unflushed().await;
         }
@@ -136,8 +137,8 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         decoded
     }
 
-    /// Runs the handler until it returns, panics or reaches the end of its turn, which is the time
-    /// it may use while other records wait.
+    /// Runs the handler until it returns, panics or times out. Its time limit (its *turn*) leaves
+    /// time for the records that are still waiting.
     async fn handle(
         &self,
         worker: &Worker<'_>,

@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The minimum interval between two sweeps. The actual interval is random and up to twice as long.
-/// Without this jitter, the same process would always sweep first, and it might lack permission to
-/// send the messages.
+/// The jitter varies which process sweeps first. Otherwise, a process that lacks permission to send
+/// the messages could always pick them up before the others.
 const INTERVAL_MIN_MS: u64 = 10_000;
 
 /// How long one sweep may spend sending messages.

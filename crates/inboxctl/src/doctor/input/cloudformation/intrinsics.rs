@@ -88,10 +88,9 @@ impl<'a> Template<'a> {
         // stack.
         let stack = (name != "Fn::ImportValue").then_some(self.index);
         let unknown_result = |cause: &Value, parts: &Value| {
-            // A placeholder is normally named after the unknown input that caused it. An unresolved
-            // import is the exception if that input is a pseudo parameter such as `AWS::Region`.
-            // The imported value could contain any delimiter, but `is_opaque` assumes that a
-            // placeholder with such a name is safe to split.
+            // Name the placeholder after the unknown input that caused it, but never name an import
+            // after a pseudo parameter such as `AWS::Region`. With that name, `is_opaque` would
+            // treat the imported value as safe to split, although it could contain any delimiter.
             let origin = find_unknown_origin(cause)
                 .filter(|origin| stack.is_some() || !origin.starts_with("AWS::"));
             distinct_placeholder(origin.as_deref().unwrap_or(name), (stack, name, parts))
