@@ -1,9 +1,10 @@
 //! Configures AWS SDK clients that use the credentials of the function's role, and fail within
 //! seconds if AWS does not respond.
 //!
-//! On Lambda, the other providers of the SDK's default credential chain (profiles, STS, instance
-//! metadata) are omitted, because they add a megabyte to the binary, and take a second to report
-//! that they have no credentials. Programs that run elsewhere enable the `aws-anywhere` feature.
+//! On Lambda, credentials come only from environment variables or the container credentials
+//! endpoint. The SDK's other default providers (profiles, STS, instance metadata) are omitted,
+//! because they add a megabyte to the binary, and take a second to report that they have no
+//! credentials. Programs that run elsewhere enable the `aws-anywhere` feature.
 
 use aws_config::ecs::EcsCredentialsProvider;
 use aws_config::environment::EnvironmentVariableCredentialsProvider;

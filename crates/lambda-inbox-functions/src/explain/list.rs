@@ -33,13 +33,13 @@ pub async fn list(queue: Queue, source_queue: &str) -> Result<Vec<Listed>, BoxEr
 
 async fn receive(scan: &mut DlqScan, source_queue: &str) -> Result<Vec<Listed>, String> {
     let mut listed = Vec::new();
-    let mut repeated_batches = 0;
-    while repeated_batches < REPEATED_BATCHES_MAX
+    let mut batches_without_new_messages = 0;
+    while batches_without_new_messages < REPEATED_BATCHES_MAX
         && scan.seen_ids.len() < MESSAGES_MAX
         && let Some(mut messages) = scan.next_batch().await?
     {
-        repeated_batches = if messages.is_empty() {
-            repeated_batches + 1
+        batches_without_new_messages = if messages.is_empty() {
+            batches_without_new_messages + 1
         } else {
             0
         };

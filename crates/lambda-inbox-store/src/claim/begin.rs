@@ -174,9 +174,9 @@ impl Connection {
     /// Opens a transaction with [`begin_sql`](Self::begin_sql), and runs `prepare_sql` in the same
     /// round trip.
     ///
-    /// A connection's first transaction contains savepoints, which are left over from raising
-    /// sqlx's transaction depth. [Release them](release_savepoints_sql) before a handler runs in
-    /// it.
+    /// In a connection's first transaction, this also raises sqlx's count of nested transactions,
+    /// to work around a double rollback in sqlx (see [`crate::connection::depth`]). That creates
+    /// savepoints, which the caller must [release](release_savepoints_sql) before a handler runs.
     ///
     /// Cancel safe: dropping the future closes the connection.
     ///

@@ -34,9 +34,10 @@ const WAITING_RESERVE_DIVISOR: u32 = 10;
 
 /// Limits how much [`Budget::no_start_period`] can shorten a suspect's turn.
 ///
-/// As long as no handler has been stopped, a suspect gets at least half of the remaining time,
-/// minus half of that period. The period grows with [`Budget::reserve`]. The deduction is capped
-/// because a large `reserve` suggests that even healthy messages are slow and need a long turn.
+/// Until a handler has been stopped, a suspect gets at least `time_left / 2` minus a deduction of
+/// `no_start_period / 2`. Without this cap on the deduction, a large [`Budget::reserve`] would mean
+/// a long no-start period and therefore a short turn. But a large `reserve` suggests that even
+/// healthy messages are slow and need a long turn.
 const SUSPECT_DEDUCTION_MAX: Duration = Duration::from_millis(250);
 
 /// The time that one invocation has, and how it is divided.
@@ -199,8 +200,9 @@ fn is_overdue(receive_count: u32) -> bool {
 /// sequentially, and is represented here by its highest receive count and its last message's id.
 ///
 /// The order changes with the receive count, so that a message that hangs does not block the same
-/// neighbors each time. SQS may shuffle a batch, so receives 6 and 7 sort by id, and receives 8 and
-/// 9 by id in reverse. Every lane therefore runs before the blocking one at least once.
+/// neighbors each time. Reversing the batch is not enough, because SQS may shuffle it. Lanes are
+/// therefore sorted by id on the sixth and seventh receives, and in reverse on the eighth and
+/// ninth, so that every lane runs before the hanging one at least once.
 pub(crate) fn order(lanes: &[(u32, &str)]) -> Vec<usize> {
     let random = RandomState::new();
     let mut order: Vec<usize> = (0..lanes.len()).collect();

@@ -9,11 +9,12 @@ use futures_util::future::ErrInto;
 /// Every such function implements this trait, so you never need to implement it. It exists because
 /// a handler's future borrows the arguments, which a bound on `Fn` cannot express.
 ///
-/// `Body` is the message's body type, and is only a marker. It stops the blanket implementations of
-/// `Handler` and the other handler traits from overlapping with implementations that you write.
-/// Each blanket implementation has two `HandlerFn` bounds. The one with `Body` lets you implement a
-/// handler trait for `Arc<YourType>`, and the one without `Body` lets you implement it for a
-/// wrapper that accepts any body.
+/// `Body`, the message's body type, is only a marker. `Handler` and the other handler traits have
+/// blanket implementations for functions, which must not overlap with implementations that you
+/// write. Each therefore has two `HandlerFn` bounds:
+///
+/// - The bound with `Body` lets you implement the handler trait for `Arc<YourType>`.
+/// - The bound without `Body` lets you implement it for a wrapper that accepts any body.
 pub trait HandlerFn<Arguments, Output, Body = ()> {
     /// The future that the call returns.
     type Future: Future<Output = Output> + Send;

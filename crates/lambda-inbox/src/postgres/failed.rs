@@ -144,9 +144,10 @@ fn classify_handler_error(
 
 /// Classifies the per-message errors that a bulk handler returned.
 ///
-/// If the session caused one of the errors, the whole set is retried, because the other errors may
-/// just be side effects of that one. A conflict is not retried, because it may persist, and the
-/// retries would use up the other messages' time.
+/// If session state caused one of the errors, all messages in the transaction are retried, because
+/// the other errors may just be side effects of that one. Other transient errors, such as
+/// deadlocks, are not retried here, because they may recur, and the retries would use up the other
+/// messages' time.
 fn classify_per_message_errors(
     batch: &Batch,
     failed: Vec<(String, HandlerError)>,

@@ -15,7 +15,7 @@ const SKIP_PROMPT: &str = "Park these records? Later records in their groups wil
     and a retry cannot restore the original order.";
 
 /// Applies the change, after asking for confirmation if it is `drop` or `skip`. Returns the text to
-/// print and the function's response, or `None` if the user declines.
+/// print and the command's result, or `None` if the user declines.
 pub(super) async fn run(
     common: &Common,
     change: Change,
@@ -41,8 +41,8 @@ pub(super) async fn run(
     Ok(Some((describe_outcome(change, &choice, &answer)?, answer)))
 }
 
-/// Sends the command, and resumes it whenever the function runs out of time. Returns the totals of
-/// all calls. Fails if `--all` matches no record.
+/// Sends the command. If a call runs out of time, the next call continues from its cursor. Returns
+/// the totals of all calls. Fails if `--all` matches no record.
 async fn call_until_done(
     common: &Common,
     change: Change,

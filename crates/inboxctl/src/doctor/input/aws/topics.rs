@@ -11,8 +11,8 @@ impl AccountReader {
     pub(super) async fn read_alarm_topics(&mut self) {
         let sns = aws_sdk_sns::Client::new(&aws_config(self.region.clone(), "SNS"));
         // Check a topic's KMS key and policy only if its alarm watches a consumer's queue or inbox
-        // metrics. Findings about the key or policy affect the exit code, so checking more topics
-        // could fail deployments that pass today.
+        // metrics. The other topics are exempt for backward compatibility: findings about the key
+        // or policy affect the exit code, so they could fail a deployment that used to pass.
         let consumer_topics = self.topics_notified_by(|alarm| {
             alarm.namespace != "AWS/Lambda"
                 && self.is_relevant_alarm(alarm, self.deployment.readers())

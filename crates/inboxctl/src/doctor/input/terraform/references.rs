@@ -64,9 +64,9 @@ struct Resolver<'a> {
     referrer: Vec<AddressSegment<'a>>,
     /// The addresses of the possible targets.
     addresses: Vec<Vec<AddressSegment<'a>>>,
-    /// Whether the argument could be `null` rather than unknown. This is true only for a queue's
-    /// arguments: if a variable sets a queue's redrive policy to `null`, the plan omits the policy,
-    /// just as it omits a value that is not known yet.
+    /// Whether an argument that is missing from the plan may be `null`, rather than just unknown
+    /// until apply. This is true only for queues, because the plan omits a queue's redrive policy
+    /// in both cases.
     may_be_null: bool,
     /// Whether a variable with the value `false` or 0 was encountered.
     may_be_disabled: Cell<bool>,
@@ -172,12 +172,12 @@ impl Resolver<'_> {
             pairs(index).all(|(wanted, actual)| wanted == actual || *wanted == (actual.0, None))
         };
         let mut found: Vec<usize> = (0..self.addresses.len()).filter(is_match).collect();
-        let is_own_key = |key| self.referrer.iter().any(|part| part.1 == key);
-        let has_key = |index: &usize| {
-            pairs(index).all(|(wanted, actual)| wanted == actual || is_own_key(actual.1))
+        let is_referrer_key = |key| self.referrer.iter().any(|part| part.1 == key);
+        let shares_referrer_key = |index: &usize| {
+            pairs(index).all(|(wanted, actual)| wanted == actual || is_referrer_key(actual.1))
         };
-        if found.iter().any(has_key) {
-            found.retain(has_key);
+        if found.iter().any(shares_referrer_key) {
+            found.retain(shares_referrer_key);
         }
         found
     }
