@@ -115,7 +115,7 @@ pub(crate) async fn forget(command: Forget, until: Instant) -> Result<Forgotten,
             consumer = consumer.as_str(),
             key = command.key,
             source = forgotten.keys.first().map(|key| key.source.as_str()),
-            "a key was deleted by the forget command, so its message can be processed again"
+            "a key was forgotten (deleted by the forget command), so its message can be processed again"
         );
     }
     Ok(forgotten)

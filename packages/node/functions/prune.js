@@ -86,7 +86,7 @@ function retentionTooShort({ sourceRetention }) {
   const days = Math.ceil(sourceRetention / 86_400);
   return (
     'the retention is shorter than the source retention, so a redelivered message could be processed twice; ' +
-    `increase it (LAMBDA_INBOX_RETENTION) to keep keys for ${days} ${days === 1 ? 'day' : 'days'} or more`
+    `increase LAMBDA_INBOX_RETENTION to keep keys for ${days} ${days === 1 ? 'day' : 'days'} or more`
   );
 }
 

@@ -95,7 +95,7 @@ function destinationsOf(value, name) {
 /** @type {(form: string, options: object, known: string[]) => void} */
 function checkOptions(form, options, known) {
   for (const name in options) {
-    if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; it has ${known.join(', ')}`);
+    if (!known.includes(name)) throw new TypeError(`${form} has no option "${name}"; the valid options are ${known.join(', ')}`);
   }
 }
 

@@ -330,7 +330,7 @@ class Functions:
             ("names no consumer", {"PRUNE_CONSUMERS": ","}),
             ("LAMBDA_INBOX_RETENTION) must be a text such as 14d", {"RETENTION": "28"}),
             ("keep keys for 18 days or more", {"RETENTION": "17d"}),
-            ("(LAMBDA_INBOX_RETENTION) to keep keys for 1 day or more", {"RETENTION": "1h", "SOURCE_RETENTION": "2h"}),
+            ("increase LAMBDA_INBOX_RETENTION to keep keys for 1 day or more", {"RETENTION": "1h", "SOURCE_RETENTION": "2h"}),
             ("LAMBDA_INBOX_RETENTION_PER_CONSUMER works only in the prune for Rust", {"RETENTION_PER_CONSUMER": "payments=100d"}),
             ("LAMBDA_INBOX_PUBLISH_TO) must name each queue or topic by its ARN", {"PUBLISH_TO": "next"}),
             ("run the migrations", {"SCHEMA": self.schema}),

@@ -386,8 +386,8 @@ pub enum PublishError {
     /// This happens only in a serializable transaction, or if the tables have not been migrated.
     #[error(
         "another transaction that publishes to the same group has not ended within the \
-         lock_timeout: run the migrate function, and publish as late as possible in a \
-         serializable transaction"
+         lock_timeout: run the migrate function, and if the transaction is serializable, \
+         publish as late as possible"
     )]
     GroupInUse {
         /// Tells the inbox to retry the incoming message.

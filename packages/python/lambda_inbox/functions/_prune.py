@@ -92,7 +92,7 @@ def _retention_too_short(settings: PruneSettings) -> str:
     days = math.ceil(settings.source_retention / 86_400)
     return (
         "the retention is shorter than the source retention, so a redelivered message could be processed twice; "
-        f"increase it (LAMBDA_INBOX_RETENTION) to keep keys for {days} {'day' if days == 1 else 'days'} or more"
+        f"increase LAMBDA_INBOX_RETENTION to keep keys for {days} {'day' if days == 1 else 'days'} or more"
     )
 
 

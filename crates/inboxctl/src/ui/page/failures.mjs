@@ -84,7 +84,7 @@ async function parkedRecords() {
       details(last.id, 'Which ones', table(['Record', 'Source', 'Last attempt', ''], rows)),
     );
   });
-  return [h('h2', {}, 'Stream and broker records'), groups, has_more && quiet('These are the oldest 100. Use `inboxctl parked list` to see more.')];
+  return [h('h2', {}, 'Stream and broker records'), groups, has_more && quiet('These are the oldest 100. To see more, run `inboxctl parked list` with a higher --limit.')];
 }
 
 /** @param {string} consumer */
