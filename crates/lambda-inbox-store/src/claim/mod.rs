@@ -130,10 +130,13 @@ impl Connection {
     ///
     /// This normally takes one round trip. The following cases add more:
     ///
-    /// - One for BEGIN, if the connection is new. The same applies if it has been idle for more
-    ///   than five seconds and the claim may take more than a second.
-    /// - One to read the existing row, if a single key is claimed and it already exists. With
-    ///   several keys, this is needed if another delivery commits one while this claim waits.
+    /// - One for BEGIN, if the connection is new or must prepare the statement. The same applies if
+    ///   it has been idle for more than five seconds and the claim may take more than a second.
+    /// - One to read the existing row, if a single key is claimed and it already exists, and
+    ///   sometimes another to flush it. With several keys, the read is needed if another delivery
+    ///   commits one while this claim waits.
+    /// - One to end the transaction, if several keys are claimed and none is new.
+    /// - Two to roll back and retry, if a plain INSERT of several keys finds that one exists.
     /// - Two to look up legacy keys, if any entry has one.
     ///
     /// Cancel safe: dropping the future closes the connection.

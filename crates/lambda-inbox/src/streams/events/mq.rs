@@ -7,7 +7,8 @@ use crate::source::is_nil;
 use crate::source::stream_record::{StreamRecord, encode_base64};
 use crate::source::system::System;
 
-/// Parses the messages of a RabbitMQ event. A blank or all-zero `messageId` counts as missing.
+/// Parses the messages of a RabbitMQ event. A `messageId` counts as missing if it is blank or the
+/// nil UUID.
 pub(super) fn rabbitmq(event: &Object<'_>) -> Result<Vec<StreamRecord>, MissingField> {
     const QUEUES: &str = "rmqMessagesByQueue";
     let queues = event.object(QUEUES);
