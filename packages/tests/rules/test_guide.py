@@ -55,10 +55,6 @@ class Guide(unittest.TestCase):
         self.assertEqual(exports - named, set(), "name them in docs/reference/api.md")
 
 
-if __name__ == "__main__":
-    unittest.main()
-
-
 class TestedVersions(unittest.TestCase):
     def test_the_table_has_the_versions_that_the_tests_install(self):
         table = (ROOT / "docs/reference/clients.md").read_text("utf-8").split("## Tested versions")[1].split("\n#")[0]
@@ -68,3 +64,7 @@ class TestedVersions(unittest.TestCase):
         listed = dict(re.findall(r"(?m)^\| ([\w-]+) \| (\d[\d.]+)", table))
         self.assertGreater(len(listed), 10)
         self.assertEqual(listed, {name: installed[name] for name in listed})
+
+
+if __name__ == "__main__":
+    unittest.main()
