@@ -10,8 +10,8 @@ const { queryWithRetry } = require('./look-up');
 /** @import { PostgresInvocation } from '../batch/invocation.js' */
 
 const MISSING =
-  "the inbox_commit trigger on the inbox's table was dropped or disabled, so messages could be lost: run `npx lambda-inbox migrate` to " +
-  'restore it';
+  "the inbox_commit trigger on the inbox's table was dropped or disabled, so messages could be lost: if the table was restored, " +
+  'disable the event source mapping and recover its keys; otherwise run `npx lambda-inbox migrate`';
 
 /**
  * Makes a check that asks until it has once found the trigger. To save a round trip, it also returns the result of `accessSql`.

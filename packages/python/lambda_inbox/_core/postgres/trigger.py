@@ -8,7 +8,10 @@ from ..ground.sql import _literal, _schema
 from .checks import privileges_sql
 from .look_up import count_outage, query_with_retry
 
-MISSING = "the trigger on the inbox's table is missing or disabled, so messages could be lost: run `python -m lambda_inbox migrate`"
+MISSING = (
+    "the trigger on the inbox's table is missing or disabled, so messages could be lost: if the table was restored, "
+    "disable the event source mapping and recover its keys; otherwise run `python -m lambda_inbox migrate`"
+)
 
 
 class Trigger:
