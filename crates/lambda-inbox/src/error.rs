@@ -77,7 +77,7 @@ pub enum InboxError {
     /// or is missing although several sources have records waiting.
     #[error(
         "consumer {consumer}: nothing was processed, because the event does not specify one of \
-         the sources whose records wait: {}; specify one, as in \
+         the sources whose records wait: {}; name one, as in \
          {{\"lambdaInbox\": \"parked\", \"source\": \"SOURCE\"}}",
         sources.join(", ")
     )]

@@ -75,7 +75,7 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
 
 /** @type {(asked: string, actual: unknown) => string} */
 const weakerLevel = (asked, actual) =>
-  `a nested transaction requests ${asked}, but runs as ${actual}, like its message's transaction: ` +
+  `a nested transaction asks for ${asked}, but runs as ${actual}, like its message's transaction: ` +
   `call createInbox with the option isolationLevel: '${asked}'`;
 
 module.exports = { handlerOf };

@@ -25,7 +25,7 @@ async function sourcesToRun({ invocation, knowsSources }, event, messages) {
   if (wanted ? !/^(kinesis|dynamodb|kafka|rabbitmq|activemq)(:|$)/.test(wanted) : waiting.length > 1) {
     throw new TypeError(
       `consumer ${invocation.consumer}: nothing was processed, because the event does not specify one of the sources whose records ` +
-        `wait: ${sources}; specify one, as in {"lambdaInbox": "parked", "source": "SOURCE"}`,
+        `wait: ${sources}; name one, as in {"lambdaInbox": "parked", "source": "SOURCE"}`,
     );
   }
   if (wanted && !waiting.includes(wanted))

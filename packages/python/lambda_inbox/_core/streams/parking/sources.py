@@ -30,7 +30,7 @@ async def sources_to_run(invocation: Invocation, event: Any, messages: list[Mess
     if is_malformed if wanted else len(waiting) > 1:
         raise TypeError(
             f"consumer {invocation.consumer}: nothing was processed, because the event does not specify one of the sources whose "
-            f'records wait: {sources}; specify one, as in {{"lambdaInbox": "parked", "source": "SOURCE"}}'
+            f'records wait: {sources}; name one, as in {{"lambdaInbox": "parked", "source": "SOURCE"}}'
         )
     if wanted and wanted not in waiting:
         invocation.log("warn", "the requested source has no waiting records, but other sources do", {"sources": sources})
