@@ -64,7 +64,7 @@ class Queries {
         return await answer;
       } catch (error) {
         if (this.#stage === 'handling') throw error;
-        this.#fault ??= `a query on tx has failed since the handler returned (${reason(error, 0)}): ${AWAIT}`;
+        this.#fault ??= `a query on tx has failed after the handler had returned (${reason(error, 0)}): ${AWAIT}`;
         followed.catch(() => {});
         throw error;
       } finally {
