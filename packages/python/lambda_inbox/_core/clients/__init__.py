@@ -108,7 +108,7 @@ class Connecting(Client):
         if any(made is it for it in self._connections):
             raise Unusable(
                 "the function passed to create_inbox returned the same connection twice, but each message needs its own: make it connect "
-                "again on each call, or call create_inbox with a pool"
+                "anew on each call, or call create_inbox with a pool"
             )
         if is_connection(made):
             self._connections.add(made)
