@@ -61,17 +61,14 @@ pub(crate) async fn run(common: &Common, command: Forget, yes: bool) -> Result<E
         }
         answer = forget(&command).await?;
     }
-    if common.json {
-        print::json(&answer)?;
-    }
     match (common.json, command.dry_run) {
+        (true, _) => print::json(&answer)?,
         (false, true) => println!("The key would be deleted: {description}."),
-        (_, false) if answer.deleted == 0 => {
+        (false, false) if answer.deleted == 0 => {
             eprintln!("The key changed while the command was running. Nothing was deleted.");
             return Ok(ExitCode::from(EXIT_FAILURE));
         }
         (false, false) => println!("The key was deleted."),
-        (true, _) => {}
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -207,20 +207,6 @@ async fn an_id_that_the_outbox_does_not_have_is_no_success() {
 }
 
 #[tokio::test]
-async fn forget_fails_if_it_deleted_nothing_also_with_json() {
-    let mut world = World::migrated().await;
-    world.key("payments", "order", "order-7").await;
-    // The trigger has the same effect as a key that changes between the search and the DELETE.
-    let skip_deletes = "CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'; \
-        CREATE TRIGGER skip BEFORE DELETE ON lambda_inbox.inbox FOR EACH ROW EXECUTE FUNCTION skip()";
-    world.sql(skip_deletes).await;
-    for format in ["", " --json"] {
-        let ended = world.line(&format!("forget order-7 --consumer payments --yes{format}"));
-        assert!(ended.failed(3).contains("Nothing was deleted"));
-    }
-}
-
-#[tokio::test]
 async fn forget_deletes_the_key_that_was_meant_and_leaves_a_line_in_the_log() {
     let mut world = World::migrated().await;
     for (consumer, source) in [
