@@ -42,13 +42,11 @@ class Lanes:
     def __init__(
         self, invocation: Invocation, messages: list[Message], parking: Parking | None = None, crash_detector: CrashDetector | None = None
     ):
-        self._invocation, self._form, self._messages, self._parking, self._crash_detector = (
-            invocation,
-            invocation.form,
-            messages,
-            parking,
-            crash_detector,
-        )
+        self._invocation = invocation
+        self._form = invocation.form
+        self._messages = messages
+        self._parking = parking
+        self._crash_detector = crash_detector
         # An ordered source needs each outcome at once, because a group waits for it. So does one whose failures we must note.
         self._confirms_each = parking is not None or any(message.group is not None for message in messages)
         self._unconfirmed: list[Message] = []
