@@ -112,7 +112,8 @@ pub(crate) enum Request {
     Sqs(Vec<Record>),
     /// Process records from a stream or a broker.
     Stream(Vec<Record>),
-    /// A manual invocation: process the records that are waiting for a retry in `inbox_parked`.
+    /// Process the records that are waiting for a retry in `inbox_parked`. This is requested by a
+    /// manual invocation, or by a Kafka or Amazon MQ event without records.
     Parked { source: Option<String> },
     /// A direct invocation by `inboxctl verify`, with at most one probe (test message).
     Verify(verify::Command, Vec<Record>),
@@ -131,7 +132,7 @@ impl Request {
 /// its JSON text of up to 6 MB is freed before any handler runs.
 ///
 /// # Errors
-/// [`EventError`] if the event is not from a source that Lambda polls.
+/// [`EventError`] if the event is of an unsupported kind, or lacks a required field.
 pub(crate) fn read_event(event: InboxEvent, partition_order: bool) -> Result<Request, EventError> {
     let mut request = match event.decode_sqs_records() {
         Some(messages) => Request::Sqs(sqs::records(messages)),

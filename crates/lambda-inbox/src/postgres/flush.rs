@@ -4,9 +4,10 @@
 //!
 //! Normally, the row is known to be durable once the worker's next transaction commits with a
 //! flush, because a server crash that lost the row would also have aborted that transaction. This
-//! holds only if the next transaction's claim was sent together with the unflushed COMMIT, or if
-//! that transaction has read the row. Otherwise, or if the transaction does not commit, the worker
-//! confirms the row by reading it again before its next claim. That read can use any connection.
+//! holds only if the next transaction's claim (its BEGIN and key insert) was sent together with the
+//! unflushed COMMIT, or if that transaction has read the row. Otherwise, or if the transaction does
+//! not commit, the worker confirms the row by reading it again before its next claim. That read can
+//! use any connection.
 
 use super::worker::{Unflushed, Worker};
 use crate::batch::span;

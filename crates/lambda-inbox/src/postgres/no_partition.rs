@@ -7,7 +7,7 @@ use lambda_inbox_store::DAYS_BACK;
 use std::time::{Duration, SystemTime};
 use time::{Date, OffsetDateTime};
 
-/// The prune and migrate functions create no partition for messages older than this.
+/// The age of the oldest messages that the prune and migrate functions create partitions for.
 const AGE_MAX: Duration = Duration::from_secs(DAYS_BACK as u64 * 24 * 60 * 60);
 
 /// Returns the verdict's reason, which includes the remedy if the set has a single record.

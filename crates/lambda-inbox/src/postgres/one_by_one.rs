@@ -35,7 +35,8 @@ pub(crate) trait RecordHooks: Sync {
         async {}
     }
 
-    /// Runs before the worker moves past these records, including those that never started.
+    /// Runs when the worker is done with the records at these positions, even if they never
+    /// started, and before `blocks_group` is called for them.
     fn before_moving_on(
         &self,
         _worker: &mut Worker<'_>,
@@ -55,8 +56,8 @@ pub(crate) struct NoHooks;
 
 impl RecordHooks for NoHooks {}
 
-/// Processes a batch with concurrent workers. Each worker needs a free connection and at least one
-/// *lane*, which is a list of records that must run in order.
+/// Processes a batch with concurrent workers. The batch is split into *lanes*, which are lists of
+/// records that must run in order. There are no more workers than lanes or free connections.
 ///
 /// # Errors
 /// [`Outage`] if a worker found the database unusable. The other workers still run to completion.

@@ -15,7 +15,8 @@ pub(crate) struct RecordSet {
     pub(crate) claim_wait: Duration,
     /// The result of the previous attempt. It becomes final if there is no time for another one.
     pub(crate) last_verdict: Option<Verdict>,
-    /// Whether all of the records are on their first delivery, and none was part of an earlier set.
+    /// Whether all of the records are on their first delivery, and the set is not the result of
+    /// halving a larger one.
     pub(crate) is_new: bool,
     /// An additional limit on how long the handler may run.
     pub(crate) time_limit: Option<TimeLimit>,

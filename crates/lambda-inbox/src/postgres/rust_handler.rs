@@ -206,7 +206,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         wait_until_idle(claim.connection()).await;
         // If the handler dropped a nested transaction, sqlx has queued a ROLLBACK for it. That
         // ROLLBACK must stay queued, because the settle step relies on it to detect the dropped
-        // transaction. The check would send it, so skip the check.
+        // transaction. `is_in_sync` would send it, so skip that check.
         if claim.connection().should_flush() {
             return result;
         }
@@ -278,7 +278,8 @@ impl<T, H> RustHandler<T, H> {
 /// remaining records. `rows` and `decoded` are in the same order as the set.
 ///
 /// Each removed record gets a verdict: it is a duplicate if its key exists, a mismatch if the key
-/// was committed for a different body, and busy if another delivery is working on it.
+/// was committed for a different body, and busy if another delivery is working on it. If the
+/// existing row may not be on disk yet, the verdict waits in `worker.unflushed`.
 fn retain_claimed<T>(
     worker: &mut Worker<'_>,
     set: &mut RecordSet,

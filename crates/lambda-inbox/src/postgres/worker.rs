@@ -2,8 +2,8 @@
 //!
 //! It takes a lane (records that must run in order) from the batch, and takes another when that one
 //! is empty. Each transaction covers a [set](RecordSet) of records, usually just one. To save a
-//! round trip, the worker sends the claim of the next record together with the COMMIT of the
-//! current one, and carries the result over to the next attempt.
+//! round trip, the worker sends the claim of the next record (its BEGIN and key insert) together
+//! with the COMMIT of the current one, and carries the result over to the next attempt.
 
 use super::record_set::{RecordSet, TimeLimit};
 use crate::batch::Batch;
@@ -25,8 +25,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tracing::Span;
 
-/// A connection attempt is retried only if it fails within this time. The retry times out after
-/// 5 s, so both attempts together take less than 6 s.
+/// `Worker::connect` retries a connection attempt only if it fails within this time. The retry
+/// times out after 5 s, so both attempts together take less than 6 s.
 const CONNECT_RETRY_WITHIN: Duration = Duration::from_secs(1);
 
 /// When a claim finds a duplicate, it also reads the keys of up to this many upcoming records.
@@ -96,8 +96,9 @@ impl<'a> Worker<'a> {
         Self::create_up_to(1, store, batch).await.pop()
     }
 
-    /// Obtains a connection before the worker takes any record. A failure counts as an outage only
-    /// for the first worker. Any other worker just stops.
+    /// Obtains a connection before the worker takes any record. `is_first` says whether this is the
+    /// batch's first worker. Any other worker that fails to connect just stops, and its error is
+    /// not reported as an outage.
     ///
     /// The first worker retries once after a quick failure, which may have been a brief
     /// interruption. After a slow failure or a configuration error, a retry would fail in the same
@@ -271,10 +272,11 @@ impl<'a> Worker<'a> {
     pub(super) async fn settle(&mut self, claim: Claim, set: &RecordSet) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_lane_finished = self.lane.is_empty();
-        // This COMMIT can defer its flush to the next COMMIT. That makes the current message's
-        // verdict depend on the next handler, and can shorten that handler's time limit to leave
-        // time for confirming the commit. So do not defer if either message is on its third or
-        // later delivery, because it may soon move to the dead-letter queue.
+        // With `LAMBDA_INBOX_ONE_FLUSH`, this COMMIT can defer its flush to the next COMMIT. That
+        // makes the current message's verdict depend on the next handler, and can shorten that
+        // handler's time limit to leave time for confirming the commit. So do not defer if either
+        // message is on its third or later delivery, because it may soon move to the dead-letter
+        // queue.
         let has_low_receive_count = |record: &Record| record.receive_count < SUSPECT_RECEIVE_COUNT;
         let next = self.peek_next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),

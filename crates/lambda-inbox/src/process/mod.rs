@@ -1,5 +1,5 @@
 //! State that applies to the whole process. It lives in statics, because the application's own
-//! tower layers may sit between the inbox and the host that runs it.
+//! tower layers may sit between the inbox and the code that feeds it events.
 
 pub(crate) mod connections;
 pub(crate) mod log;

@@ -91,8 +91,8 @@ impl Record {
                 .map_err(|error| self.unexpected_body_verdict(&error.to_string(), settings))?;
             (found_key, Status::Processed)
         };
-        // An id generated with `OutboxIds::Lasting` contains a timestamp, but it is not the send
-        // time, which this layout needs.
+        // An id generated with `OutboxIds::Lasting` contains a timestamp, but not the send time
+        // that the time-ordered layout needs.
         if settings.table.layout == Layout::TimeOrdered && lasting_id_time(&found_key.key).is_some()
         {
             return Err(Verdict::poison(MISSING_SEND_TIME_REASON));

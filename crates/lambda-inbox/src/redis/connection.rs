@@ -27,8 +27,8 @@ pub(super) enum Connection {
 }
 
 impl Connection {
-    /// Sends a command and returns its reply as a string. The string is empty if the key does not
-    /// exist or does not hold a string.
+    /// Sends a command and returns its reply as a string. The string is empty if the reply is nil,
+    /// as for a GET of a missing key, or if the key does not hold a string.
     pub(super) async fn query(self, command: &Cmd) -> RedisResult<String> {
         let reply: RedisResult<Option<Vec<u8>>> = match self {
             Self::Single(mut single) => command.query_async(&mut single).await,
@@ -68,8 +68,8 @@ pub(super) async fn connect(server: &ConnectionInfo) -> RedisResult<Connection> 
             let client = ClusterClient::builder([server.clone()])
                 .tcp_settings(server.tcp_settings().clone())
                 .connection_timeout(NODE_CONNECT_TIMEOUT)
-                // Two retries are enough to follow a slot that moves to another node. After other
-                // errors, `Server::send` repeats the command.
+                // Two retries are enough to follow a hash slot that moves to another node. After
+                // other errors, `Server::send` repeats the command.
                 .retries(2)
                 .min_retry_wait(10)
                 .max_retry_wait(100);

@@ -30,7 +30,8 @@ use tracing::Span;
 
 pub(super) struct RedisEngine {
     pub(super) server: Arc<Server>,
-    /// How long a key is kept after it is marked as done, including the grace period.
+    /// How long a key is kept after it is marked as done, which is the configured retention plus 12
+    /// hours.
     pub(super) retention: Duration,
     pub(super) handler: Box<dyn ErasedHandler>,
 }
@@ -56,8 +57,9 @@ impl Engine for RedisEngine {
         false
     }
 
-    /// Never fails the whole batch, because the other nodes of a cluster may still work. An outage
-    /// is reported in the verdict of each affected record instead.
+    /// Runs all lanes of the batch. This never returns an error, because the other nodes of a
+    /// cluster may still work. An outage is reported in the verdict of each affected record
+    /// instead.
     fn process<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, Result<(), Outage>> {
         Box::pin(async move {
             if !batch.timekeeper.may_start() {
@@ -113,9 +115,9 @@ impl<'a> Invocation<'a> {
         join(self.keys.look_up_each(waiting), run).await;
     }
 
-    /// Waits for a permit and claims the first record in `rest`, which is the remainder of a lane.
-    /// Returns the deadline for its handler. If the record must not run, returns its verdict as the
-    /// error.
+    /// Waits for a permit unless the lane has one, and claims the first record in `rest`, which is
+    /// the remainder of a lane. Returns the deadline for its handler. If the record must not run,
+    /// returns its verdict as the error.
     async fn claim_with_permit(
         &self,
         rest: &[usize],

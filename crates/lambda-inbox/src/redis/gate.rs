@@ -16,7 +16,7 @@ use tokio::task::yield_now;
 pub(super) struct HandlerGate(Mutex<()>);
 
 impl HandlerGate {
-    /// Runs a handler, and returns its output together with a future that reopens the gate.
+    /// Runs a handler, and returns its output together with a future that releases the lock.
     ///
     /// The other handlers are suspended until that future is awaited. It yields once, which lets
     /// the client's task write the mark, and does not wait for the server's reply.

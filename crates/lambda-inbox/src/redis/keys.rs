@@ -1,4 +1,5 @@
-//! Reads, claims and marks the keys of one invocation's records, and interprets the replies.
+//! Reads and writes the Redis keys of one invocation's records, and interprets the replies. A key
+//! is *claimed* while its handler runs, and *marked* as done after the handler succeeds.
 //!
 //! If a method returns `Err` with a verdict, the record must not run and gets that verdict.
 
@@ -105,9 +106,9 @@ impl<'a> Keys<'a> {
         Instant::now() + UNRESPONSIVE_AFTER_MIN + last_latency * 2
     }
 
-    /// Reads a record's key, and returns `Ok` unless it is marked as done. A key that another
-    /// delivery has claimed also returns `Ok`, because that claim may be gone by the time this
-    /// record runs.
+    /// Reads a record's key, and returns `Ok` unless it is marked as done or the read fails. A key
+    /// that another delivery has claimed also returns `Ok`, because that claim may be gone by the
+    /// time this record runs.
     pub(super) async fn read(&self, position: usize) -> Result<(), Verdict> {
         let reply = self.send(position, Step::Read).await;
         match reply.map_err(Verdict::outage)? {

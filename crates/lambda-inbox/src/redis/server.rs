@@ -63,8 +63,9 @@ impl Server {
         })
     }
 
-    /// Sends a command, which must be idempotent. If it fails, it is retried once, or until time
-    /// runs out if `retry_until_deadline` is set.
+    /// Sends a command, which must be idempotent. If it fails, it is retried once, or repeatedly if
+    /// `retry_until_deadline` is set. All attempts end at `until` or after `RETRY_TIMEOUT`,
+    /// whichever comes first.
     pub(super) async fn send(
         &self,
         command: &Cmd,
@@ -129,7 +130,7 @@ impl Server {
         let is_usable = |shared: &SharedConnection| match (shared.connection.peek(), last_attempt) {
             (None, _) => shared.opened_at.elapsed() < CONNECT_TIMEOUT,
             (Some(connection), None) => connection.is_ok(),
-            (Some(_), Some(began)) => began < shared.opened_at,
+            (Some(_), Some(attempted_at)) => attempted_at < shared.opened_at,
         };
         let slot = match last_attempt {
             None => &mut state.current,

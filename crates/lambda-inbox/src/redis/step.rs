@@ -6,8 +6,8 @@
 //! need not agree.
 //!
 //! Each step that writes is one call of `step.lua`. If the key is absent or holds this delivery's
-//! claim, the script writes the new value. Otherwise it returns the current value and changes
-//! nothing. Any step can therefore be repeated safely.
+//! claim, the script writes the new value, or deletes the key to release the claim. Otherwise it
+//! returns the current value and changes nothing. Any step can therefore be repeated safely.
 //!
 //! The script deletes the key before it writes `done:<fingerprint>`, so that the write succeeds
 //! even if the server is out of memory. This works because Redis checks the memory limit only on a
@@ -64,7 +64,7 @@ impl Step {
         let mut command = redis::cmd("EVAL");
         command.arg(SCRIPT).arg(1).arg(name);
         command.arg(claim).arg(value);
-        // The expiry is rounded up, because Redis rejects zero.
+        // Add one millisecond, because Redis rejects an expiry of zero.
         command.arg((ttl.as_millis() + 1).to_string());
         command
     }

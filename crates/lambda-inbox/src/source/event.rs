@@ -47,7 +47,8 @@ impl InboxEvent {
     /// fast path.
     ///
     /// Returns `None` if any record differs from what SQS writes, if there are no records, or if
-    /// the event has a `lambdaInbox` command. The caller must then inspect the event more closely.
+    /// the event has a `lambdaInbox` field, which holds the command of a direct invocation. The
+    /// caller must then inspect the event more closely.
     pub(crate) fn decode_sqs_records(&self) -> Option<Vec<Arc<RawRecord>>> {
         #[derive(Deserialize)]
         struct SqsEvent {

@@ -38,9 +38,9 @@ pub(crate) struct StreamRecord {
     /// The fields that are specific to the source, which the handler sees as system attributes. A
     /// record that was read back from `inbox_parked` may lack them.
     pub(crate) attributes: Vec<(String, String)>,
-    /// The legacy values of the headers whose format has changed since an earlier release. They are
-    /// needed to calculate the record's legacy key. Unlike `headers`, they are not base64-encoded
-    /// or saved to `inbox_parked`.
+    /// The header values that an earlier release formatted differently, such as `17.0` for what is
+    /// now `17`. That release may have committed the record under a key with the old value. Unlike
+    /// `headers`, these values are not base64-encoded or saved to `inbox_parked`.
     pub(crate) legacy_headers: Vec<(String, String)>,
 }
 

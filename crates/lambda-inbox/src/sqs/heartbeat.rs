@@ -1,8 +1,8 @@
 //! Keeps extending the messages' visibility timeout while a polling process works on their batch.
 //!
-//! This includes messages that have already committed, because they can be deleted only while they
-//! are invisible. Lambda needs no heartbeat, because there the queue's visibility timeout is longer
-//! than the function's timeout.
+//! This includes messages that have already committed, because another consumer could otherwise
+//! receive them before they are deleted. Lambda needs no heartbeat, because there the queue's
+//! visibility timeout is at least as long as the function's timeout.
 
 use crate::sqs::Queue;
 use std::time::Duration;

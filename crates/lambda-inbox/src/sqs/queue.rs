@@ -21,8 +21,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// The maximum number of concurrent requests. A batch can have 10,000 messages, and each request
-/// covers only ten.
+/// The maximum number of concurrent requests when changing visibility timeouts. A Lambda batch can
+/// have 10,000 messages, and each request covers only ten.
 const CONCURRENT_REQUESTS_MAX: usize = 8;
 
 /// The minimum visibility timeout of a message that a polling process is working on. A shorter one

@@ -1,5 +1,5 @@
 //! Handles the two kinds of invocation: a batch from a stream, and the manual invocation that
-//! reprocesses parked records.
+//! retries the records that were set aside in the parking table, `inbox_parked`.
 
 use super::engine::StreamEngine;
 use super::parking::{self, ParkingState, SeenShards, TrackedRecord, pair_with_states};
@@ -91,7 +91,8 @@ impl StreamConsumer {
         Ok(SqsBatchResponse::default())
     }
 
-    /// Returns the requested source, or else the only one that has waiting records.
+    /// Returns the requested source, or else the only one that has waiting records. Fails if the
+    /// requested kind of source is unknown, or if none was requested and there are several.
     fn choose_source(
         &self,
         requested: Option<String>,
@@ -114,11 +115,16 @@ impl StreamConsumer {
         }
     }
 
-    /// Processes records from the parking table until time runs out. These are the records with the
-    /// status `stored` (retried automatically) or `due` (queued for a retry by an operator). Their
-    /// results do not affect the response.
+    /// Processes records from the parking table until none makes progress or time runs out. These
+    /// are the records with the status `stored` (retried automatically) or `due` (queued for a
+    /// retry by an operator). Their results do not affect the response.
     ///
-    /// A function may have a different handler for each source, so only one `source` is processed.
+    /// A function may have a different handler for each source, so only the records of `source` are
+    /// processed. It is `None`, meaning all sources, only if the schema is too old to select one.
+    ///
+    /// `is_repeated_batch` means that an earlier invocation completed this invocation's batch, and
+    /// so may have crashed while retrying a waiting record. To avoid repeating the crash, nothing
+    /// is then processed while records are still reserved.
     async fn process_waiting_records(
         &self,
         source: Option<&str>,

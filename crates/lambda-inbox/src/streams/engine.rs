@@ -1,5 +1,5 @@
 //! Processes a stream batch with the Postgres engine, and uses the engine's hooks to add
-//! [parking](super::parking).
+//! [parking](super::parking), which sets failing records aside in a table.
 
 use super::parking::{self, ParkingState, TrackedRecord, crashes};
 use crate::batch::turns::RANDOM_ORDER_RECEIVE_COUNT;
@@ -37,9 +37,9 @@ impl Engine for StreamEngine<'_> {
                 duplicates::skip_duplicates(&mut worker).await;
                 worker.finish().await;
             }
-            // A single failure can park a record from the parking table again, so each one gets its
-            // own transaction. With a bulk handler, they also run on a single worker, because a
-            // bulk handler must not run concurrently.
+            // Records that are retried from the parking table each get their own transaction,
+            // because a single failure can park them again. With a bulk handler, they also run on a
+            // single worker, because a bulk handler must not run concurrently.
             let is_from_table = self.states.iter().any(|state| state.is_from_table);
             if self.is_isolated() || (self.is_bulk && is_from_table) {
                 Box::pin(self.process_on_one_worker(batch)).await

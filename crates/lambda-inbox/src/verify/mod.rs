@@ -30,7 +30,8 @@ pub(crate) enum Command {
     Probe,
 }
 
-/// Handles a direct invocation. Without a record, the response only identifies the consumer.
+/// Handles a direct invocation. If the event contains no probe, the response only identifies the
+/// consumer and its engine.
 pub(crate) async fn respond(
     command: Command,
     engine: &dyn Engine,

@@ -42,8 +42,8 @@ fn report(consumer: &str, findings: &Object<'_>) {
     write_prune_gauges(&findings.object("prune"));
 }
 
-/// Publishes the prune function's gauges if that function has stopped running, so that the alarms
-/// on them still fire.
+/// Publishes gauges on behalf of the prune function (which deletes expired keys) if that function
+/// has stopped running, so that the alarms on those gauges still fire.
 #[cfg(feature = "emf")]
 fn write_prune_gauges(prune: &Object<'_>) {
     let function = prune.text("function_name").unwrap_or_default();

@@ -44,8 +44,8 @@ pub(super) async fn write(store: &Store, batch: &Batch) {
     }
 }
 
-/// Returns the row to log for a record. Returns `None` if the message did not fail, or if it could
-/// not run because of an outage or because time ran out.
+/// Returns the row to log for a record. Returns `None` if the message succeeded or did not run, for
+/// example because it was a duplicate, the database was unusable, or no time was left to start it.
 fn log_row(record: &Record) -> Option<FailedMessage> {
     let verdict = record.verdict.get()?;
     let is_failure = match verdict.outcome {

@@ -12,7 +12,8 @@ use std::time::{Duration, UNIX_EPOCH};
 const FUTURE_TIMESTAMP_TOLERANCE: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl RawRecord {
-    /// Converts a stream record. If it has no id, its `position` in the batch is used instead.
+    /// Converts a stream record. If it has no id, its message id is derived from its `position` in
+    /// the batch.
     ///
     /// If the data is not valid base64, the result has neither a text body nor a binary body, which
     /// [`decode_error`](Self::decode_error) reports.

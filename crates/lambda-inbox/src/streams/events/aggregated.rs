@@ -15,7 +15,8 @@ pub(super) fn deaggregate(record: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
     if Md5::digest(message)[..] != digest[..] {
         return None;
     }
-    // The message has a table of partition keys, and each part refers to its key by index.
+    // The message lists the partition keys (field 1) and the parts (field 3). Each part holds the
+    // index of its key (field 1) and its data (field 3).
     let mut keys = Vec::new();
     let mut parts = Vec::new();
     for field in protobuf_fields(message)? {

@@ -10,8 +10,8 @@ use crate::source::system::System;
 
 /// Parses the records of all partitions in the event.
 ///
-/// A record's group is its key. If `partition_order` is set, the records without a key form one
-/// group per partition. Otherwise they have no group.
+/// Records with the same Kafka key form a group, and are processed in order. If `partition_order`
+/// is set, the records without a key form one group per partition. Otherwise they have no group.
 pub(super) fn parse_records(
     event: &Object<'_>,
     partition_order: bool,

@@ -19,7 +19,8 @@ use tokio::time::Instant;
 /// the next delivery can continue where this one ran out of time.
 const STORE_CHUNK_SIZE: usize = 500;
 
-/// Writes rows for the records that did not run, and deletes the rows that are now obsolete.
+/// Writes the rows that were not written while the batch ran, such as those of records that must
+/// wait behind their group or are about to expire. Also deletes the rows that are now obsolete.
 pub(crate) async fn finish_batch(database: &Database, batch: &Batch, states: &[ParkingState]) {
     let settings = &*database.settings;
     let records = pair_with_states(&batch.records, states);
@@ -87,8 +88,9 @@ fn expiring_records<'a>(records: &[TrackedRecord<'a>], settings: &Settings) -> V
     expiring
 }
 
-/// Returns the unfinished records that must wait in the table. Either they were held back before
-/// the batch ran, or another record of their group was held back or is now `stored` or `due`.
+/// Returns the unfinished records that must wait in the table. These are the records that were
+/// prevented from running (see `ParkingState::is_held_back`), and those that share a group with
+/// such a record or with one that is now `stored` or `due`.
 fn records_to_store<'a>(records: &[TrackedRecord<'a>]) -> Vec<Failure<'a>> {
     let waiting_groups: HashSet<&str> = records
         .iter()

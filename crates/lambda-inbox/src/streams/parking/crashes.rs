@@ -1,15 +1,15 @@
 //! Finds a record that crashes the process, for example by running out of memory.
 //!
-//! Nothing can be written after a crash, so a *start row* is written beforehand and deleted
-//! afterwards. A leftover start row therefore suggests a crash. After a crash, the batch is
-//! redelivered to a new process, so each process only needs to write a start row for its first
-//! batch from each shard.
+//! Nothing can be written after a crash, so a *start row* is written to the parking table before a
+//! batch runs, and deleted afterwards. A leftover start row therefore suggests a crash. After a
+//! crash, the batch is redelivered to a new process, so each process only needs to write a start
+//! row for its first batch from each shard.
 //!
-//! If a batch has a leftover start row, it is *isolated*: its records run one at a time, each with
-//! its own start row. An outage can also leave a row behind, but the process survives it. To avoid
-//! mistaking an outage for a crash, a start is counted only in a process's first batch from the
-//! shard. After three counted starts that never finished, the record is treated as failed. The
-//! count is kept in the start row, separately from the record's ordinary failures.
+//! If a batch has a leftover start row, it is normally *isolated*: its records run one at a time,
+//! each with its own start row. An outage can also leave a row behind, but the process survives it.
+//! To avoid mistaking an outage for a crash, a start is counted only in a process's first batch
+//! from the shard. After three counted starts that never finished, the record is treated as
+//! failed. The count is kept in the start row, separately from the record's ordinary failures.
 
 use super::failures::{apply_decisions, committed_neighbours, failure_row};
 use super::state::{ParkingState, TrackedRecord};
@@ -35,8 +35,8 @@ const KEEPS_CRASHING_REASON: &str =
 /// lower if the broker discards messages after a few deliveries.
 const STARTS_MAX: u32 = 3;
 
-/// If the source does not identify shards, a process cannot recognize its first batch from each
-/// shard. It then writes a start row for this many initial batches instead.
+/// How many of a process's first batches are treated as coming from a new shard, and so get a start
+/// row, if the source does not identify its shards.
 const INITIAL_BATCH_COUNT: usize = 10;
 
 /// The shards and partitions that this process has received batches from.
@@ -62,7 +62,8 @@ impl SeenShards {
     }
 }
 
-/// Derives the id of a record's start row from the id of its failure row.
+/// Derives the id of a record's start row from the id of its *failure row*, which counts its
+/// ordinary failures.
 pub(super) fn start_row_id(failure_row_id: Uuid) -> Uuid {
     Uuid::from_u128(failure_row_id.as_u128() ^ 1)
 }
@@ -131,9 +132,9 @@ pub(super) fn plan_batch<'a>(
     Some((row, u32::from(gets_second_chance)))
 }
 
-/// If some records of an isolated batch did not start, returns a start row for the first of them.
-/// The row keeps the batch isolated on its next delivery, because one of those records may be the
-/// one that crashes the process.
+/// If some records of an isolated batch did not start, returns a start row for the first of them,
+/// unless that record already has one. The row keeps the batch isolated on its next delivery,
+/// because one of those records may be the one that crashes the process.
 pub(super) fn row_for_unstarted<'a>(
     records: &[TrackedRecord<'a>],
     settings: &Settings,
@@ -210,7 +211,8 @@ pub(crate) async fn delete_start_row(worker: &mut Worker<'_>, state: &ParkingSta
 
 /// Returns the ids of the rows to delete after a batch. If a record had a leftover start row and is
 /// now complete, that row and its failure row are both obsolete. So is any start row that this
-/// invocation wrote and has not deleted yet. The DELETE skips rows that are parked.
+/// invocation wrote and has not deleted yet. The DELETE skips rows whose status is `stored`, `due`
+/// or `parked`.
 pub(super) fn obsolete_rows(records: &[TrackedRecord<'_>]) -> Vec<Uuid> {
     let mut ids = Vec::new();
     for tracked in records {

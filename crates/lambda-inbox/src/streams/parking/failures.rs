@@ -28,8 +28,9 @@ const EXPIRING_AGE: Duration = Duration::from_secs(20 * 60 * 60);
 /// A record that must be written to the table, and why.
 pub(super) type Failure<'a> = (TrackedRecord<'a>, Cause);
 
-/// Writes any failed records at `positions` to the table, before later records in their groups run.
-/// If the write fails, the records keep blocking their groups and the batch is redelivered.
+/// Writes the failed records at `positions` to the table, before later records in their groups run.
+/// Records without a row id are left for `finish_batch`. If the write fails, the records keep
+/// blocking their groups and the batch is redelivered.
 pub(crate) async fn record_failures(
     worker: &mut Worker<'_>,
     positions: &[usize],
@@ -103,8 +104,9 @@ pub(super) fn failure_cause(tracked: TrackedRecord<'_>, deadline: &Deadline) -> 
     }
 }
 
-/// Returns whether the record's source is about to discard it. The record's age is used only if AWS
-/// set its timestamp, because a producer can choose any value.
+/// Returns whether the record's source may soon discard it, because the source limits the number of
+/// deliveries or the record is older than `EXPIRING_AGE`. The record's age is used only if AWS set
+/// its timestamp, because a producer can choose any value.
 pub(super) fn is_expiring(record: &Record, settings: &Settings) -> bool {
     let now = settings.timing.clock.now();
     let sent_at = record.raw.sent_at;
@@ -115,9 +117,9 @@ pub(super) fn is_expiring(record: &Record, settings: &Settings) -> bool {
     })
 }
 
-/// Returns whether another record in the batch has committed and, if so, whether in this delivery
-/// or an earlier one. Such a commit shows that the consumer works, so a failing record is probably
-/// itself at fault.
+/// Returns whether any record in the batch has committed and, if so, whether in this delivery or an
+/// earlier one. Such a commit shows that the consumer works, so a failing record is probably itself
+/// at fault.
 pub(super) fn committed_neighbours(records: &[Record]) -> Option<Neighbours> {
     let has_outcome = |outcome| {
         records

@@ -6,7 +6,8 @@
 //! waits until an operator queues it for a retry, which changes its status to `due`.
 //! `docs/guide/parking.md` describes how the decision is made.
 //!
-//! Later records of a group may overtake a parked record, but only after its row is on disk.
+//! The records of a *group*, such as those with the same partition key, run in order. Later ones
+//! may overtake a parked record, but only after its row is on disk.
 
 mod close;
 pub(super) mod crashes;
@@ -167,7 +168,8 @@ pub(super) async fn waiting_sources(
 }
 
 /// Reserves and returns the next `stored` or `due` records of one source, or of all sources. The
-/// result is empty if there are none, or if the table cannot be read.
+/// result is empty if there are none, or if the table cannot be read. For `is_repeated_batch`, see
+/// `is_repeat` in `Parking::Take`.
 pub(super) async fn reserve_waiting_records(
     database: &Database,
     source: Option<&str>,
@@ -175,8 +177,9 @@ pub(super) async fn reserve_waiting_records(
     deadline: &Deadline,
 ) -> (Vec<Record>, Vec<ParkingState>) {
     let mut time_left = query_deadline(deadline).saturating_duration_since(Instant::now());
-    // If the remaining time exceeds Lambda's maximum timeout, the local clock must be behind. Cap
-    // it, because after a crash the records would stay reserved for all of that time.
+    // If the remaining time exceeds Lambda's maximum timeout, the local clock must be behind.
+    // Shorten the reservation, because after a crash the records would stay reserved for all of
+    // that time.
     if time_left > MANAGED_TIMEOUT_MAX + CLOCK_TOLERANCE {
         time_left = TIMEOUT_MAX;
     }
@@ -218,13 +221,15 @@ fn record_from_row(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
     (record, state)
 }
 
-/// Returns the id of a record's failure row. It is derived from values that stay the same across
-/// deliveries. If the source's own id may be missing or repeated, the inbox key is used instead.
+/// Returns the id of the row that counts a record's failures. The id is derived from values that
+/// stay the same across deliveries. It includes the inbox key in place of the source's own id if
+/// that id is unreliable. Returns `None` for a record that has neither a source-assigned id nor a
+/// key.
 pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     let stream = record.raw.stream()?;
     let key = record.entry.as_ref().map(|entry| &entry.key);
-    // If the source can repeat ids and the key has the default scope, prefer the key. It may
-    // include a content hash, which distinguishes records with the same id.
+    // If the source can repeat ids and the key has the default scope (such as `kafka:TOPIC`),
+    // prefer the key. It may include a content hash, which distinguishes records with the same id.
     let has_default_scope = key.is_some_and(|key| key.source() == stream.source);
     let prefers_key = has_default_scope && stream.system.may_repeat_keys();
     let id = if stream.system.has_unique_ids() && !prefers_key {

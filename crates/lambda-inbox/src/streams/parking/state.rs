@@ -111,10 +111,11 @@ impl<'a> TrackedRecord<'a> {
     }
 
     /// Returns whether this record blocks the later records in its group. A parked record normally
-    /// does not, unless an operator queued it for a retry and it has just been parked again.
+    /// does not, unless this invocation retried it from the table (as `stored` or `due`) and then
+    /// parked it.
     pub(crate) fn blocks_group(self) -> bool {
-        let is_parked_again = self.state.is_from_table && self.state.is_parked_or_stored();
-        self.needs_redelivery() || self.state.is_stored() || is_parked_again
+        let has_failed_retry = self.state.is_from_table && self.state.is_parked_or_stored();
+        self.needs_redelivery() || self.state.is_stored() || has_failed_retry
     }
 }
 

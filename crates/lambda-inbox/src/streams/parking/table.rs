@@ -11,8 +11,8 @@ use tokio::time::{Instant, timeout_at};
 /// The maximum time that is reserved for writing to the table at the end of an invocation.
 const RESERVED_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The timeout for an invocation's first query on a reused connection, which may have been closed
-/// while the execution environment was frozen.
+/// The timeout for a batch's first query (`Parking::FailedBefore`) if it runs on a reused
+/// connection, which may have been closed while the execution environment was frozen.
 const REUSED_CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shortens the deadline, to reserve time for writing to the parking table. If a handler times out
