@@ -94,8 +94,9 @@ calls! {
 }
 
 impl Common {
-    /// Runs a command in the `--function` Lambda function, or in this process if that option is not
-    /// set. Unless `--json` is set, the strings in the response are escaped for the terminal.
+    /// Runs a command in the Lambda function that `--function` names, or in this process if that
+    /// option is not set. Unless `--json` is set, the strings in the response are escaped for the
+    /// terminal.
     pub(crate) async fn call<C: Call>(&self, command: &C) -> Result<C::Response, Error> {
         let (input, expected_function) = match C::FUNCTION {
             FunctionKind::Operate(name) => (json!({ name: command }), "lambda-inbox-operate"),
@@ -186,8 +187,8 @@ async fn run_locally(function: FunctionKind, input: Value) -> Result<Value, Erro
     Ok(response?)
 }
 
-/// The maximum number of attempts for a throttled request. All tools in an account share Lambda's
-/// limit of 15 control plane requests per second.
+/// The maximum number of attempts for an AWS request. It allows for throttling, because all tools
+/// in an account share Lambda's limit of 15 control plane requests per second.
 const ATTEMPTS_MAX: u32 = 7;
 /// The delay before the first retry. It doubles with each further retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(200);

@@ -156,8 +156,8 @@ fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
     }
 }
 
-/// Asks the user whether to redrive. It first checks the `--skip` ids with a dry run, because a
-/// mistyped id would redrive a message that the user meant to skip.
+/// Asks the user whether to redrive. If the prompt will be shown, it first checks the `--skip` ids
+/// with a dry run, because a mistyped id would redrive a message that the user meant to skip.
 async fn confirm(
     common: &Common,
     input: &RedriveInput,
@@ -211,7 +211,9 @@ fn warn_about_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
 }
 
 /// Returns a function that looks up keys in DynamoDB or Redis, or `None` if neither is configured.
-/// It makes one test lookup first, to detect a connection or permission problem early.
+///
+/// Fails if the keys are in Redis, but Postgres or `--function` is configured too. It also makes
+/// one test lookup, so that a connection or permission problem fails early.
 async fn key_lookup(common: &Common, consumer: &str) -> Result<Option<Box<IsDone>>, Error> {
     let table = dynamodb::DynamoDbKeys::from_env(common)
         .await?

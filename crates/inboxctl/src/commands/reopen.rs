@@ -1,7 +1,7 @@
 //! `inboxctl reopen`: accepts messages again from a day whose keys were pruned.
 //!
-//! This applies only to the time-ordered layout, which stores keys in daily partitions. It rejects
-//! messages from a pruned day, because it can no longer detect their duplicates.
+//! This applies only to the time-ordered layout, which stores keys in daily partitions. That layout
+//! rejects messages from a pruned day, because it can no longer detect their duplicates.
 
 use crate::call::{Common, Error};
 use crate::print;

@@ -225,8 +225,9 @@ impl Doctor {
         self.template.is_empty() && !self.ignores_environment
     }
 
-    /// Examines the database, or returns `None` if there is none to examine. Templates are checked
-    /// offline, unless the user passes `--function` to query the database through Lambda.
+    /// Examines the database, or returns `None` if there is none to examine. If the user passes a
+    /// template, the database is examined only through `--function`. Fails if the doctor has
+    /// nothing at all to check.
     async fn database_facts(&self, common: &Common) -> Result<Option<Facts>, Error> {
         if common.function.is_some() || (self.uses_environment() && has_database()) {
             return Ok(Some(common.call(&Examine::default()).await?));

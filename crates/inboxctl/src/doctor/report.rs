@@ -20,8 +20,8 @@ pub(crate) struct Report {
     /// has a line in `not_checked`.
     #[serde(skip)]
     pub(crate) unreadable_queues: Vec<String>,
-    /// Errors from failed requests, excluding permission errors. Each also has a line in
-    /// `not_checked`.
+    /// Errors from failed requests, which make the command fail. Denied and optional requests for
+    /// AWS settings are excluded. Each error also has a line in `not_checked`.
     #[serde(skip)]
     pub(crate) failed_requests: Vec<String>,
 }
@@ -53,7 +53,8 @@ impl Report {
     /// Separates the accepted findings, sorts the others by severity, and removes duplicates.
     ///
     /// A finding is accepted if its code is in `accepted_codes` or in its template's metadata. An
-    /// accepted code that matches no finding is listed in `not_checked`.
+    /// accepted code that matches no finding is listed in `not_checked`. For a code in metadata,
+    /// that happens only if a resource that the metadata covers has some other finding.
     pub(crate) fn finalize(&mut self, accepted_codes: &HashMap<String, String>) {
         let template_codes = self
             .findings

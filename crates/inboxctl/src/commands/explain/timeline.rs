@@ -111,7 +111,8 @@ fn describe_outbox_message(message: &OutboxFate) -> String {
     )
 }
 
-/// The key source (scope) for SQS MessageIds.
+/// The source of keys that are SQS MessageIds. A key's source is the scope in which its id is
+/// unique.
 const SQS_SOURCE: &str = "sqs";
 
 /// Returns the consumer's name, followed by the key's source unless that is SQS. The source matters

@@ -48,7 +48,8 @@ impl Origin {
     /// Parses a git URL and removes its credentials, which may contain a password or a token. Only
     /// an SSH URL keeps its user name.
     fn from_git(location: &str) -> Result<Self, Error> {
-        // Package managers leave characters such as brackets in a folder's name unencoded.
+        // Encode a `file:` URL, because package managers leave characters such as brackets in a
+        // folder's name unencoded. Rewrite the short form `git@host:path` as an SSH URL.
         let location = match location.trim_start_matches("git+").starts_with("file:") {
             true => percent_encode(location.as_bytes(), b"%?#=").into(),
             false => Regex::new(r"^([\w.-]+@[\w.-]+):")?.replace(location, "ssh://$1/"),
@@ -76,8 +77,8 @@ impl Origin {
     }
 }
 
-/// Percent-encodes a path so that [`GIT_URL`] accepts it, except for the bytes in `also_allowed`. A
-/// `%` is encoded too, unless it is listed there.
+/// Percent-encodes a path so that [`GIT_URL`] accepts it. The bytes in `also_allowed` are left
+/// unchanged, so include `%` if the path is already partly encoded.
 fn percent_encode(text: &[u8], also_allowed: &[u8]) -> String {
     let encode = |&byte: &u8| match byte.is_ascii_alphanumeric()
         || b"_.:~+/-".contains(&byte)

@@ -14,8 +14,11 @@ enum Content {
     Archive(PathBuf),
 }
 
-/// Writes the project into `folder`, and returns the paths of its files. Fails if that would
-/// overwrite anything. If a write fails, everything that was created so far is removed.
+/// Writes the project into `folder`, and returns the paths of its files. `dist` is the folder that
+/// holds the artifacts in `project.vendor`.
+///
+/// Fails if it would overwrite anything. If a write fails, everything that was created so far is
+/// removed.
 pub(super) fn write(folder: &Path, project: &Project, dist: &Path) -> Result<Vec<String>, Error> {
     let mut files = BTreeMap::new();
     for (path, text) in &project.files {

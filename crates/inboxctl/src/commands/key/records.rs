@@ -57,7 +57,7 @@ impl Records {
             }
             None => return Err("it has no list \"Records\" or \"Messages\"".to_owned()),
         };
-        let from_sqs = match entries.iter().copied().map(from_sqs).max() {
+        let from_sqs = match entries.iter().copied().map(classify_entry).max() {
             None | Some(FromSqs::Maybe) if has_only_the_list => FromSqs::Yes,
             found => found.unwrap_or(FromSqs::No),
         };
@@ -90,7 +90,7 @@ fn as_array(json: &RawValue) -> Option<Vec<&RawValue>> {
 }
 
 /// Uses an entry's field names to estimate whether it is an SQS message.
-fn from_sqs(entry: &RawValue) -> FromSqs {
+fn classify_entry(entry: &RawValue) -> FromSqs {
     let fields = fields(entry);
     let has = |names: &[&str]| names.iter().any(|name| fields.contains_key(*name));
     let source = fields.get("eventSource").map(|source| source.get());

@@ -4,8 +4,8 @@ use crate::print::format_time;
 use lambda_inbox_functions::parked::{ParkedAnswer, ParkedRecord};
 use std::collections::BTreeMap;
 
-/// Explains how to invoke the consumer manually. Records that are waiting for a retry (`stored` or
-/// `due`) otherwise run only after the next batch arrives.
+/// Explains how to invoke the consumer manually. Without a manual invocation, records that are
+/// waiting for a retry (`stored` or `due`) run only after the next batch arrives.
 pub(super) const INVOKE_HINT: &str = r#"If no batch arrives, invoke the consumer:
   aws lambda invoke --function-name CONSUMER_FUNCTION --cli-read-timeout 0 --cli-binary-format raw-in-base64-out --payload '{"lambdaInbox": "parked"}' /dev/stdout
 If the consumer has several sources, always specify one in the payload, as in "source": "kinesis:orders".
@@ -15,8 +15,8 @@ const BAD_RELEASE_HINT: &str = "This may be a bad release or a database problem.
     first, so that later records do not overtake a parked one. Then follow \"After a bad release\" \
     in docs/guide/parking.md to recover in the correct order.\n";
 
-/// Warn about a systematic fault if this many records fail for the same reason, or if one record
-/// fails this many times.
+/// How many records must fail for the same reason, or how often one record must fail, to suggest
+/// that the consumer itself is broken.
 const SUSPICIOUS_COUNT: u32 = 3;
 
 /// Returns warnings about consumers that seem to be broken, and the next step for each status in

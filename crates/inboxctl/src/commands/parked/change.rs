@@ -1,4 +1,5 @@
-//! `inboxctl parked retry`, `drop` and `skip`: the subcommands that change records.
+//! `inboxctl parked retry`, `drop` and `skip`: the subcommands that change failed stream and broker
+//! records. `skip` *parks* a record (sets it aside), so that later records can overtake it.
 
 use super::advice::INVOKE_HINT;
 use super::text::format_counts;
@@ -42,7 +43,8 @@ pub(super) async fn run(
 }
 
 /// Sends the command. If a call runs out of time, the next call continues from its cursor. Returns
-/// the totals of all calls. Fails if `--all` matches no record.
+/// the first call's response, with `changed`, `stored` and `never_failed` summed over all calls.
+/// Fails if `--all` matches no record.
 async fn call_until_done(
     common: &Common,
     change: Change,
@@ -127,6 +129,8 @@ fn describe_outcome(
     }
     let summary = format!("{} will {effect}.", pluralize(answer.changed, "record"));
     let is_retry = change == Change::Retry;
+    // A `stored` record is already retried automatically, so `retry` only ends its backoff. Count
+    // that as a success when comparing with `named`, the number of records selected by id.
     let backoffs_skipped = if is_retry { answer.stored } else { 0 };
     if answer.changed + backoffs_skipped < answer.named {
         let others = "The others have changed in the meantime: see `inboxctl parked list`";

@@ -1,4 +1,5 @@
-//! Formats parked records and their counts as text.
+//! Formats parked records and their counts as text. A record is *parked* if the inbox has set it
+//! aside until an operator retries or drops it.
 
 use crate::print::{escape_for_terminal, format_count, format_time, table};
 use base64::Engine;

@@ -26,8 +26,9 @@ pub(crate) fn read(text: &str) -> Result<Marked, ScanError> {
     // This second loader rejects duplicate keys, and is used only to locate the first of them.
     let mut strict_loader = YamlLoader::<Node>::default();
     loader.allow_duplicate_keys(true);
-    // An alias adds the depth of its anchored node wherever it is used. To enforce the depth limit,
-    // track the anchors of all open nodes and the depth of each anchored node.
+    // An alias (`*a`) is replaced by the node with that anchor (`&a`), so the depth of that node
+    // counts towards the limit. To measure it, track the anchors of the mappings and sequences that
+    // are still open, and the greatest depth reached below each.
     let mut open_anchors = Vec::new();
     let mut depths = HashMap::new();
     for event in Parser::new_from_iter(text.chars()) {

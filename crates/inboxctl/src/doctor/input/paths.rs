@@ -25,8 +25,8 @@ const SERVERLESS_HINT: &str = "is for the Serverless Framework. In its folder, r
 /// in a folder named after the function.
 pub(crate) fn is_path(argument: &str) -> bool {
     let path = Path::new(argument);
-    // Function names cannot contain these characters. Checking for them avoids sending a misspelt
-    // file name to AWS.
+    // A plain function name cannot contain `.`, `/`, `\` or `*`, and an ARN has colons. This check
+    // avoids sending a misspelt file name to AWS.
     let cannot_be_function = argument.contains(['.', '/', '\\', '*']) && !argument.contains(':');
     let has_templates = || cdk_templates(path).is_ok_and(|templates| !templates.is_empty());
     argument == STDIN_PATH || cannot_be_function || path.is_file() || has_templates()

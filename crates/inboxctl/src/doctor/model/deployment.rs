@@ -1,8 +1,9 @@
 //! A deployment: queues, functions and the event source mappings that connect them. Templates,
 //! Terraform plans and live accounts share this model, so one set of rules checks them all.
 //!
-//! `None` and `Setting::Unknown` mean that a value could not be determined. The rules skip such a
-//! value, and the code in `input/` adds a line to [`Deployment::not_checked`] instead.
+//! `Setting::Unknown`, and usually also `None`, means that a value could not be determined. The
+//! rules skip such a value, and the code in `input/` adds a line to [`Deployment::not_checked`]
+//! instead.
 
 use super::declaration::Declaration;
 use super::parts::{Alarm, Database, Function, Mapping, Queue, UnknownEvent};
@@ -16,8 +17,9 @@ pub(crate) struct Deployment {
     pub(crate) sqs_mappings: Vec<Mapping>,
     /// The event source mappings for streams and brokers.
     pub(crate) streams: Vec<StreamMapping>,
-    /// Every deployed mapping that shares a source with one in `sqs_mappings` or `streams`, even if
-    /// the user did not pass its function to the doctor.
+    /// Every deployed mapping that shares an SQS queue, DynamoDB stream or Amazon MQ broker with
+    /// one in `sqs_mappings` or `streams`, even if the user did not pass its function to the
+    /// doctor.
     pub(crate) sibling_mappings: Vec<Mapping>,
     pub(crate) unknown_events: Vec<UnknownEvent>,
     /// Every function that is known to exist, including those without a mapping.
@@ -36,7 +38,8 @@ pub(crate) struct Deployment {
     pub(crate) not_checked: Vec<String>,
     /// The names of the queues and dead-letter queues whose settings could not be read.
     pub(crate) unreadable_queues: Vec<String>,
-    /// Errors from failed AWS requests, excluding permission errors.
+    /// Errors from failed AWS requests, which make the command fail. Permission errors and optional
+    /// lookups, such as of an alarm's topic, appear only in `not_checked`.
     pub(crate) failed_requests: Vec<String>,
 }
 

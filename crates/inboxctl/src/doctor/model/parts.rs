@@ -26,7 +26,8 @@ pub(crate) struct Mapping {
     pub(crate) concurrency_max: Setting<u64>,
     /// The maximum number of pollers, which is set only in provisioned mode.
     pub(crate) pollers_max: Setting<u64>,
-    /// The filter patterns, as JSON. Lambda deletes messages that match none of them.
+    /// The filter patterns, as JSON. If there are any, Lambda discards the messages that match
+    /// none.
     pub(crate) filters: Option<Vec<String>>,
     /// Lambda's description of a problem with the mapping. Only available for a deployed mapping.
     pub(crate) problem: Option<String>,
@@ -59,7 +60,8 @@ pub(crate) struct Function {
     pub(crate) fix_target: FixTarget,
     pub(crate) declaration: Declaration,
     pub(crate) name: String,
-    /// Identifies the function across stacks. Set only if other stacks can refer to the function.
+    /// Identifies the function across stacks. Set only for a function that is declared in a SAM or
+    /// CloudFormation template.
     pub(crate) id: Option<String>,
     pub(crate) timeout: Option<Duration>,
     pub(crate) reserved_concurrency: Setting<u64>,
@@ -79,9 +81,9 @@ pub(crate) struct Function {
 }
 
 impl Function {
-    /// Returns whether the function appears to use lambda-inbox, judging by its environment
-    /// variables and binary name. Advice about keys and the database is meant only for such
-    /// functions.
+    /// Returns whether the function appears to use lambda-inbox, because it has a `LAMBDA_INBOX_`
+    /// variable or its binary's name starts with `lambda-inbox-`. Advice about keys and the
+    /// database is meant only for such functions.
     pub(crate) fn has_inbox(&self) -> bool {
         let binary = self.binary.as_deref().unwrap_or_default();
         !self.environment.variables.is_empty() || binary.starts_with("lambda-inbox-")
@@ -139,7 +141,8 @@ pub(crate) struct Queue {
     pub(crate) name: String,
     /// The queue's ARN. Only available for a deployed queue.
     pub(crate) arn: Option<String>,
-    /// Identifies the queue in templates and plans, where two stacks may use the same queue name.
+    /// Identifies the queue in templates and plans, where two stacks may use the same queue name. A
+    /// deployed stream or broker queue has an ID too, which is based on its ARN.
     pub(crate) id: Option<String>,
     /// Whether the queue is known to be in a different account from its function.
     pub(crate) is_cross_account: bool,

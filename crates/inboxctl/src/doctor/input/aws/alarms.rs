@@ -39,12 +39,14 @@ impl AccountReader {
         }
     }
 
-    /// Looks up each function that an alarm watches but the user did not pass, and adds it if it
-    /// exists. This lets the rules detect alarms on a deleted or misspelled function. Only one
-    /// request is made per function, because these functions often belong to other teams.
+    /// Looks up each function whose inbox metrics an alarm watches, unless the user passed it, and
+    /// adds it to the deployment if it exists. This lets the rules detect alarms on a deleted or
+    /// misspelled function. Only the name is recorded, because these functions often belong to
+    /// other teams.
     ///
     /// If a lookup is denied, the function is assumed to exist and is listed as not checked. Any
-    /// other failure stops the lookups, and all remaining functions are treated the same way.
+    /// other failure stops the lookups, and that function and all remaining ones are treated as if
+    /// their lookups were denied.
     pub(super) async fn add_watched_functions(&mut self) {
         let watched = self.deployment.alarms.iter().filter_map(watched_function);
         let is_new = |name: &&str| {

@@ -1,4 +1,5 @@
-//! Reads a function's event source mappings, and any other mappings that share their sources.
+//! Reads a function's event source mappings, and any other mappings that read the same SQS queue,
+//! DynamoDB stream or Amazon MQ broker.
 
 use super::{AccountReader, to_setting};
 use crate::call::Error;

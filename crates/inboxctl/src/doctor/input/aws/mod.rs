@@ -40,8 +40,8 @@ pub(crate) async fn read(functions: &[String]) -> Result<Vec<Deployment>, Error>
     Ok(deployments)
 }
 
-/// Reads a single DynamoDB table. The returned deployment is empty except for its list of settings
-/// that could not be checked.
+/// Reads a single DynamoDB table. The returned deployment is empty except for its `not_checked` and
+/// `failed_requests` lists.
 pub(crate) async fn read_key_table(name: &str) -> Result<(KeyTable, Deployment), Error> {
     let mut reader = AccountReader::new(region(name).await?);
     let table = Box::pin(reader.read_key_table(name)).await?;
@@ -86,6 +86,8 @@ impl AccountReader {
             if let Setting::Is(table) = function.environment.get(DYNAMODB_TABLE.name) {
                 function.key_table = Some(self.read_key_table(table).await?);
             }
+            // `read_mappings` returns only SQS mappings. Any other mapping, or a failed request,
+            // shows up as a new entry in `streams` or `not_checked`.
             let count_streams_and_unchecked =
                 |deployment: &Deployment| (deployment.streams.len(), deployment.not_checked.len());
             let before = count_streams_and_unchecked(&self.deployment);

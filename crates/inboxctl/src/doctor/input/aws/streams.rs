@@ -61,7 +61,7 @@ impl AccountReader {
     }
 
     /// Returns the retention period of a Kinesis or DynamoDB stream. If the request fails, the
-    /// stream is listed as not checked.
+    /// retention is listed as not checked.
     async fn read_retention(&mut self, arn: &str) -> Option<Duration> {
         let error = match Stream::parse(arn)?.retention().await {
             Ok(retention) => return Some(retention),

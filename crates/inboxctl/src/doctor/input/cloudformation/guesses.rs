@@ -8,9 +8,11 @@ use serde_json::Value;
 const STACK_NAME: &str = "${AWS::StackName}";
 
 impl Template<'_> {
-    /// Records each `(placeholder, value)` pair in `values` as a guess. `owner` is the resource or
-    /// file that contains the placeholders. Returns false if any placeholder has conflicting
-    /// guesses, and otherwise lists the guesses in the report.
+    /// Records the guess that each `(placeholder, value)` pair in `values` makes, such as that
+    /// `${Stage}` is `prod`. `owner` is the resource or file that contains the placeholders.
+    ///
+    /// Returns false if a different value has also been guessed for any of them. Otherwise it lists
+    /// the guesses in the report and returns true.
     fn try_assume(self, owner: &str, values: &[(&str, &str)]) -> bool {
         let mut guesses = self.stacks.guesses.borrow_mut();
         let mut lines = Vec::new();
@@ -30,8 +32,9 @@ impl Template<'_> {
         is_consistent
     }
 
-    /// Returns whether a resource in this stack could be in the ARN's region and account. If the
-    /// region or account is unknown on either side, it assumes that they are equal.
+    /// Returns whether the resource with this logical ID could be in the ARN's region and account.
+    /// If the region or account is unknown on either side, it assumes that both sides are equal,
+    /// unless that conflicts with another guess.
     pub(super) fn may_match_arn(self, id: &str, arn: &str) -> bool {
         let own_parts = self.region_and_account();
         let arn_parts = arn.split(':').skip(3).map(for_display);

@@ -1,5 +1,6 @@
 //! Evaluates a template's intrinsic functions, parameters and conditions, as far as that is
-//! possible before deployment.
+//! possible before deployment. A value that is still unknown becomes a *placeholder*: a string that
+//! names where the value comes from (see `unknown.rs`).
 //!
 //! Source: AWS CloudFormation Template Reference Guide, "Intrinsic function reference".
 
@@ -190,7 +191,7 @@ impl<'a> Template<'a> {
     /// Returns the value of a parameter with the type `kind`, if it is known.
     ///
     /// A top-level stack uses `--parameter`, or else the default. A nested stack uses the value
-    /// from its parent, or else the default, and `--parameter` overrides neither.
+    /// from its parent, or else the default, and uses `--parameter` only if it has neither.
     fn parameter_value(self, name: &str, kind: &str) -> Option<String> {
         let from_cli = self.stacks.cli_parameters.get(name).cloned();
         // For an SSM parameter type, the default or the parent's value is only the name of a
@@ -220,8 +221,9 @@ impl<'a> Template<'a> {
         passed.or_else(default).or(from_cli)
     }
 
-    /// Returns a stand-in for the result of `Ref` on a topic, queue or function, because the doctor
-    /// needs their names. SAM refers to a function's alias as `Function.Alias`.
+    /// Returns a stand-in for the result of `Ref` on a topic, queue or function, or on a function's
+    /// alias or version. The stand-in contains the resource's name or logical ID, which the doctor
+    /// needs. SAM refers to a function's alias as `Function.Alias`.
     fn resource_ref(self, id: &str) -> Option<String> {
         let id = id.trim_end_matches(".Alias").trim_end_matches(".Version");
         match self.root["Resources"][id]["Type"].as_str()? {

@@ -54,7 +54,8 @@ pub(super) fn deployments(
 }
 
 /// Rejects a `--parameter` if no template declares it or its value is not in `AllowedValues`,
-/// because a typo in either would hide findings. Pseudo parameters are always accepted.
+/// because a typo in either would hide findings. Pseudo parameters such as `AWS::Region` are always
+/// accepted.
 fn check_parameter(stacks: &Stacks, name: &str, value: &str) -> Result<(), String> {
     let mut error = format!("no template has the parameter {name}");
     for declared in stacks.parameter_declarations(name) {
@@ -72,7 +73,8 @@ fn check_parameter(stacks: &Stacks, name: &str, value: &str) -> Result<(), Strin
     name.starts_with("AWS::").then_some(()).ok_or(error)
 }
 
-/// Builds the deployment for one stack.
+/// Builds the deployment for one stack. Values that are read through the `silent` handle add no
+/// "Not checked" or "Assumed" lines to the report.
 fn deployment(silent: Template<'_>) -> Deployment {
     let notes = Notes::default();
     let template = Template {

@@ -35,7 +35,8 @@ pub(super) fn stacks(
     Ok(stacks)
 }
 
-/// Returns the given top-level stacks, and all stacks that are nested in them.
+/// Returns the given top-level stacks, and all stacks that are nested in them. A nested stack's URL
+/// is matched against `files`.
 fn with_nested_stacks<'a>(
     top_level: impl Iterator<Item = &'a Arc<File>>,
     files: &[Arc<File>],
@@ -95,6 +96,7 @@ fn nested_template(
     };
     let mut matches = files.iter().filter(|file| is_match(file, &url));
     let file = matches.next().filter(|_| matches.next().is_none())?;
+    // The match is also ambiguous if the file matches a different URL in the same parent.
     let mut urls = parent
         .ids_of_type(STACK_TYPES)
         .filter_map(|id| template_location(parent, id));

@@ -66,8 +66,8 @@ impl<'a> Template<'a> {
         }
     }
 
-    /// Returns the accepted finding codes and their reasons from a template's or resource's
-    /// `Metadata`. A code without a reason is ignored, and the report says so.
+    /// Returns the finding codes that a template's or resource's `Metadata` accepts (suppresses),
+    /// each with the user's reason. A code without a reason is ignored, and the report says so.
     fn accepted_codes(self, owner: &Value) -> impl Iterator<Item = (String, String)> {
         let metadata = &owner["Metadata"]["inboxctl"];
         let accepted = entries(&metadata["accept"]).filter_map(|(code, reason)| {
@@ -190,7 +190,8 @@ impl Properties<'_> {
             .or(Vec::new())
     }
 
-    /// Evaluates a property without adding lines to the report. Returns null if it is unset.
+    /// Evaluates a property without adding lines about its value to the report. Returns null if it
+    /// is unset.
     pub(super) fn read_silently(&self, path: &[&str]) -> Value {
         let node = self.raw(path).unwrap_or_default();
         self.template.silent().evaluate(&node).unwrap_or_default()

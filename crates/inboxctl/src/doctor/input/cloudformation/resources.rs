@@ -94,9 +94,9 @@ impl<'a> Template<'a> {
         events
     }
 
-    /// Returns the mapping that SAM generates for an SNS event with `SqsSubscription`, which
-    /// supports only `BatchSize` and `Enabled`. For `SqsSubscription: true`, SAM also generates a
-    /// queue with default settings.
+    /// Returns the mapping that SAM generates for an SNS event with `SqsSubscription`. Of the
+    /// mapping's settings, the template can set only `BatchSize` and `Enabled`. For
+    /// `SqsSubscription: true`, SAM also generates a queue with default settings.
     fn subscription_mapping(
         self,
         id: &str,
@@ -126,12 +126,12 @@ impl<'a> Template<'a> {
         Some(properties.mapping(self.function(id), queue))
     }
 
-    /// Searches all stacks for the queue or function with this name. It uses the hidden tag from
-    /// [`Self::tagged_name`] if the name has one, and otherwise compares `QueueName` or
-    /// `FunctionName`.
+    /// Searches all stacks for the queue or function with this name, and returns its stack and
+    /// logical ID. A name from [`Self::tagged_name`] has a hidden tag that identifies both. Any
+    /// other name is compared with `QueueName` or `FunctionName`.
     ///
     /// `reference` is the string that the name was taken from. If it is an ARN and the name has no
-    /// tag, its region and account must also match.
+    /// tag, the ARN's region and account must also match the stack's.
     fn find_by_name(
         self,
         kinds: &'static [&str],
@@ -364,9 +364,9 @@ impl Properties<'_> {
         (is_in_other_folder || folder.to_string_lossy().contains("assembly-")).then_some(folder)
     }
 
-    /// Returns an ID for the source with this ARN. Equal ARNs get the same ID. If the ARN contains
-    /// unknown values, the ID also includes the stage, because those values can differ between
-    /// stages.
+    /// Returns an ID for the source with this ARN. The ID normally depends only on the ARN. If the
+    /// ARN contains unknown values, it also includes the deployment stage's folder, because those
+    /// values can differ between stages.
     pub(super) fn source_id(&self, arn: &str) -> Option<String> {
         let folder = unknown_origin(arn).and_then(|_| self.stage_folder());
         (!arn.is_empty()).then(|| format!("{folder:?} {arn}"))

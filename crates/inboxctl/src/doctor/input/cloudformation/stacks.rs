@@ -13,9 +13,10 @@ pub(super) struct Stacks {
     /// The values passed with `--parameter`.
     pub(super) cli_parameters: HashMap<String, String>,
     pub(super) exports: Vec<Export>,
-    /// A cache of evaluated conditions, keyed by stack index, condition name and whether notes were
-    /// being recorded. The flag is part of the key because a cache hit records no notes. Without
-    /// it, a silent evaluation would keep the condition's assumptions out of the report.
+    /// A cache of evaluated conditions, keyed by stack index, condition name and whether lines for
+    /// the report (`Notes`) were being recorded. A cache hit records no lines. Without the flag, a
+    /// condition that was first evaluated without recording would therefore never have its
+    /// assumptions reported.
     pub(super) conditions: RefCell<HashMap<(usize, String, bool), Value>>,
     /// The values that were guessed for each unknown parameter, keyed by stack index and a
     /// description of the parameter. More than one value means that the guesses conflict.

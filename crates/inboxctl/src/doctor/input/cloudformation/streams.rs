@@ -56,7 +56,8 @@ impl<'a> Template<'a> {
         mappings
     }
 
-    /// Finds the resource, in any stack, whose `Ref` or ARN attribute appears in `arn`.
+    /// Finds the resource, in any stack, whose `Ref` or ARN attribute appears in `arn`. Returns its
+    /// stack and logical ID.
     fn find_by_reference(self, kinds: &'static [&str], arn: &str) -> Option<(Self, &'a str)> {
         self.stacks.templates().find_map(|stack| {
             let is_referenced = |id: &&str| {

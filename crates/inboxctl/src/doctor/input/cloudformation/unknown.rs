@@ -12,8 +12,9 @@ const CLOSE: char = '⟩';
 /// tag.
 pub(super) const TAG_DELIMITER: char = '⦙';
 
-/// Returns a placeholder that is tagged with a hash of `parts`. Two such placeholders are equal
-/// only if their origins and `parts` are.
+/// Returns a placeholder that is tagged with a hash of `parts`. The tag distinguishes unknown
+/// values with the same `origin`. For example, if `parts` is the stack index, parameters with the
+/// same name in two stacks get different placeholders.
 pub(super) fn distinct_placeholder(origin: &str, parts: impl Hash) -> Value {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(parts);
     format!(
@@ -29,8 +30,9 @@ pub(super) fn placeholder(origin: &str) -> String {
     format!("{OPEN}{}{CLOSE}", origin.replace("::", "."))
 }
 
-/// Returns the origin of an unknown part of the string, or `None` if the string is fully known. A
-/// dynamic reference (`{{resolve:...}}`) counts as unknown.
+/// Returns the origin of an unknown part of the string, or `None` if the string is fully known. The
+/// placeholder of a pseudo parameter such as the region counts as unknown, and so does a dynamic
+/// reference (`{{resolve:...}}`).
 pub(super) fn unknown_origin(text: &str) -> Option<String> {
     if text.contains("{{resolve:") {
         return Some("a secret or parameter store".to_owned());
@@ -43,8 +45,7 @@ pub(super) fn unknown_origin(text: &str) -> Option<String> {
     })
 }
 
-/// Like [`unknown_origin`], but searches all strings in a JSON value. Pseudo parameters such as the
-/// region also count as unknown.
+/// Like [`unknown_origin`], but searches all strings in a JSON value.
 pub(super) fn find_unknown_origin(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => unknown_origin(text),

@@ -177,6 +177,7 @@ fn find_source_queue<'a>(mapping: Resource<'a>) -> Option<Resource<'a>> {
             .plan
             .of_type(MAPPING)
             .filter(|other| !other.is_same_as(Some(mapping)));
+        // Mappings with the same `fix_target` are instances of one `count` or `for_each` block.
         let competitors =
             others.filter(|other| has_alternatives || other.fix_target() == mapping.fix_target());
         let is_taken = competitors
@@ -276,7 +277,7 @@ fn queue(resource: Resource<'_>) -> Queue {
     }
 }
 
-/// Describes a queue that is not in the plan, using only its ARN, and lists `subject` as not
+/// Describes a queue that was not found in the plan, using only its ARN, and lists `subject` as not
 /// checked.
 fn external_queue(referrer: Resource<'_>, subject: &str, arn: Option<&str>) -> Queue {
     referrer.note_unknown(subject);
@@ -355,8 +356,8 @@ fn has_unresolved_redrive(queue: Resource<'_>) -> bool {
             .any(may_target)
 }
 
-/// Reads an alarm. If its dimensions are not known yet, the metric is left empty too, so that no
-/// rule reports the dimensions as missing.
+/// Reads an alarm. If it has dimensions but none is known yet, the metric is left empty too, so
+/// that no rule reports the dimensions as missing.
 fn alarm(alarm: Resource<'_>) -> Alarm {
     let text_or_empty = |name| alarm.text(name).unwrap_or_default().to_owned();
     let dimensions = alarm.read("dimensions", |value| value.as_object().cloned());

@@ -1,7 +1,7 @@
 //! Provides access to a plan's resources and their arguments.
 //!
 //! In a plan, a value that is known only after `apply` is missing, whereas an unset value is
-//! `null`.
+//! `null`. The exception is an unset argument whose default AWS computes, which is missing too.
 //!
 //! Source: Terraform, "JSON Output Format".
 
@@ -120,8 +120,8 @@ impl<'a> Resource<'a> {
             .collect()
     }
 
-    /// Like [`unique`], but ignores unknown candidates. If there are any, the choice is listed in
-    /// the report as an assumption.
+    /// Like [`unique`], but ignores unknown candidates. If it had to ignore any, the report lists
+    /// the assumption that the argument `key` refers to the returned resource.
     pub(super) fn assume_unique(self, key: &str, candidates: &[Option<Self>]) -> Option<Self> {
         let found = unique(&Vec::from_iter(
             candidates.iter().flatten().copied().map(Some),

@@ -136,8 +136,9 @@ impl Resolver<'_> {
         found
     }
 
-    /// Follows a variable to the expression that the calling module passes for it. A constant
-    /// refers to no resource, but it could be a feature flag that sets the argument to `null`.
+    /// Returns the resources that a variable may refer to, by following the expression that the
+    /// calling module passes for it. `path` is the part of the reference after `var`. If the value
+    /// is the constant `false` or 0, this sets `may_be_disabled`.
     fn resolve_variable(
         &self,
         modules: &[AddressSegment<'_>],
@@ -165,7 +166,8 @@ impl Resolver<'_> {
     }
 
     /// Returns the indexes of the resource instances that match an address. If the address has no
-    /// key, it prefers the instances that have the same key as the referring resource.
+    /// `count` or `for_each` key, it prefers the instances that have the same key as the referring
+    /// resource.
     fn instances(&self, address: &[AddressSegment<'_>]) -> Vec<usize> {
         let pairs = |index: &usize| address.iter().zip(&self.addresses[*index]);
         let is_match = |index: &usize| {

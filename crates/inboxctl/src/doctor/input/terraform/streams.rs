@@ -99,8 +99,9 @@ fn source_kind(mapping: Resource<'_>) -> Option<SourceKind> {
     }
 }
 
-/// Reads an argument whose default is computed by AWS. If the configuration does not set it, the
-/// plan omits it as though it were unknown, but this function treats it as unset.
+/// Reads an argument, and returns `Setting::Unset` if both the plan and the configuration omit it.
+/// This matters if AWS computes the default, because the plan then omits an unset argument as
+/// though it were unknown.
 fn read_optional<T>(
     resource: Resource<'_>,
     name: &str,

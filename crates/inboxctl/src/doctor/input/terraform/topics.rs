@@ -83,7 +83,8 @@ fn find_key<'a>(referrer: Resource<'a>, argument: &str) -> Option<Resource<'a>> 
 }
 
 /// Returns a KMS key's policy, which is either an argument of the key or a separate resource.
-/// Returns null if the policy is not known until `apply`.
+/// Returns null if the policy is not known until `apply`, or if a separate policy with an
+/// unresolved `key_id` could belong to this key.
 fn key_policy(key: Resource<'_>) -> Value {
     let separate_policies = || key.plan.of_type("aws_kms_key_policy");
     if let Some(policy) =
