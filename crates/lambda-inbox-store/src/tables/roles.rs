@@ -14,12 +14,14 @@ const ATTEMPTS_MAX: u32 = 3;
 /// The job of a Lambda function, which determines the privileges of its database role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duty {
-    /// Processes messages, so it reads and inserts keys, and inserts into the failure log.
+    /// Processes messages, so it reads and inserts keys, and writes to the failure log, the outbox
+    /// and `inbox_parked`.
     Consumer,
     /// Processes messages through RDS Proxy, or PgBouncer in transaction mode. The value is the
     /// Lambda function's timeout, which is used to set the role's timeouts.
     PooledConsumer(Duration),
-    /// Runs the prune, so it reads and deletes keys and failure log rows.
+    /// Prunes expired rows, so it reads and deletes keys, and rows of the failure log, the outbox
+    /// and `inbox_parked`.
     Prune,
 }
 
@@ -67,7 +69,9 @@ impl Role {
 
 /// Creates the role if it does not exist, and grants it the privileges that `duty` needs in
 /// `schema`, whose tables must exist. This is atomic and idempotent. An existing role keeps its
-/// settings and its authentication method. On RDS, a new role uses IAM authentication.
+/// authentication method and its settings, except that `Duty::PooledConsumer` raises a statement or
+/// idle transaction timeout that is shorter than the function's timeout. On RDS, a new role uses
+/// IAM authentication.
 ///
 /// The scripts are in this crate's `roles/` folder. On RDS with PostgreSQL 16 or later, only the
 /// master user can create a role this way, because only that user may run `GRANT rds_iam`.
@@ -111,7 +115,8 @@ fn script(schema: &Schema, role: &Role, duty: Duty) -> String {
         }
         Duty::Consumer | Duty::Prune => script,
     };
-    // Split at the role first, because the schema's name may contain the default role's name.
+    // Split at the default role's name before inserting the schema's name. Otherwise, a schema such
+    // as `lambda_inbox_consumers` would be mistaken for the role and rewritten.
     let schema_clause = format!("SCHEMA {} ", schema.quoted());
     let parts = script.split(duty.default_role()).map(|part| {
         schema

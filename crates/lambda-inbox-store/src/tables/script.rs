@@ -154,7 +154,8 @@ pub fn migration_script(schema: &Schema) -> String {
 }
 
 /// Returns a statement that applies the pending migrations, reruns the [`REPEATABLE_MIGRATIONS`],
-/// and then transfers each object to its correct owner.
+/// and then transfers each object to its correct owner. No migration runs if the schema is newer
+/// than this build, or is up to date and unchanged since the last run.
 pub(super) fn upgrade_sql(schema: &Schema) -> String {
     let quote = dollar_quote("file");
     let steps = MIGRATIONS.iter().map(|(version, name, sql)| {

@@ -1,8 +1,9 @@
 //! Finds tables whose definition differs from what the migrations create. The schema's version does
 //! not reveal this, because users restore and alter tables.
 //!
-//! The columns, constraints and indexes are compared with those in `schema.sql`. The names of
-//! constraints and indexes are ignored, and so are additional non-unique indexes.
+//! For each table in `TABLES`, the columns, constraints and indexes are compared with those in
+//! `schema.sql`. The names of constraints and indexes are ignored, and so are additional non-unique
+//! indexes.
 
 use crate::schema::{Schema, TIME_ORDERED_TABLE};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,7 @@ pub struct Difference {
 #[derive(Deserialize)]
 pub(crate) struct TableElement {
     table: String,
+    /// The element's definition, such as `COLUMN trace text`.
     part: String,
 }
 

@@ -1,13 +1,13 @@
 //! Creates the table of the time-ordered layout, whose primary key begins with the time at which
-//! SQS received the message. Claims therefore touch the same few index pages, however many keys are
-//! stored.
+//! the message was sent to SQS. Inserts of new keys (claims) therefore touch the same few index
+//! pages, however many keys are stored.
 //!
 //! The layout is correct only for keys that always have the same send time. The same key with two
 //! send times would be two rows, so a duplicate would be processed.
 //!
-//! The table is in the same schema as the keyed table, so one schema can serve consumers of both
-//! layouts. It is created on demand, because most inboxes never need it. A migration that changes
-//! the keyed table must change this table too.
+//! The table is in the same schema as `inbox`, the table of the keyed layout, so one schema can
+//! serve consumers of both layouts. It is created on demand, because most inboxes never need it. A
+//! migration that changes `inbox` must change this table too.
 
 use crate::schema::{Schema, time_ordered_table};
 use crate::sql::{execute, has_table};

@@ -2,9 +2,10 @@
 //! triggers, and makes every consumer plan its statements again.
 //!
 //! After applying the migrations, the migration script hashes the inbox's catalog entries and
-//! stores the hash as the comment on one of the inbox's SQL functions. If the hash is the same on
-//! the next run, the schema is *intact*, and the migrations are skipped. If a new migration repairs
-//! a kind of object that the hash does not cover, add that kind to `fingerprint.sql`.
+//! stores the hash as the comment on one of the inbox's SQL functions. The next run skips the
+//! migrations if the schema is *intact*: the hash is the same, the migrations' objects have the
+//! right owners, and no row is missing from `migration` or `outbox_salt`. If a new migration
+//! repairs a kind of object that the hash does not cover, add that kind to `fingerprint.sql`.
 
 use crate::schema::Schema;
 use std::collections::BTreeSet;

@@ -146,8 +146,8 @@ impl ClusterBuilder {
     /// [`PostgresError::Supervisor`], or [`PostgresError::NotStarted`] with the end of the server's
     /// log.
     pub async fn start(self) -> Result<Cluster, PostgresError> {
-        // This uses a separate thread, because a shared cluster outlives the runtime of the test
-        // that started it.
+        // Run the blocking startup on its own thread. That thread does not belong to the test's
+        // runtime, because a cluster that several tests share outlives that runtime.
         let (sender, receiver) = oneshot::channel();
         std::thread::Builder::new()
             .name("postgres-start".into())

@@ -270,8 +270,7 @@ fn random_hex() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-/// Quotes an SQL identifier. Quoting is necessary because DDL cannot take names and passwords as
-/// bind parameters.
+/// Quotes an SQL identifier. Quoting is necessary because DDL cannot take names as bind parameters.
 fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }

@@ -32,7 +32,8 @@ pub enum PostgresError {
          pgbouncer; Fedora: dnf install pgbouncer; macOS: brew install pgbouncer)"
     )]
     NoPgBouncer,
-    /// The shell that supervises a private cluster failed to start or to respond.
+    /// An I/O error occurred while starting a private cluster, a PgBouncer, or the shell script
+    /// that supervises either of them.
     #[error("could not start the supervisor of a private PostgreSQL cluster")]
     Supervisor(#[source] io::Error),
     /// The private server exited, or did not accept connections in time.

@@ -54,8 +54,8 @@ pub struct PgBouncer {
 }
 
 impl PgBouncer {
-    /// Starts the installed PgBouncer with `sessions` server connections, and waits until it is
-    /// ready.
+    /// Starts the installed PgBouncer with a pool of up to `sessions` server connections, and waits
+    /// until it is ready.
     ///
     /// # Errors
     /// [`PostgresError::NoPgBouncer`], [`PostgresError::NoAccount`] and

@@ -39,7 +39,8 @@ impl Cluster {
         let postmaster_pid = pid_file.lines().next().unwrap_or_default().to_owned();
         let (frozen, file, flushed_offset) = self.freeze(&postmaster_pid).await?;
         self.zero_unflushed_wal(&file, flushed_offset)?;
-        // Kill the postmaster last, because the supervisor starts a new one as soon as it exits.
+        // Kill the postmaster last, because after `keep_running`, the server is restarted as soon
+        // as the postmaster exits.
         send_signal("KILL", &child_pids(&postmaster_pid)?)?;
         send_signal("KILL", &[postmaster_pid])?;
         drop(frozen);

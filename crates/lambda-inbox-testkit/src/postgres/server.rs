@@ -14,8 +14,9 @@ pub(super) async fn connect(options: &PgConnectOptions) -> Result<PgConnection, 
         })
 }
 
-/// Returns the password, which sqlx exposes only as part of a URL. It is not percent-decoded,
-/// because a private server's password contains no special characters.
+/// Returns the password, which sqlx exposes only as part of a URL. It is not percent-decoded, so
+/// the result is correct only for a password without special characters, such as one that `Cluster`
+/// generates.
 pub(super) fn password(options: &PgConnectOptions) -> String {
     let url = options.to_url_lossy();
     url.password().unwrap_or_default().to_owned()

@@ -5,8 +5,8 @@ use tokio::sync::OnceCell;
 
 use super::{Cluster, PostgresError};
 
-/// This process's private server. The value is never dropped, but the supervisor stops the server
-/// when the process exits.
+/// This process's private server. The value is never dropped, but the shell script that runs the
+/// server stops it when this process exits.
 static SHARED: OnceCell<Cluster> = OnceCell::const_new();
 
 /// Returns the connection options for the server in `DATABASE_URL`. If that variable is not set, it

@@ -42,14 +42,15 @@ impl TestDatabase {
         Self::copy_template(script, (program, built_at, day), prepare).await
     }
 
-    /// Copies the template for this `script` and `version`, creating it first if necessary.
+    /// Copies the template for this `script` and `cache_key`, creating it first if necessary.
+    /// `cache_key` stands for everything besides the script that the template depends on.
     async fn copy_template(
         script: &str,
-        version: impl Hash,
+        cache_key: impl Hash,
         prepare: impl AsyncFnOnce(&mut PgConnection),
     ) -> Result<Self, PostgresError> {
         let admin = shared::options().await?;
-        let template = template_name(&admin, (script, version));
+        let template = template_name(&admin, (script, cache_key));
         let mut connection = server::connect(&admin).await?;
         if !exists(&mut connection, &template).await? {
             create_template(&mut connection, &admin, &template, script, prepare).await?;
@@ -68,7 +69,7 @@ impl TestDatabase {
 }
 
 /// Derives a template's name from its contents. The name also depends on the role, because only a
-/// database's owner is allowed to copy it.
+/// database's owner or a superuser is allowed to copy it.
 fn template_name(admin: &PgConnectOptions, contents: impl Hash) -> String {
     let mut hasher = DefaultHasher::new();
     (admin.get_username(), contents).hash(&mut hasher);

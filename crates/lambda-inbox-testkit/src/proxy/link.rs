@@ -65,7 +65,7 @@ enum ReplyState {
     Discarded,
 }
 
-/// Serves `client` until one side ends or the connection is cut.
+/// Serves `client` until both sides have closed, an I/O error occurs, or the connection is cut.
 pub(super) async fn serve(client: TcpStream, shared: Arc<Shared>) {
     let mut faults = shared.faults.subscribe();
     let cuts_at_open = faults.borrow().cuts;
@@ -242,7 +242,8 @@ impl Link {
             .await;
     }
 
-    /// Waits until black hole mode is disabled. Returns an error if the connection has been cut.
+    /// Waits while `Proxy::black_hole` is holding back all traffic. Returns an error if the
+    /// connection has been cut.
     async fn wait_until_forwarding(&self) -> io::Result<()> {
         let mut faults = self.shared.faults.subscribe();
         let is_forwarding_or_cut =

@@ -8,8 +8,11 @@ use tokio::sync::watch;
 /// The action that the proxy takes on the data that matches a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
+    /// Closes the connection without forwarding the data.
     Cut,
+    /// Forwards the data, discards the server's reply, and closes the connection.
     LoseReply,
+    /// Holds back the data until the test releases it.
     Hold,
 }
 
@@ -18,7 +21,7 @@ pub(super) enum Action {
 pub(super) enum Phase {
     Armed,
     Fired,
-    /// Only a hold can be released.
+    /// The test has released or dropped its `Hold`. Other faults never reach this state.
     Released,
 }
 

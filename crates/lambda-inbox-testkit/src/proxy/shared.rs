@@ -15,6 +15,7 @@ pub(super) struct Shared {
     pub(super) upstream: (String, AtomicU16),
     pub(super) round_trips: AtomicU64,
     pub(super) connections: AtomicU64,
+    /// Whether new connections are closed immediately.
     pub(super) refuse: AtomicBool,
     pub(super) faults: watch::Sender<Faults>,
     pub(super) rules: Rules,
@@ -25,6 +26,7 @@ pub(super) struct Shared {
 /// The faults that apply to all connections.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Faults {
+    /// Whether all traffic is held back while the sockets stay open.
     pub(super) black_hole: bool,
     /// The number of times that all connections have been cut. A connection must close if this
     /// number has changed since it was opened.

@@ -47,7 +47,7 @@ pub struct QueueConfig {
     pub(super) clock_start: SystemTime,
 }
 
-/// The error for a setting that AWS would reject.
+/// The error for a setting that AWS would reject, or that the simulator does not support.
 #[derive(thiserror::Error, PartialEq)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -89,7 +89,7 @@ pub enum ConfigError {
     /// The delay must be at most 15 minutes.
     #[error("delay {0:?} must be at most 900 s")]
     Delay(Duration),
-    /// The batching window is too long, is too short for the batch size, or is set for a FIFO
+    /// The batching window is too long, is too short for the batch size, or is nonzero for a FIFO
     /// queue.
     #[error(
         "batching window {0:?} must be at most 300 s, at least 1 s for batches of more than 10, and 0 on a FIFO queue"
@@ -281,7 +281,7 @@ impl QueueConfigBuilder {
     /// Validates the settings and creates the configuration.
     ///
     /// # Errors
-    /// Returns a [`ConfigError`] for the first setting that AWS would reject.
+    /// Returns a [`ConfigError`] for the first invalid or unsupported setting.
     pub fn build(self) -> Result<QueueConfig, ConfigError> {
         let mut config = self.config;
         config.fifo |= config.queue_name.ends_with(facts::FIFO_SUFFIX);

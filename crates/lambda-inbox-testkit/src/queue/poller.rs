@@ -17,8 +17,8 @@ use crate::event::event;
 use lambda_inbox_connect::facts::EVENT_BYTES_MAX;
 
 impl Simulator {
-    /// Receives the visible messages and invokes the function once. Returns `None` if no message is
-    /// visible.
+    /// Receives one batch of visible messages and invokes the function with it. Returns `None` if
+    /// no message is visible, or if none passes the event filters.
     ///
     /// Messages that have reached the maximum receive count are moved to the dead-letter queue,
     /// even if this returns `None`.

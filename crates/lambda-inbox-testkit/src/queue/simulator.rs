@@ -97,7 +97,7 @@ impl Simulator {
         self.stats.expired += self.store.expire(self.now, &self.config);
     }
 
-    /// Returns the visible and in-flight messages in the queue, in order.
+    /// Returns all messages in the queue, in order, whether they are visible, delayed or in flight.
     pub fn in_queue(&self) -> impl ExactSizeIterator<Item = &StoredMessage> {
         self.store.queue()
     }
@@ -135,8 +135,8 @@ impl Simulator {
     }
 
     /// Like [`redrive`](Self::redrive), but takes the messages back from `other` after
-    /// [`move_dead_letters_to`](Self::move_dead_letters_to). Messages that came from a queue with a
-    /// different name stay in `other`.
+    /// [`move_dead_letters_to`](Self::move_dead_letters_to). A message stays in `other` if it is
+    /// invisible there, or came from a queue with a different name.
     pub fn redrive_from(&mut self, other: &mut Self) -> Vec<Redriven> {
         other.advance_to(self.now);
         self.advance_to(other.now);

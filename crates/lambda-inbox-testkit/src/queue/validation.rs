@@ -58,7 +58,7 @@ pub enum SendError {
     /// This attribute is empty, or contains a character that is not allowed in a body.
     #[error("attribute {0:?} must have a value, and only characters that XML allows")]
     AttributeValue(String),
-    /// The delay exceeds 15 minutes, or is set for a FIFO queue.
+    /// The delay exceeds 15 minutes, or is nonzero for a FIFO queue.
     #[error(
         "delay {0:?} must be at most {DELAY_MAX:?}; on a FIFO queue, set the queue's delay instead"
     )]

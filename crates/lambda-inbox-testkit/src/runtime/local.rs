@@ -111,8 +111,9 @@ impl LocalRuntime {
     ///
     /// The timeout starts when the process receives the event. If it expires, or if the process
     /// does not request the event within ten seconds, the process is killed and the result is
-    /// [`Invocation::TimedOut`]. If a process cannot be started, the result is an
-    /// [`Invocation::FunctionError`], like Lambda's `Runtime.InvalidEntrypoint`.
+    /// [`Invocation::TimedOut`]. If the binary cannot be executed, the result is an
+    /// [`Invocation::FunctionError`], like Lambda's `Runtime.InvalidEntrypoint`. If the process
+    /// exits during initialization without reporting an error, the result is `Invocation::Crashed`.
     ///
     /// If this future is dropped, the process continues with the event until the next invocation
     /// replaces it with a new process.
@@ -121,7 +122,7 @@ impl LocalRuntime {
             self.stop().await;
         }
         self.busy = true;
-        let (invocation, reusable) = match self.running_api().await {
+        let (invocation, reusable) = match self.take_api_or_spawn().await {
             Ok(api) => {
                 let outcome = self.run(&api, event, time_left).await;
                 self.api = Some(api);
@@ -154,7 +155,7 @@ impl LocalRuntime {
     }
 
     /// Returns the running process's Runtime API, or starts a new process if none is running.
-    async fn running_api(&mut self) -> Result<Api, StartError> {
+    async fn take_api_or_spawn(&mut self) -> Result<Api, StartError> {
         match self.api.take().filter(|_| self.slot.is_running()) {
             Some(api) => Ok(api),
             None => self.spawn().await,
@@ -258,8 +259,8 @@ impl Consumer for LocalRuntime {
 
 impl Drop for LocalRuntime {
     fn drop(&mut self) {
-        // Kill the process explicitly, because a `Killer` shares the slot and could otherwise keep
-        // the process alive.
+        // Kill the process explicitly, because a `Killer` shares the child's handle, so
+        // `kill_on_drop` would not take effect until the last `Killer` is dropped.
         self.slot.clear();
     }
 }

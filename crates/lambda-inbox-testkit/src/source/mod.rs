@@ -43,7 +43,8 @@ use std::time::SystemTime;
 pub use events::pack;
 pub use mapping::{Delivered, Mapping};
 
-/// A kind of stream or message broker. With these sources, a failed batch is retried as a whole.
+/// A kind of stream or message broker. The simulated mapping does not support partial batch
+/// responses for these sources, so an invocation succeeds or fails as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Source {

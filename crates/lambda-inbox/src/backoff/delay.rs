@@ -42,8 +42,9 @@ impl Backoff {
             (None, Outcome::NotStarted) if crate::process::stop::is_stopping() => {
                 Self::Fixed(Duration::ZERO)
             }
-            // Waiting does not help a poison message or a mismatch, and would hold up its group.
-            // With the other outcomes, the message itself did not fail.
+            // A poison message or a mismatch (a known key with a different body) can never succeed,
+            // so a longer delay would only hold up its FIFO group. With the other outcomes, the
+            // message itself did not fail.
             (None, _) => Self::QueueDefault,
         }
     }

@@ -7,11 +7,11 @@
 //! sent. If that fails, the queue's own timeout applies, and nothing is lost.
 //!
 //! Backoff is disabled by default on Lambda, because a function without a network route to SQS
-//! would wait two seconds in each failing batch. AWS does not document whether its poller preserves
-//! the changed timeouts after a failed invocation.
+//! would wait up to two seconds in each batch that has a message to delay. AWS does not document
+//! whether its poller preserves the changed timeouts after a failed invocation.
 //!
 //! A separate setting makes SQS retry [poison messages](poison) sooner. Their timeouts are changed
-//! in the same request.
+//! together with the others.
 
 mod delay;
 mod poison;

@@ -1,5 +1,6 @@
 //! Shortens the visibility timeout of messages that can never succeed, so that SQS moves them to
-//! the dead-letter queue sooner.
+//! the dead-letter queue sooner. Such a message is either *poison* (it has failed permanently) or a
+//! *mismatch* (its key has already committed with a different body).
 //!
 //! On a FIFO queue, this also protects the healthy messages behind such a message in its batch and
 //! group. They would otherwise be redelivered with it each time, use up their receives, and reach

@@ -31,8 +31,8 @@ pub(crate) trait Engine: Send + Sync {
     ///   [needs redelivery](Record::needs_redelivery);
     /// - call [`Batch::acknowledge_duplicates_first`] if the batch [needs it](Batch::needs_lookup_first);
     /// - start a record only if [`Batch::timekeeper`] allows it;
-    /// - run each handler under [`supervise`](super::supervise::supervise) until its turn ends,
-    ///   inside [`span::in_message_span`](super::span::in_message_span).
+    /// - run each handler under [`supervise`](super::supervise::supervise) with the timekeeper's
+    ///   stop time, inside [`span::in_message_span`](super::span::in_message_span).
     ///
     /// # Errors
     /// [`Outage`] if the database is unusable. The verdicts that were already set remain valid.

@@ -85,7 +85,7 @@ impl Batch {
         }
     }
 
-    /// Returns whether the batch is from SQS, rather than from a stream.
+    /// Returns whether the batch is from SQS, rather than from a stream or a message broker.
     pub(crate) fn is_from_sqs(&self) -> bool {
         self.records.iter().all(|record| record.raw.is_from_sqs())
     }
@@ -198,7 +198,8 @@ impl Batch {
         later_lanes.flatten().copied().take(count).collect()
     }
 
-    /// Counts the pending records among `positions` as waiting, so that time is reserved for them.
+    /// Counts the records at `positions` as waiting, so that time is reserved for them. A record is
+    /// skipped if it is already known that its handler will not run.
     pub(crate) fn start_waiting(&self, positions: impl Iterator<Item = usize>) {
         let pending = positions.filter(|&position| self.records[position].is_pending());
         lock(&self.waiting).extend(pending);

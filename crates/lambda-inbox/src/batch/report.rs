@@ -57,9 +57,9 @@ fn log_verdict(consumer: &Consumer, record: &Record, verdict: &Verdict) {
         (_, VerdictDetail::HandlerBug) => line!(error, "the handler has a bug"),
         (_, VerdictDetail::Skipped) => line!(warn, "record skipped"),
         (Outcome::Processed | Outcome::Ignored, _) => line!(debug, "record done"),
-        // With `OutboxIds::Lasting`, the sender derives the id from its incoming message's key and
-        // body. A new event with the same key and body therefore gets the same id and looks like a
-        // duplicate, so this case is logged as a warning.
+        // With `OutboxIds::Lasting`, the function that published this message derived its id from
+        // the key and body of the message that it was handling. A new event with the same key and
+        // body gets the same id, and would be skipped here by mistake, so log a warning.
         (Outcome::Duplicate, _) if has_lasting_id() => line!(
             warn,
             "skipped an outbox message because its id was already processed. This is expected \

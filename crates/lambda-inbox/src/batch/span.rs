@@ -108,18 +108,18 @@ struct TraceHeader {
     /// The id of the producer's span.
     #[cfg_attr(
         not(feature = "otel"),
-        expect(dead_code, reason = "needed for a link only")
+        expect(dead_code, reason = "only OpenTelemetry span links use it")
     )]
     parent: Option<String>,
     #[cfg_attr(
         not(feature = "otel"),
-        expect(dead_code, reason = "needed for a link only")
+        expect(dead_code, reason = "only OpenTelemetry span links use it")
     )]
     sampled: bool,
 }
 
 impl TraceHeader {
-    /// Parses the W3C header, and falls back to the X-Ray header if it is missing or invalid.
+    /// Parses the W3C `traceparent` header or, if that is missing or invalid, the X-Ray header.
     fn parse(traceparent: Option<&str>, x_ray_header: Option<&str>) -> Option<Self> {
         traceparent
             .and_then(Self::parse_traceparent)

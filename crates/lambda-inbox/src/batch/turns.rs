@@ -12,8 +12,8 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-/// A message with this receive count or higher is a **suspect**. Two of its deliveries have already
-/// failed or never started, so its handler may be hanging.
+/// A message with this receive count or higher is a **suspect**. At least two of its deliveries
+/// have already failed or never started, so its handler may be hanging.
 pub(crate) const SUSPECT_RECEIVE_COUNT: u32 = 3;
 
 /// At this receive count or higher, messages usually run in random order. See [`order`].
@@ -25,11 +25,12 @@ const OVERDUE_AFTER_RECEIVES: u32 = 5;
 /// If most of a batch is overdue, it gets only one worker per this many messages.
 const OVERDUE_PER_WORKER: usize = 10;
 
-/// A turn lasts at least the function's timeout divided by this number. Without that minimum, no
-/// message of a large batch could finish.
+/// A turn lasts at least the function's timeout divided by this number, if that much time is left.
+/// Without that minimum, no message of a large batch could finish.
 const MINIMUM_TURN_DIVISOR: u32 = 100;
 
-/// The time reserved for each waiting message is the function's timeout divided by this number.
+/// The time reserved for each waiting message is normally the function's timeout divided by this
+/// number, or `Budget::reserve` if that is longer.
 const WAITING_RESERVE_DIVISOR: u32 = 10;
 
 /// Limits how much [`Budget::no_start_period`] can shorten a suspect's turn.
@@ -88,7 +89,8 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Returns whether a message may start. The first one starts if any time is left.
+    /// Returns whether a message may start. The batch's first message may start if any time is
+    /// left.
     pub(crate) fn may_start(&self) -> bool {
         let is_first = !self.stats.has_any_started;
         !self.time_left.is_zero() && (is_first || self.time_left >= self.time_needed_to_start())
@@ -279,9 +281,10 @@ pub(crate) fn finished_positions(messages: &[LookedUpMessage<'_>]) -> Vec<usize>
 /// finished. Postponing the unfinished ones lets this invocation respond, so that the finished ones
 /// are acknowledged.
 ///
-/// Redelivered messages are postponed if the highest receive count of a finished message is 3, 5, 7
-/// and so on. Nothing is postponed on even counts, because some applications fail the whole
-/// invocation if any message is unfinished, and the postponed messages would then never run.
+/// Redelivered messages whose keys are absent are postponed if the highest receive count of a
+/// finished message is 3, 5, 7 and so on. Nothing is postponed on even counts, because some
+/// applications fail the whole invocation if any message is unfinished, and the postponed messages
+/// would then never run.
 pub(crate) fn postponed_positions(messages: &[LookedUpMessage<'_>]) -> Vec<usize> {
     let highest = finished_positions(messages)
         .into_iter()

@@ -87,9 +87,10 @@ pub(crate) async fn process_in_sets(
 ///   before time runs out.
 /// - If the handler reported specific messages as failed, the rest of their set runs immediately,
 ///   because it will probably succeed.
-/// - Once any handler has been stopped for taking too long, all new sets go to the back instead.
+/// - Once any handler has been stopped for taking too long, every set that is added runs after
+///   those that are already waiting.
 struct SetQueue {
-    /// The sets that run next.
+    /// The sets that run next, such as the wave's initial sets or the two halves of one split.
     siblings: VecDeque<QueuedSet>,
     /// The other sets, with one entry for each split. The last entry runs first.
     stack: VecDeque<Vec<QueuedSet>>,
@@ -144,11 +145,12 @@ fn must_leave_time_for(next_wave: &[usize], batch: &Batch, set: &RecordSet) -> b
 }
 
 /// Gives a set at most half of the remaining time, so that there is time left for other sets, and
-/// for retrying this one in halves.
+/// for retrying this one in halves. `waiting` is the number of queued sets, plus one if the next
+/// wave needs time too.
 ///
 /// There are two exceptions. If nothing else is waiting, a single message or an unsplit set of new
 /// messages gets all of the time. If Lambda has set a deadline, a single message is limited only by
-/// its [turn](turns), even while others are waiting.
+/// the usual [scheduling rules](turns), even while others are waiting.
 fn time_limit(batch: &Batch, set: &RecordSet, waiting: usize) -> TimeLimit {
     let gets_all_time = match set.positions.len() {
         1 => waiting == 0 || batch.deadline.total().is_some(),

@@ -7,11 +7,12 @@ use crate::postgres::{RecordSet, RetryEnd};
 use std::time::Duration;
 
 /// If another delivery holds one of a set's keys, the set is split to search for the busy keys.
-/// During that search, each claim waits only this long for the other delivery.
+/// During that search, each claim (the insert of a set's keys) waits only this long for the other
+/// delivery.
 const SEARCH_CLAIM_WAIT: Duration = Duration::from_millis(5);
 
-/// The search for busy keys stops after this many busy claims, and all remaining records are then
-/// reported as busy.
+/// The search for busy keys stops after this many busy claims. From then on, a set that contains a
+/// busy key is no longer split, and all of its records are reported as busy.
 ///
 /// 200 claims take about two seconds, whereas a search through 1,000 busy keys would take 20
 /// seconds. The limit counts claims instead of time, because on a slow server a time limit would
@@ -101,13 +102,15 @@ impl<'a> Splitter<'a> {
     }
 }
 
-/// Applies a verdict to every record in a set, when the record at fault could not be isolated.
+/// Gives every record in a set a verdict, when there is no time to run the set or the record at
+/// fault could not be isolated.
 ///
 /// The next delivery uses smaller sets, because the set size shrinks as the receive count grows.
 /// SQS increments that count itself. For streams, the inbox derives it from recorded failures, so
-/// the failure is counted against the set's first record.
+/// the failure is counted against the set's first record, and the others are reported as not
+/// started.
 pub(super) fn give_up_on_set(batch: &Batch, set: &mut RecordSet, verdict: &Verdict) {
-    let mut is_failure_unassigned = !matches!(verdict.outcome, Outcome::NotStarted | Outcome::Busy);
+    let mut must_count_failure = !matches!(verdict.outcome, Outcome::NotStarted | Outcome::Busy);
     set.set_verdicts(batch, |record| {
         let mut verdict = verdict.clone();
         if record.raw.is_from_sqs() {
@@ -118,8 +121,8 @@ pub(super) fn give_up_on_set(batch: &Batch, set: &mut RecordSet, verdict: &Verdi
             }
             return Some(verdict);
         }
-        if is_failure_unassigned {
-            is_failure_unassigned = false;
+        if must_count_failure {
+            must_count_failure = false;
             verdict.detail = VerdictDetail::FailedInSet;
         } else if verdict.outcome != Outcome::Busy {
             verdict.outcome = Outcome::NotStarted;

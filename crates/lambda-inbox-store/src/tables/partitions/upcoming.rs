@@ -1,4 +1,5 @@
-//! Creates partitions before they are needed.
+//! Creates the time-ordered table's daily partitions in advance, because a claim (the insert of a
+//! message's key) needs a partition for the day on which the message was sent.
 
 use super::existing::partitions_sql;
 use super::{DAYS_AHEAD, DAYS_BACK, PartitionsError, STORAGE_PARAMETERS, is_timeout_or_deadlock};
