@@ -30,8 +30,8 @@ pub enum Stage {
 /// The category of an error, which determines how the caller should respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// Another delivery holds the key (55P03). Report the record as failed, so that SQS redelivers
-    /// it.
+    /// Another delivery holds the key, or another transaction holds a required lock (55P03). Report
+    /// the record as failed, so that SQS redelivers it.
     Busy,
     /// A conflict with another transaction, such as a serialization failure or a deadlock (40001,
     /// 40P01). Retry the record.
@@ -41,7 +41,8 @@ pub enum ErrorKind {
     /// The setup is wrong: for example, the inbox does not exist, or the role lacks a privilege.
     /// Every attempt fails until an operator fixes the cause.
     Setup,
-    /// The server rejected the statement for any other reason. Nothing is stored.
+    /// The statement failed for any other reason, usually because the server rejected it. Nothing
+    /// is stored.
     Refused,
 }
 

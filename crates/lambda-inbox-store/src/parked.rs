@@ -6,7 +6,8 @@
 //! `stored` (retried automatically), `parked` (waiting for an operator) or `due` (queued for a
 //! retry by an operator).
 //!
-//! Each request takes one round trip, and runs in its own transaction.
+//! Each request runs in its own transaction. It takes one round trip, or two if it has to fall back
+//! to the SQL for an older schema.
 
 use crate::connection::Connection;
 use crate::key::Consumer;
@@ -104,7 +105,8 @@ pub enum Cause {
     /// The record was retried from the table and timed out, but it got less than 80% of a handler's
     /// time limit, so it might have finished with more time.
     CutShort,
-    /// The record can never succeed, because it is poison or a mismatch.
+    /// The record can never succeed, because it is a poison message, or its key is already stored
+    /// with a different body (a mismatch).
     Hopeless,
     /// The record could not run, because time ran out, a lock was held, or there was an outage.
     NotRun,
@@ -127,7 +129,7 @@ pub enum Neighbours {
 /// A consumer's settings for parking records.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// How long a record may keep failing before it is parked.
+    /// How long a record must keep failing before it can be parked, unless it can never succeed.
     pub park_after: Duration,
     /// Whether the later records of a group may be processed while an earlier record is parked.
     pub may_overtake: bool,
@@ -145,9 +147,11 @@ pub struct ParkedRow {
     /// it.
     pub is_in_the_table: bool,
     /// Whether the record is stored or due. If so, it is retried automatically, and the rest of its
-    /// group must wait.
+    /// group must wait. This is always false for `Parking::FailedBefore`, which cannot tell these
+    /// statuses from `parked`.
     pub is_stored: bool,
-    /// See [`FailedRecord::record`].
+    /// The serialized record (see [`FailedRecord::record`]), or a source's name for
+    /// `Parking::Sources`.
     pub record: Vec<u8>,
 }
 

@@ -1,5 +1,6 @@
 //! Builds the arguments and parses the result of the statement that claims a *set*, which is
-//! several messages in one transaction. The statement takes one sorted array per column.
+//! several messages in one transaction. The statement takes one array per column, all in the same
+//! order. A key is *won* if the statement inserts it.
 
 use super::RowClaim;
 use crate::error::{Stage, StoreError};

@@ -206,9 +206,9 @@ impl Claim {
 
 impl Connection {
     /// Returns the COMMIT to send when no claim follows it. On a direct connection, this SQL also
-    /// releases the session's advisory locks. That is normally the next claim's job, so with no
-    /// next claim the locks would outlive the invocation. The unlock follows the COMMIT, so that
-    /// the next session to acquire a lock sees this transaction's changes.
+    /// releases the session's advisory locks. Normally the next claim releases them, but without
+    /// one they would outlive the invocation. The unlock follows the COMMIT, so that the next
+    /// session to acquire a lock sees this transaction's changes.
     pub(super) fn commit_sql(&self) -> &'static str {
         match self.table().profile {
             Profile::Direct => "COMMIT; SELECT pg_advisory_unlock_all()",
@@ -227,7 +227,8 @@ impl Connection {
         let execute = claim.execute_sql(&claim_arguments(entry, limits));
         // The server parses the whole query before it runs the first statement. If the next
         // message's key had a character that the database's encoding lacks, the COMMIT would fail
-        // too.
+        // too. Such a character is written as a Unicode escape, so a claim with any such escape is
+        // sent separately.
         if execute.contains(r"\u") || execute.contains(r"\U") {
             return None;
         }

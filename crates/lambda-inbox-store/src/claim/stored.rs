@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 impl Connection {
     /// Finds out which of `entries` have committed, and waits until those are on disk. The others
     /// are reported as [`RowClaim::Busy`]. This takes one round trip, and two more if an entry has
-    /// a legacy key.
+    /// a legacy key (the key that an earlier release derived for its message).
     ///
     /// # Errors
     /// [`Failure`], in which case it is unknown whether the entries have committed.

@@ -21,8 +21,8 @@ const RECOMMENDED_SETTINGS: [(&str, &str); 5] = [
 pub(crate) type MissingSettings = Vec<&'static str>;
 
 /// Returns the settings that the session's role lacks, and logs a warning if there are any. Fails
-/// if the inbox table lacks its primary key or its trigger. This takes one round trip, and runs
-/// once per process.
+/// if the inbox table lacks its primary key or its trigger. This takes one round trip, and each
+/// `Store` caches the result.
 pub(crate) async fn missing_settings(
     pg: &mut PgConnection,
     table: &Table,

@@ -75,7 +75,8 @@ pub(crate) struct Shared {
     slots: Arc<Semaphore>,
     /// The connections that are waiting to be reused, with the most recently used last.
     idle: Mutex<Vec<Session>>,
-    /// The settings that the role lacks behind a pooler, which are looked up once.
+    /// The settings that the database role needs behind a pooler but lacks. They are looked up
+    /// once.
     missing_settings: OnceLock<MissingSettings>,
 }
 
@@ -88,7 +89,7 @@ pub(crate) struct Session {
     pub(crate) statements: Arc<Statements>,
     /// Whether sqlx's transaction depth has been raised: see [`depth`].
     pub(crate) has_raised_depth: bool,
-    /// How many handlers have run in this session.
+    /// How many claims in this session have inserted keys for a Rust handler to process.
     pub(crate) handler_count: u32,
     /// Whether the session currently has the settings for SQL-statement handlers.
     pub(crate) has_statement_settings: bool,
@@ -147,8 +148,9 @@ impl Store {
         self.shared.route.connector.forget();
     }
 
-    /// Opens a connection unless an idle one exists, and checks that the table has its primary key
-    /// and its trigger. Use this to find out whether the database is usable before accepting work.
+    /// Opens a connection, and checks that the table has its primary key and its trigger. Does
+    /// nothing if an idle connection exists. Use this to find out whether the database is usable
+    /// before accepting work.
     ///
     /// # Errors
     /// The same as for [`Slot::fresh_connection`].

@@ -1,8 +1,8 @@
 //! Detects which kind of pooler, if any, is in front of the server.
 //!
-//! The configured kind is used until a connection shows that it is wrong. From then on, the process
-//! assumes a *plain* pooler, which is one that does not track prepared statements. That assumption
-//! is safe with any pooler, and without one.
+//! The configured kind is used until a connection contradicts the configuration. From then on, the
+//! process assumes a *plain* pooler, which is one that does not track prepared statements. That
+//! assumption works with any pooler, and without one.
 
 use crate::connection::Connection;
 use crate::error::{STATEMENT_EXISTS, Stage, StoreError};

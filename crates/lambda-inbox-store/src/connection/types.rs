@@ -12,7 +12,7 @@ use sqlx::postgres::types::Oid;
 use sqlx::postgres::{PgRow, PgTypeInfo};
 use sqlx::{Executor, PgConnection, Row, SqlSafeStr};
 
-/// Selects the enums and base types that sqlx can read, with their array types.
+/// Selects up to 400 of the enums and base types that sqlx can read, with their array types.
 ///
 /// sqlx caches types by name, so the name must be unambiguous: the type must be in the search path,
 /// and no other schema may have a type of that name. Composite and range types are excluded,

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::collections::HashMap;
 
-/// With this many sources or more, one table scan may be faster than a lookup per source.
+/// The limit for looking up an id separately under each *prefix*, which is a pair of consumer and
+/// source at the start of an old table's primary key. With this many prefixes or more, one table
+/// scan may be faster.
 const PREFIXES_MAX: usize = 10_000;
 
 /// A committed key. Its message has been processed or ignored.

@@ -34,7 +34,8 @@ pub struct DatabaseFacts {
     pub missing_migrations: Vec<String>,
     /// The server's connection limit and usage.
     pub connections: Connections,
-    /// The inbox's tables that exist. A partitioned table counts as one table.
+    /// The key tables, the failure log and the outbox's tables, if they exist. A partitioned table
+    /// counts as one table.
     pub tables: Vec<TableFacts>,
     /// The tables that differ from what the migrations create. If the schema version is unknown or
     /// differs from this build's, only ownership problems are listed.
@@ -51,7 +52,7 @@ pub struct DatabaseFacts {
     pub partition_days: Option<i64>,
     /// The oldest open transaction that can hold back vacuum.
     pub oldest_transaction: Option<OpenTransaction>,
-    /// The oldest key of each consumer.
+    /// The oldest key of each consumer in the keyed table (`inbox`).
     pub oldest_keys: Vec<KeyAge>,
     /// The age of the oldest unsent outbox message, or `None` if there is none.
     pub unsent_seconds: Option<f64>,
@@ -356,8 +357,8 @@ const OTHER_SERVERS_SQL: &str = "SELECT json_agg(way ORDER BY way) FROM (\
          JOIN pg_foreign_server AS s ON s.oid = ftserver JOIN pg_foreign_data_wrapper AS w ON w.oid = srvfdw \
          WHERE fdwname NOT IN ('file_fdw', 'log_fdw')) AS ways (way)";
 
-/// Returns a query for the fields of [`DatabaseFacts`] that come from the catalog. The other fields
-/// are empty.
+/// Returns a catalog query for the initial [`DatabaseFacts`]. Fields that need a query of their own
+/// are left empty, for `examine` to fill in.
 fn catalog_facts_sql(schema: &Schema) -> String {
     let name = schema.name();
     let quoted = schema.quoted();

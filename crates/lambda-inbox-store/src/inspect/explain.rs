@@ -1,4 +1,4 @@
-//! Collects everything that the database has recorded about one message.
+//! Collects what the key tables, the failure log and the outbox have recorded about one message.
 
 use super::by_id::{BookedKey, id_variants, key_columns};
 use super::failures::is_log_used_sql;
@@ -62,7 +62,7 @@ pub struct OutboxFate {
     pub error: Option<String>,
 }
 
-/// Everything that the database has recorded about an id.
+/// The keys, failed attempts and outbox message that match an id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
     /// The id that was searched for.
@@ -155,9 +155,9 @@ pub(super) fn outbox_columns() -> String {
 }
 
 impl Inspector<'_> {
-    /// Flushes the WAL if any of the keys has the one-flush flag, because such a key may not be on
-    /// disk yet. An operator may delete a message from the DLQ after seeing its key, so the key
-    /// must be durable first.
+    /// Flushes the WAL if any of the keys may not be on disk yet. Such a key was stored with
+    /// `LAMBDA_INBOX_ONE_FLUSH`, which appends a flag byte to its fingerprint. An operator may
+    /// delete a message from the DLQ after seeing its key, so the key must be durable first.
     async fn flush_if_needed(&mut self, keys: &[BookedKey]) -> sqlx::Result<()> {
         for key in keys {
             let (key_row, arguments) = key_row_sql(self.schema, key);

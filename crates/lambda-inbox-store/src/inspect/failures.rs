@@ -49,8 +49,9 @@ pub struct Failures {
     pub is_failure_log_used: bool,
 }
 
-/// Returns up to `limit` messages from the newest 10,000 rows of the failure log. `since` limits
-/// how far back to look, and `timeout` applies to each statement.
+/// Returns up to `limit` messages from the failure log, reading only the newest 10,000 rows (of
+/// `consumer`, if set). `since` limits how far back to look, and `timeout` applies to each
+/// statement.
 pub async fn failures(
     connection: &mut PgConnection,
     schema: &Schema,

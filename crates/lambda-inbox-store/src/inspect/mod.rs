@@ -1,9 +1,9 @@
 //! The queries behind the operator commands: what happened to a message, the inbox's current
 //! status, and what is wrong with the database.
 //!
-//! None of this runs while a message is processed. Each query is a short transaction with a
-//! statement timeout, and uses an index or reads a bounded number of rows, however many keys there
-//! are.
+//! None of this runs while a message is processed. Queries on the inbox's tables are short
+//! transactions, which generally have a statement timeout, and use an index or read a bounded
+//! number of rows, however many keys there are.
 //!
 //! Only [`forget()`], [`change_parked`], [`retry_parked`] and [`drop_parked`] change data.
 

@@ -25,7 +25,7 @@ pub struct Destination {
     pub destination: String,
     /// The number of messages that are waiting to be sent.
     pub waiting: i64,
-    /// The number of parked messages.
+    /// The number of parked messages, which wait for an operator to retry or skip them.
     pub parked: i64,
     /// When the oldest waiting or parked message was published.
     pub oldest_at: String,
@@ -38,7 +38,7 @@ pub struct Waiting {
     /// The backlog of each destination, sorted by ARN. The counts cover the 10,001 messages that
     /// have been due the longest.
     pub destinations: Vec<Destination>,
-    /// The unsent messages that have failed. Their `behind` count is capped at 1,000.
+    /// Up to 100 unsent messages that have failed. Their `behind` count is capped at 1,000.
     pub unsent: Vec<Unsent>,
 }
 
@@ -81,7 +81,8 @@ pub async fn waiting(
 pub struct Published {
     /// The published messages, up to 100.
     pub messages: Vec<OutboxFate>,
-    /// Whether this key is known to be the only one that the transaction committed.
+    /// Whether this key is known to be the only one that the transaction committed. If not,
+    /// `messages` may include those that were published for other keys.
     pub is_alone: bool,
     /// Whether the search reached its row limit. If so, `messages` may omit messages that were sent
     /// long after the transaction.

@@ -1,5 +1,6 @@
 //! Checks that the inbox's objects belong to the owner of the table `inbox`, and that the prune can
-//! create and drop partitions, which requires owning them.
+//! create and drop partitions, which requires owning them. *The prune* is the job that deletes
+//! expired keys.
 //!
 //! Both the prune and the migrations need to own the time-ordered table. So the suggested fix
 //! transfers it to a shared role, and makes the prune's role and the owner of `inbox` members of

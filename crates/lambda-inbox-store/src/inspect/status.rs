@@ -74,7 +74,7 @@ pub struct FailureCount {
 pub struct OutboxStatus {
     /// The number of messages that are waiting to be sent.
     pub waiting: Count,
-    /// The number of parked messages.
+    /// The number of parked messages, which wait for an operator to retry or skip them.
     pub parked: Count,
     /// When the oldest waiting or parked message was published.
     pub oldest_at: Option<String>,
@@ -89,7 +89,8 @@ pub struct Status {
     pub schema_version: i64,
     /// The consumers, sorted by name.
     pub consumers: Vec<ConsumerStatus>,
-    /// The failures of the last hour, if the failure log is enabled.
+    /// The failures of the last hour, if the failure log is enabled. Only the newest 10,001 are
+    /// counted.
     pub failures: Vec<FailureCount>,
     /// Whether the failure log has any rows. If not, it is probably disabled, so an empty
     /// `failures` proves nothing.
@@ -191,8 +192,8 @@ struct ConsumerCounts {
     last_hour: i64,
     newest_at: String,
     oldest_at: Option<String>,
-    /// Whether the query reached its row limit. If so, `last_minute` and `last_hour` are lower
-    /// bounds.
+    /// Whether the query on the time-ordered table reached its row limit before it had covered the
+    /// last hour. If so, `last_minute` and `last_hour` are lower bounds.
     is_cut: bool,
 }
 

@@ -47,8 +47,8 @@ pub struct Search<'a> {
     /// Restricts the search to the groups after this one, which is the previous search's
     /// [`Due::last`].
     pub after: Option<&'a Group>,
-    /// Skips a previously failed message until it has been due for this long, which gives other
-    /// senders the first chance to retry it.
+    /// How long to leave a previously failed message to other senders. The search skips such a
+    /// message until it has been due for this long.
     pub leaves_failed: Duration,
 }
 
@@ -74,10 +74,10 @@ pub async fn due(
              SET LOCAL idle_in_transaction_session_timeout = {limit}; {FORCE_INDEX_SCAN}",
             limit = milliseconds(timeout)
         ),
-        // A search by id runs on a consumer's reused connection, where a SET would make RDS Proxy
-        // pin the session. So the planner settings are omitted, and until the next ANALYZE the
-        // search may scan the whole backlog. Such a scan times out after two seconds, and the relay
-        // sends the messages instead.
+        // A search by id usually runs on a consumer's reused connection, where a SET would make RDS
+        // Proxy pin the session. So the planner settings are omitted, and until the next ANALYZE
+        // the search may scan the whole backlog. The consumer gives up on such a scan after two
+        // seconds, and leaves the messages to the relay (the scheduled sender).
         Profile::Pooled if search.only.is_some() => BEGIN.to_owned(),
         Profile::Pooled => format!("{BEGIN}; {FORCE_INDEX_SCAN}"),
     };

@@ -52,7 +52,8 @@ pub struct OutboxRow {
 
 impl OutboxRow {
     /// Returns whether this message must be sent before `next`, because both are in the same
-    /// ordered group.
+    /// ordered group. This assumes that `next` is the later message, and does not compare
+    /// positions.
     pub fn goes_before(&self, next: &Self) -> bool {
         self.is_ordered
             && (&self.destination, &self.group_id) == (&next.destination, &next.group_id)

@@ -6,9 +6,9 @@ use crate::sql::literal::Arguments;
 use crate::sql::template::Template;
 use sqlx::PgConnection;
 
-/// The delay before a failed message is retried. It is shorter than the relay's schedule interval,
-/// so that the next run picks the message up. For a rejected message, the delay is multiplied by
-/// the number of rejections.
+/// The delay before a failed message is retried. The relay, which sends leftover messages on a
+/// schedule, runs less often than this, so its next run picks the message up. For a rejected
+/// message, the delay is multiplied by the number of rejections.
 const RETRY_DELAY: &str = "interval '30 seconds'";
 
 /// The result of an attempt to send one message.
@@ -40,7 +40,7 @@ pub enum Fate {
 ///
 /// # Errors
 /// The database error if the statement fails. The connection must then be closed, and the messages
-/// will be sent again.
+/// may be sent again.
 pub async fn note(
     connection: &mut PgConnection,
     schema: &Schema,

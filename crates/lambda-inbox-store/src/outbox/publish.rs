@@ -1,4 +1,5 @@
-//! Inserts outgoing messages into the outbox, in the same transaction as the effect.
+//! Inserts outgoing messages into the outbox, in the same transaction as the handler's other
+//! changes.
 
 use super::{OutboxRow, RESET_TO_WAITING};
 use crate::key::Entry;
@@ -99,8 +100,8 @@ async fn position_sql(
     }
     let schema = schema.quoted();
     // RDS Proxy pins a session whose SQL contains `nextval`, so call a wrapper function instead,
-    // unless the connection is known to be direct. A schema older than version 16 lacks the
-    // wrapper, and falls back to `nextval`.
+    // unless `can_prepare` shows that the connection is direct. A schema older than version 16
+    // lacks the wrapper, and falls back to `nextval`.
     let function = format!("{schema}.next_outbox_position()");
     let next_position = match !can_prepare && function_exists(connection, &function).await? {
         true => function,

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// A summary of the unsent messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Backlog {
-    /// The number of parked messages.
+    /// The number of parked messages, which wait for an operator to retry or skip them.
     pub parked: i64,
     /// The age in seconds of the oldest message that is neither sent nor skipped, or 0 if there is
     /// none.

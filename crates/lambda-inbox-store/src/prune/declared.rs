@@ -1,6 +1,6 @@
-//! Declares each prune function's retention in the database. Deployments that share a schema may
-//! have different retentions, so a prune that covers all consumers reads these declarations to
-//! avoid deleting another deployment's keys early.
+//! Declares in the database how long each *prune* (a job that deletes expired keys) keeps keys.
+//! Deployments that share a schema may have different retentions, so a prune that covers all
+//! consumers reads these declarations to avoid deleting another deployment's keys early.
 //!
 //! The rules are in `migrations/0020_retentions.sql`. In a schema older than version 20, nothing is
 //! recorded.

@@ -62,7 +62,7 @@ impl Run<'_> {
             let target = Target {
                 statement: sql::prune_keys_sql(self.schema),
                 consumers: Some(vec![pruned.consumer.clone()]),
-                // The SQL function adds the grace period itself.
+                // Subtract the grace period, because the SQL function adds it again.
                 retention_seconds: pruned.kept_seconds - GRACE.as_secs_f64(),
             };
             let result = match age > pruned.kept_seconds {

@@ -4,8 +4,8 @@
 //! database's clock determines the cut-off, and every DELETE checks the cut-off again. Work that
 //! does not fit before the deadline is left for the next run.
 //!
-//! The prune runs concurrently with claims: its transactions are short, it skips locked rows, and
-//! it takes no lock that a claim would wait for. `run.rs` has the steps of a run.
+//! The prune runs concurrently with claims: it deletes in short transactions, it skips locked rows,
+//! and it takes no table lock that a claim would wait for. `run.rs` has the steps of a run.
 
 mod declared;
 mod delete;

@@ -38,8 +38,8 @@ enum DropResult {
     Reattached,
 }
 
-/// Returns whether the error means that another transaction is using the partition, or that another
-/// run has already detached (55000) or dropped (42P01) it.
+/// Returns whether the error suggests that the partition is in use. Either a statement timed out or
+/// deadlocked, or another run has already detached (55000) or dropped (42P01) the partition.
 fn is_in_use(error: &sqlx::Error) -> bool {
     let code = lambda_inbox_connect::sqlstate(error);
     is_timeout_or_deadlock(error) || matches!(code.as_deref(), Some("55000" | "42P01"))

@@ -1,5 +1,5 @@
-//! Finds the consumers to prune, and reports what remains after a run. Each query needs only a few
-//! index lookups.
+//! Finds the consumers to prune, and reports what remains after a run. The queries use indexes, so
+//! they stay fast however many keys there are.
 
 use super::PruneError;
 use super::report::{ConsumerPruned, ParkedBacklog};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The result of a prune. After a dry run, it describes what a real run would do.
+/// The result of a prune. After a dry run, it describes what a real run would delete.
 // The fields with defaults are missing from the reports of the Node and Python prunes, which
 // `inboxctl` also parses.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -113,8 +113,8 @@ pub struct ParkedBacklog {
 pub struct TimeOrderedPruned {
     /// The number of keys in the dropped partitions.
     pub rows: u64,
-    /// The age of the oldest remaining key, counted from when its message was sent, or `None` if no
-    /// key remains.
+    /// The age of the oldest remaining key, counted from when its message was sent. This is `None`
+    /// if none of the table's 100 oldest keys belongs to a pruned consumer.
     pub oldest_seconds: Option<f64>,
     /// The names of the partitions that were created.
     pub created: Vec<String>,
@@ -125,7 +125,7 @@ pub struct TimeOrderedPruned {
     /// the key.
     pub kept: Vec<String>,
     /// The expired partitions that were left for the next run, because another transaction was
-    /// using them.
+    /// using them or a statement timed out.
     pub in_use: Vec<String>,
 }
 

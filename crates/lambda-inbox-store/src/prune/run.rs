@@ -127,9 +127,10 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Acquires and releases the prune's advisory lock. If another run holds the lock for too long,
-    /// this run stops before it has changed anything. The lock is transaction-level, so a crash
-    /// releases it and it never remains in a pooled session.
+    /// Waits for any other run's current batch, by acquiring and releasing the prune's advisory
+    /// lock. If another run holds the lock for too long, this run stops before it has changed
+    /// anything. The lock is transaction-level, so a crash releases it and it never remains in a
+    /// pooled session.
     async fn wait_for_other_runs(&mut self) -> Result<(), EarlyExit> {
         self.begin(self.timeouts())
             .await

@@ -67,8 +67,8 @@ pub enum Profile {
     #[default]
     Direct,
     /// The connection goes through RDS Proxy, or PgBouncer in transaction mode, so each transaction
-    /// may run in a different session. The inbox uses no named prepared statements, and sets only
-    /// the timeouts that the role lacks.
+    /// may run in a different session. The inbox does not PREPARE its claims, and their
+    /// transactions apply only the settings that the database role lacks.
     Pooled,
 }
 

@@ -15,8 +15,8 @@ impl Schema {
     /// The name of the default schema.
     pub const DEFAULT: &str = "lambda_inbox";
 
-    /// Validates a schema name, which must be a letter or underscore followed by letters, digits,
-    /// underscores or dollar signs, and at most 63 bytes long. Case is preserved.
+    /// Validates a schema name, which must be an ASCII letter or underscore followed by ASCII
+    /// letters, digits, underscores or dollar signs, and at most 63 bytes long. Case is preserved.
     ///
     /// # Errors
     /// [`SchemaError`] for any other name, and for names that Postgres reserves (`pg_...`).

@@ -50,9 +50,10 @@ const DELIVERY_COLUMNS: &str = ", unnest(?10::text[]) AS body, unnest(?11::int4[
 /// Returns the CTEs that claim a set, ending with [`restore_timeout_cte`]. Their names have the
 /// prefix `lambda_inbox_`, because a CTE hides a table of the same name from the user's statement.
 ///
-/// The messages are passed as one array per column. The arrays are sorted by key and scanned once,
-/// so that two overlapping batches wait for each other instead of deadlocking. The status array and
-/// the transport id array may each be null if every row has the default value.
+/// The messages are passed as one array per column. The arrays are sorted by key (first by send
+/// time in the time-ordered layout) and scanned once, so that two overlapping batches wait for each
+/// other instead of deadlocking. The status array and the transport id array may each be null if
+/// every row has the default value.
 ///
 /// `generate_series` numbers the rows, and also makes the planner expect many rows. The planner
 /// does not know the arrays' lengths, and could otherwise join ten thousand rows with nested loops.

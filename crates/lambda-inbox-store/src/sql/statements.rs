@@ -43,8 +43,9 @@ impl Statements {
 /// resets it to the session's default, or to [`HANDLER_LOCK_TIMEOUT`] if there is none. If no row
 /// is inserted, no handler runs, and the settings end with the transaction.
 ///
-/// The claim needs a timeout because a wait on a unique index has no NOWAIT option. An advisory
-/// lock could fail immediately, but two keys with the same hash would then block each other.
+/// The claim needs a `lock_timeout` because a wait on a unique index has no NOWAIT option. An
+/// advisory lock could fail immediately, but two keys with the same hash would then block each
+/// other.
 fn claim(table: &Table) -> PreparedStatement {
     let inbox = table.quoted();
     let conflict_target = primary_key_columns(table.layout);

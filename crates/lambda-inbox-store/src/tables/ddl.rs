@@ -39,8 +39,8 @@ pub(crate) struct Timeouts {
 /// The transaction commits asynchronously (`synchronous_commit = off`), so that claims do not queue
 /// behind its flush. If a crash undoes the transaction, the next run repeats the work.
 pub(crate) async fn begin(connection: &mut PgConnection, timeouts: Timeouts) -> sqlx::Result<()> {
-    // Even this query may need a rollback. A timeout applies as soon as it is set, so a short one
-    // can cancel the rest of the query and leave an aborted transaction open.
+    // Roll back on error, because a timeout applies as soon as it is set. A short one can cancel
+    // the rest of this query and leave an aborted transaction open.
     run_or_roll_back(connection, &begin_sql(timeouts)).await
 }
 
@@ -98,8 +98,8 @@ pub(super) fn begin_ddl_sql(schema: &Schema, lock_timeouts: DdlLockTimeouts) -> 
         statement: lock_timeouts.advisory + DDL_STATEMENT_TIMEOUT,
     };
     // The commit is synchronous, because a migration that has reported success must survive a
-    // crash. If the client crashes, the idle timeout releases its lock before the waiting clients
-    // give up.
+    // crash. The idle timeout is shortened, so that a crashed client's lock is released before the
+    // waiting clients give up.
     format!(
         "{}; SELECT pg_advisory_xact_lock({}) IS NOT NULL AS locked; \
          SET LOCAL lock_timeout = {}; SET LOCAL statement_timeout = {}; \

@@ -1,6 +1,6 @@
-//! Transfers all of the inbox's objects to the owner of the `inbox` table, whichever role created
-//! them. Otherwise, after an administrator had run the migrations, the table's owner could no
-//! longer run them, and the SECURITY DEFINER functions would have the administrator's privileges.
+//! Transfers the inbox's objects to the owner of the `inbox` table, whichever role created them.
+//! Otherwise, after an administrator had run the migrations, the table's owner could no longer run
+//! them, and the SECURITY DEFINER functions would have the administrator's privileges.
 //!
 //! An object is transferred only if its current owner can still use it afterwards, for example
 //! because that role is an administrator. Other objects are left alone, because their owner might

@@ -1,4 +1,5 @@
-//! Lists and counts the rows of `inbox_parked` for operators.
+//! Lists and counts the rows of `inbox_parked` for operators. That table holds the failed records
+//! of streams and brokers, and `ParkedRecord::status` explains their statuses.
 
 use crate::inspect::by_id::id_variants;
 use crate::inspect::status::{COUNT_MAX, Count};
@@ -180,8 +181,8 @@ pub async fn can_store_records(
     Ok(exists.unwrap_or(false))
 }
 
-/// Returns when the consumer last committed a key, or `None` if it has no keys. This needs schema
-/// version 17.
+/// Returns when the consumer last committed a key, or `None` if it has no keys. In the time-ordered
+/// table, only the newest 5,000 keys of all consumers are searched. This needs schema version 17.
 ///
 /// # Errors
 /// The database error if the query fails.

@@ -1,5 +1,5 @@
-//! Lists the partitions. The bounds of an attached partition are read from the catalog rather than
-//! from its name, because a user may have renamed it.
+//! Lists the partitions of the time-ordered table. The bounds of an attached partition are read
+//! from the catalog rather than from its name, because a user may have renamed it.
 
 use crate::schema::{Schema, TIME_ORDERED_TABLE, time_ordered_table};
 use crate::tables::partitions::DAYS_BACK;

@@ -1,8 +1,8 @@
 //! Creates and lists the daily partitions of the time-ordered table.
 //!
-//! A claim fails if its partition is missing, and every claim queues behind DDL that waits for a
-//! lock. So partitions are created days ahead, each in its own short transaction, and the prune
-//! detaches a partition concurrently before dropping it.
+//! A claim fails if its partition is missing, and every claim queues behind DDL that waits for an
+//! exclusive lock on the table. So partitions are created days ahead, each in its own short
+//! transaction, and the prune detaches a partition concurrently before dropping it.
 //!
 //! There is no default partition. Once a row had landed in it, the partition for that row's day
 //! could no longer be created. Postgres also does not support DETACH CONCURRENTLY on a table with a

@@ -1,4 +1,5 @@
-//! Recreates one day's partition, for messages that are older than all existing partitions.
+//! Recreates one day's partition, for messages that arrive after the partition for their send time
+//! has been pruned.
 //!
 //! This happens only at an operator's request. The day's keys were dropped with its partition, so
 //! the inbox cannot tell which of its messages were already processed. Giving such a message a
