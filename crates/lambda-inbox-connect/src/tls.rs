@@ -49,7 +49,7 @@ impl Tls {
     }
 
     /// Returns the name of the requested mode, if it lets another server impersonate the database.
-    /// Returns `None` for a server on this machine.
+    /// Returns `None` if `options` are given and name a server on this machine.
     pub(crate) fn weak_mode(&self, options: Option<&PgConnectOptions>) -> Option<&'static str> {
         if options.is_some_and(is_local) {
             return None;

@@ -20,8 +20,8 @@ use crate::text::{Encoding, skip_whitespace};
 use crate::values::UnbValues;
 use crate::{HeaderFault, Interchange, Party, x12};
 
-/// The maximum size of a header, including UNA and blank lines. It is twice the length that the
-/// longest legal UNB would have if every character were escaped.
+/// The maximum size of a header, including UNA and blank lines. It is more than twice the length
+/// that the longest legal UNB would have if every character were escaped.
 const HEADER_BYTES_MAX: usize = 2048;
 
 /// The positions of the elements in UNB, counting the tag as 0.
@@ -42,9 +42,9 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Header, HeaderFault> {
     Ok(header)
 }
 
-/// Returns whether the UNB spans several lines, and one of them starts another segment. Such a UNB
-/// was not wrapped, but was truncated or has lost its terminator, so accepting it would mix the
-/// values of two segments.
+/// Returns whether the UNB spans several lines, one of which starts another segment. Such a UNB
+/// looks as if it was wrapped at a fixed line width, but it was actually truncated or has lost its
+/// terminator. Accepting it would mix the values of two segments.
 fn contains_another_segment(window: &[u8], header: &Header) -> bool {
     let unb_start = skip_whitespace(window, header.segments_start);
     let mut rest = window.get(unb_start..header.end).unwrap_or_default();

@@ -52,7 +52,8 @@ fn begins_like_a_header(text: &[u8]) -> bool {
     }
     // Look for the tag UNB and its syntax identifier (S001), ignoring the delimiters. Together they
     // are 8 alphanumeric characters, such as `UNBUNOC3`. A preceding UNA segment adds up to 5 more
-    // (its tag and two of its six service characters), so search the first 13.
+    // (its tag, and its decimal mark and reserved character, which may be alphanumeric), so search
+    // the first 13.
     let alphanumerics: [u8; 13] =
         first_bytes(text.iter().filter(|byte| byte.is_ascii_alphanumeric()));
     alphanumerics
@@ -88,7 +89,7 @@ fn follows_line_end(body: &[u8], at: usize) -> bool {
         .is_some_and(|whitespace| memchr::memchr2(b'\r', b'\n', whitespace).is_some())
 }
 
-/// Returns whether the tag at `at` is part of a value, because its first character or the separator
+/// Returns whether the tag at `at` is part of a value, because its first character or the character
 /// before it is escaped with the release character (EDIFACT's escape character).
 fn is_part_of_value(body: &[u8], at: usize, outer: &Header) -> bool {
     let Some(release) = outer.delimiters.release else {

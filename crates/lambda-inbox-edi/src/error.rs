@@ -89,8 +89,8 @@ pub enum HeaderFault {
         /// The separator's expected offset, in characters from the `I` of ISA.
         offset: usize,
     },
-    /// The delimiters are invalid, for example because one is a letter, digit or space, or because
-    /// two are the same character.
+    /// The delimiters ("signs") are invalid, for example because one is a letter, digit or space,
+    /// or because two are the same character.
     #[error("invalid separators; they must be distinct, and cannot be letters, digits or spaces")]
     Signs,
     /// UNA is not followed by UNB.

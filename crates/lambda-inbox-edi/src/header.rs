@@ -30,8 +30,8 @@ pub(crate) struct Header {
     /// The offset after the terminator of ISA or UNB.
     pub(crate) end: usize,
     /// Whether this is almost certainly a header, even if it was found in the middle of a segment.
-    /// That is the case if its numeric and alphabetic fields have the format that the standard
-    /// requires.
+    /// That is true of every readable ISA, and of a UNB whose syntax identifier and date are
+    /// well-formed.
     pub(crate) is_definitely_header: bool,
 }
 
@@ -53,9 +53,9 @@ impl Header {
 }
 
 /// Reads a header from `window`, which must be long enough for the whole header. If that fails, the
-/// header may be wrapped, so this tries again with the line ends removed. The retry cannot misread
-/// a header whose segment terminator is a line end, because that header is then unterminated and
-/// fails to parse.
+/// header may be wrapped, so this tries again with the line ends removed. If the segment terminator
+/// is itself a line end, the retry removes the terminator too, so it fails instead of misreading
+/// the header.
 pub(crate) fn read_header(window: &[u8], parse: ParseFn) -> Result<Header, HeaderFault> {
     decode_and_parse(window, parse).or_else(|fault| read_unwrapped(window, parse).ok_or(fault))
 }

@@ -1,4 +1,4 @@
-//! The header values that identify an interchange. The rest of a header only describes its syntax.
+//! The header values that identify an interchange.
 
 use crate::text::PADDING;
 use crate::{Excerpt, InvalidValue, Party, Standard};

@@ -1,5 +1,6 @@
-//! Builds an inbox key from the header values that identify an interchange. By default, up to ten
-//! values are encoded into the key's two text columns, the scope (`source`) and the id.
+//! Builds an inbox key from the header values that identify an interchange. By default, the
+//! standard's name and up to ten header values are encoded into the key's two text columns, the
+//! scope (`source`) and the id.
 //!
 //! The encoding must be unambiguous, because if two interchanges shared a key, the second would be
 //! dropped as a duplicate. Inside a value, `:`, `/`, `%` and control characters are therefore
@@ -11,8 +12,8 @@ use std::fmt::Write as _;
 
 use crate::{Interchange, Party, Standard, Usage};
 
-/// Options that control which header values are part of a key. By default, the key has exactly the
-/// values that the standards define as the identity.
+/// Options that control which header values are part of a key. By default, the key has the values
+/// that the standards define as the identity, and the usage (such as production or test).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyOptions {
     /// Adds the date and time to the message id. Use this for partners whose control numbers

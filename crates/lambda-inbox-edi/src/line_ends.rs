@@ -8,7 +8,8 @@ use crate::segments::Segments;
 use crate::text::{decode_latin1, lines, without_line_ends};
 
 /// Normalizes the body to undo the changes that gateways make in transit, and passes the result to
-/// `sink` in chunks. Hash the chunks in order; their boundaries have no meaning.
+/// `sink` in chunks. Hashing the chunks in order gives a fingerprint that ignores (is "blind" to)
+/// changed line ends. The boundaries between chunks have no meaning.
 ///
 /// - Anything before the first header, such as a byte order mark, is omitted, as are empty segments
 ///   and whitespace before a segment. A missing last terminator makes no difference.

@@ -71,8 +71,8 @@ fn may_be_padded(content: &[u8]) -> bool {
 }
 
 /// Like [`first_header`](crate::first_header), but ids keep their trailing non-breaking spaces, and
-/// 0020 keeps the spaces that pad its line. Use this only to look up keys that an earlier release
-/// stored with that padding.
+/// the EDIFACT control reference (0020) keeps the spaces that pad its line. Use this only to look
+/// up keys that an earlier release stored with that padding.
 ///
 /// # Errors
 /// The same as for [`first_header`](crate::first_header).

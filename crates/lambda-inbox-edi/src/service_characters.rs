@@ -11,6 +11,7 @@ use crate::text::Encoding;
 pub(crate) struct ServiceCharacters {
     pub(crate) component: char,
     pub(crate) element: char,
+    /// The release (escape) character, if there is one. In UNA, a space means that there is none.
     pub(crate) release: Option<char>,
     pub(crate) terminator: char,
 }

@@ -13,7 +13,8 @@ const STORED_ELEMENTS: usize = 12;
 /// If a UNB has more elements than this, it is assumed to have lost its terminator. Without this
 /// limit, a long text with many header lookalikes would be rescanned once for each of them.
 const ELEMENTS_MAX: usize = 2 * STORED_ELEMENTS;
-/// The number of components that are stored for each element. S002 and S003 have four.
+/// The number of components that are stored for each element. The sender (S002) and the receiver
+/// (S003) have four each.
 const STORED_COMPONENTS: usize = 4;
 
 /// The raw values of a UNB segment, indexed by element and component.

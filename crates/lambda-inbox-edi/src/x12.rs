@@ -5,8 +5,8 @@
 //! fails, the padding may have been changed, so the segment is split at its separators instead.
 //!
 //! The offsets are from the [ASC X12 protocol manager guide] (Oracle/Sun), and count characters
-//! from the `I`. The element separators are at [`SEPARATOR_OFFSETS`], the component separator is at
-//! 104, and the terminator is at 105.
+//! from the `I`. The element separators are at [`SEPARATOR_OFFSETS`], the component separator
+//! (ISA16) is at 104, and the terminator is at 105.
 //!
 //! [ASC X12 protocol manager guide]: https://docs.oracle.com/cd/E19398-01/820-1278/agebg
 

@@ -15,8 +15,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(90);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Like [`connect`], but on Lambda it retries while the database resumes or the password is being
-/// rotated. It stops retrying once half of the available time has passed, so that the last attempt
-/// has time to fail with a specific error.
+/// rotated. It stops retrying after `RETRY_TIMEOUT` or half of the available time, whichever is
+/// shorter, so that the last attempt has time to fail with a specific error.
 pub(crate) async fn connect_with_retries(until: Instant) -> Result<PgConnection, NoConnection> {
     let half_time_left = until.saturating_duration_since(Instant::now()) / 2;
     let retry_until = Instant::now() + half_time_left.min(RETRY_TIMEOUT);

@@ -1,5 +1,5 @@
 //! Scans a dead-letter queue (DLQ). SQS cannot list messages, so a scan receives them, which makes
-//! them invisible, and afterwards makes them visible again.
+//! them invisible, and afterwards *releases* them, which makes them visible again.
 
 use aws_sdk_sqs::types::{Message, MessageSystemAttributeName as Name};
 use lambda_inbox::BoxError;
@@ -43,8 +43,8 @@ impl DlqScan {
         }
     }
 
-    /// Receives the next messages, and omits those that this scan has already seen. Returns `None`
-    /// if the queue returns no more messages.
+    /// Receives the next messages, and omits those that this scan has already seen, so the list may
+    /// be empty. Returns `None` if the queue returns no more messages.
     pub(crate) async fn next_batch(&mut self) -> Result<Option<Vec<Message>>, String> {
         for _ in 0..EMPTY_RECEIVES_MAX {
             let mut messages = self

@@ -19,9 +19,9 @@ use serde_json::Value;
 /// transaction.
 ///
 /// Use `sql` to create your own tables. It runs at every deployment, so write
-/// `CREATE TABLE IF NOT EXISTS`. For numbered migrations, or if two deployments may run at once,
-/// use [`migrate_with`]. If `sql` fails, the error includes the line number. SQL in the event is
-/// never run.
+/// `CREATE TABLE IF NOT EXISTS`. Concurrent runs wait for each other. For numbered migrations, use
+/// [`migrate_with`]. If `sql` fails, the error normally includes the line number. SQL in the event
+/// is never run.
 ///
 /// ```no_run
 /// fn main() -> Result<(), lambda_inbox_functions::Error> {
@@ -100,8 +100,9 @@ pub async fn run_operate() -> Result<(), Error> {
     let emf = Emf::install()?;
     let run = |event: LambdaEvent<Value>| async move {
         let answer = operate(event).await;
-        // Write the metrics only after a relay. The gauges keep their values between invocations,
-        // so writing them after any other command would repeat the last relay's values.
+        // Write the metrics only after the `relay` command, which sends the outbox messages. The
+        // gauges keep their values between invocations, so writing them after any other command
+        // would repeat the last relay's values.
         if let Ok(OperateAnswer::Relay(_)) = answer {
             emf.write();
         }

@@ -239,7 +239,8 @@ pub(crate) fn parse_duration_field(
     })
 }
 
-/// The error for a failed `parked` command.
+/// The error for a failed `parked` command. A stream or broker record is *parked* (saved in a table
+/// for an operator) when it keeps failing.
 #[cfg(feature = "sqs")]
 #[derive(thiserror::Error)]
 #[non_exhaustive]

@@ -41,8 +41,8 @@ pub struct Facts {
     pub database: DatabaseFacts,
 }
 
-/// Facts about this process's network connections. Consumers have their own settings, which may
-/// differ.
+/// Facts about the way this process connects to the database and to SQS. Consumers have their own
+/// settings, which may differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Way {
     /// Whether `LAMBDA_INBOX_DB_POOLED` declares a pooler.
@@ -54,8 +54,7 @@ pub struct Way {
     /// Whether the connection is encrypted. Behind a pooler, this describes the pooler's connection
     /// to the server.
     pub is_encrypted: bool,
-    /// Whether SQS is reachable from this process's network, or `None` if this build does not use
-    /// SQS.
+    /// Whether SQS is reachable from this process's network, or `None` if that was not tested.
     pub reaches_sqs: Option<bool>,
 }
 

@@ -3,8 +3,8 @@
 //! - `lambda-inbox-prune` deletes old keys.
 //! - `lambda-inbox-operate` sends outbox messages, redrives dead-letter queues and answers queries.
 //!
-//! Consumers do none of this, because concurrent cold starts would compete to run the DDL, and
-//! pruning would fall behind under load.
+//! Consumers neither migrate nor prune, because concurrent cold starts would compete to run the
+//! DDL, and pruning would fall behind under load.
 //!
 //! To build them in your own project, call [`run_migrate`], [`run_prune`] or `run_operate`. Use
 //! [`migrate_with`] if your tables need more than one repeatable script. All functions read their

@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// Switches the session's role from `USER_clone` to `USER`. Secrets Manager's alternating-users
 /// rotation logs in as each of them in turn, and both can use a new object only if `USER` owns it.
-/// The migration tries to reassign the clone's existing objects to `USER`. If the clone still owns
-/// any, the role is not switched and the query returns a warning.
+/// The migration, which runs before this query, tries to reassign the clone's existing objects to
+/// `USER`. If the clone still owns any, the role is not switched and the query returns a warning.
 const ACT_AS_FIRST_USER: &str = "SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
         WHERE datname = current_database() AND refobjid = member AND deptype = 'o' AND classid <> 'pg_default_acl'::regclass)
       THEN left(set_config('role', rolname, false), 0)

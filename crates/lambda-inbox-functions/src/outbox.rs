@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// The timeout for one relay run. It ensures that a run ends before the schedule starts the next
-/// one.
+/// How long one `relay` run may spend on connecting and sending. Even with `STATUS_UPDATE_TIMEOUT`
+/// added, a run ends before the default schedule starts the next one, a minute later.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The extra time that is allowed after sending stops, to record which messages were sent.

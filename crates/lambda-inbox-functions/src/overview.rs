@@ -17,10 +17,15 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Overview {
+    /// Counts the keys and failures in each time interval (bar) of a chart.
     Activity(Bars),
+    /// Lists each consumer's newest keys.
     NewestKeys,
+    /// Returns which of these ids are keys in the keyed table or among the recent failures.
     KnownKeys(Vec<String>),
+    /// Lists the outbox messages that were published in the transaction that committed this key.
     Published(BookedKey),
+    /// Returns the outbox's backlog.
     Waiting,
 }
 

@@ -95,8 +95,8 @@ impl Overrides {
     }
 
     /// Returns the consumers to prune, or `None` for all of them. The input may narrow the
-    /// environment's list but not extend it, because this function does not know how long other
-    /// consumers' sources retain messages.
+    /// environment's list but not extend it, because the prune function does not know how long
+    /// other consumers' sources retain messages.
     fn consumers_to_prune(
         &self,
         allowed: Option<&[Consumer]>,

@@ -14,8 +14,8 @@ use lambda_runtime::LambdaEvent;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// Sends the due outbox messages and then prunes. Sending may use at most a third of the time, so
-/// that neither job can starve the other. The prune runs even if sending has failed.
+/// Sends the due outbox messages and then prunes. Sending stops after a third of the time, so that
+/// neither job can starve the other. The prune runs even if sending has failed.
 ///
 /// The event `{"relay": {}}` sends without pruning. For any other event, messages are sent only if
 /// `LAMBDA_INBOX_PRUNE_CONSUMERS` or `LAMBDA_INBOX_PUBLISH_TO` is set, and never in a dry run.

@@ -116,8 +116,8 @@ impl FunctionSettings {
         configured?.0.as_ref()
     }
 
-    /// Returns the lifetimes that `LAMBDA_INBOX_SOURCE_RETENTION` declares. This method is public
-    /// for `inboxctl`.
+    /// Returns how long each source can redeliver its records, according to
+    /// `LAMBDA_INBOX_SOURCE_RETENTION`. This method is public for `inboxctl`.
     #[doc(hidden)]
     pub fn declared_lifetimes(&self) -> Vec<Lifetime> {
         let lifetime = |(consumer, kept): &(Option<Consumer>, Duration)| Lifetime {

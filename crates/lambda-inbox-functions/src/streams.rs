@@ -137,7 +137,8 @@ mod kinesis {
         ("content-type", "application/x-amz-json-1.1"),
         ("x-amz-target", "Kinesis_20131202.DescribeStreamSummary"),
     ];
-    /// The delay before the retry. Kinesis allows each account 20 of these requests per second.
+    /// The delay before retrying a failed request. The request may have been throttled, because
+    /// Kinesis allows each account only 20 `DescribeStreamSummary` requests per second.
     const RETRY_DELAY: Duration = Duration::from_millis(500);
 
     /// Returns the stream's retention period, and retries once if the request fails.

@@ -1,5 +1,5 @@
-//! Runs the user's own SQL script. Error messages include the line number. They omit any string
-//! literal that Postgres quotes in a syntax error, because it may be a password.
+//! Runs the user's own SQL script. Error messages include the line number if it can be found. They
+//! omit any string literal that Postgres quotes in a syntax error, because it may be a password.
 
 use lambda_runtime::Error;
 use sqlx::postgres::{PgDatabaseError, PgErrorPosition};

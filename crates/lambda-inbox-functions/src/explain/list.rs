@@ -7,7 +7,8 @@ use lambda_inbox::BoxError;
 use lambda_inbox::sqs::Queue;
 use serde::Serialize;
 
-/// The scan stops after this many messages. Each request returns at most ten.
+/// The scan stops once it has seen this many messages. It may see up to nine more, because a
+/// request returns up to ten.
 const MESSAGES_MAX: usize = 500;
 
 /// A message in the DLQ, without its body.

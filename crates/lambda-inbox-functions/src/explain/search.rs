@@ -16,7 +16,8 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::time::Duration;
 
-/// How long received messages stay invisible if this process crashes before it releases them.
+/// How long received messages stay invisible if this process crashes before it releases them (makes
+/// them visible again).
 pub(super) const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The search stops after this many messages.
 const MESSAGES_MAX: usize = 5_000;
@@ -43,13 +44,13 @@ pub struct Queues {
     pub letter: Option<Letter>,
 }
 
-/// The message that was found in the DLQ.
+/// The message ("dead letter") that was found in the DLQ.
 #[derive(Debug, Serialize)]
 pub struct Letter {
     pub message_id: String,
     /// Whether this is definitely the requested message, because the id matches its MessageId, its
-    /// outbox id, or the original MessageId in its redrive stamp. If not, the id merely appears in
-    /// its body or attributes.
+    /// outbox id, or the original MessageId in its redrive stamp (an attribute that a redrive
+    /// adds). If not, the id merely appears in its body or attributes.
     pub is_certain: bool,
     /// The receive count, including the receive by this search.
     pub receives: u64,

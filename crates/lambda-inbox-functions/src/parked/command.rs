@@ -1,5 +1,6 @@
 //! The input and the response of the `parked` command. The same types define its JSON format and
-//! its command-line arguments.
+//! its command-line arguments. A stream or broker record is *parked* (saved in a table for an
+//! operator) when it keeps failing.
 
 use lambda_inbox_store::inspect::{ParkedCount, ParkedRecord};
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,8 @@ pub struct Choice {
     #[cfg_attr(feature = "clap", arg(long))]
     pub dry_run: bool,
     /// The `now` timestamp from an earlier response. Records that have failed since then are left
-    /// unchanged, because the operator has not seen those failures.
+    /// unchanged, because the operator has not seen those failures. For `skip`, and for records
+    /// that the inbox retries automatically, only a record's first failure counts.
     #[cfg_attr(feature = "clap", arg(skip))]
     pub seen_at: Option<String>,
     /// Continues an unfinished command that used `all`. Pass the previous response's `next` here,

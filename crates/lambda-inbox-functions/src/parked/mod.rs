@@ -78,8 +78,8 @@ impl ParkedTable {
         })
     }
 
-    /// Returns whether the table supports the `stored` status, which was added in schema version
-    /// 17.
+    /// Returns whether the table supports the `stored` status, in which the inbox retries a record
+    /// automatically. That status was added in schema version 17.
     async fn supports_stored_status(&mut self) -> sqlx::Result<bool> {
         inspect::can_store_records(&mut self.connection, &self.schema, STATEMENT_TIMEOUT).await
     }

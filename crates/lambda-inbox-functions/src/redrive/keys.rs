@@ -32,8 +32,9 @@ pub(super) struct KeyLookup<'a> {
     connection: Option<PgConnection>,
     is_done: Option<&'a IsDone>,
     schema: Schema,
-    /// The consumers whose keys are searched. The first is the one given in the command. If the
-    /// database does not list it as a reader of the queue, the listed readers are searched too.
+    /// The consumers whose keys are searched. The first is the one that the command requests. If
+    /// the database does not list that consumer as a reader of the source queue, the readers that
+    /// it does list follow.
     consumers: Vec<Consumer>,
     /// Whether the requested consumer is the only known reader of the queue.
     is_only_reader: bool,
@@ -89,7 +90,8 @@ impl<'a> KeyLookup<'a> {
     }
 
     /// Returns which of `messages` have been processed. On Postgres, the stored fingerprint (a hash
-    /// of the body) must also match.
+    /// of the body) must also match. Only keys that are a MessageId or an outbox id are found, and
+    /// the time-ordered table is not searched.
     pub(super) async fn find_processed(
         &mut self,
         messages: &[Message],

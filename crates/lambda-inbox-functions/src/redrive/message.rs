@@ -53,9 +53,10 @@ fn age(message: &Message) -> Option<Duration> {
     UNIX_EPOCH.elapsed().ok()?.checked_sub(sent_timestamp)
 }
 
-/// Chooses the action for a message whose key is not in the inbox. The message is left in the DLQ
-/// if its key may have been pruned, or if it needs a stamp (the attribute that preserves its
-/// original MessageId) but already has the maximum number of attributes.
+/// Chooses the action for a message whose key was not found in the inbox. The message is left in
+/// the DLQ if it is older than `safe_age`, because its key may have been pruned. It is also left if
+/// it needs a stamp (the attribute that preserves its original MessageId) but already has the
+/// maximum number of attributes.
 pub(super) fn choose_action(
     message: &Message,
     key_kind: KeyKind,

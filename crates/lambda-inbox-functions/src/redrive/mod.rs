@@ -3,9 +3,10 @@
 //!
 //! SQS's built-in redrive gives each message a new MessageId. The MessageId is the default key, so
 //! the consumer could no longer detect a duplicate. This redrive stores the original MessageId in
-//! an attribute, called the *stamp*, and the consumer uses the stamp as the key. A message is
-//! deleted from the DLQ only after SQS has accepted its copy. If the process crashes in between,
-//! the next run sends another copy with the same stamp, which the consumer skips as a duplicate.
+//! an attribute, called the *stamp*, and the consumer uses the MessageId in the stamp as the key. A
+//! message is deleted from the DLQ only after SQS has accepted its copy. If the process crashes in
+//! between, the next run sends another copy with the same stamp, which the consumer skips as a
+//! duplicate.
 
 mod keys;
 mod message;
@@ -142,14 +143,15 @@ pub struct Redriven {
     /// In a dry run, the MessageIds of up to 100 messages that would be sent back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would_go_back: Vec<String>,
-    /// Why each message was left in the dead-letter queue, by MessageId, for up to 100 messages.
-    /// Also lists any id in `skip` that matched no message.
+    /// Why each message was left in the dead-letter queue, by MessageId, for up to 100 messages. If
+    /// the scan ran to its end and `sent` is not zero, this also lists any id in `skip` that
+    /// matched no message.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reasons: BTreeMap<String, String>,
     /// Whether this was a dry run, in which nothing was sent or deleted.
     pub dry_run: bool,
-    /// Whether the whole queue was scanned. If not, run the redrive again, but first wait five
-    /// minutes if `unseen` is not zero.
+    /// Whether the whole queue was scanned, except for FIFO messages that are blocked by those left
+    /// in it. If not, run the redrive again, but first wait five minutes if `unseen` is not zero.
     pub finished: bool,
     /// The error that stopped the run, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -160,6 +162,7 @@ pub struct Redriven {
 }
 
 /// Redrives messages until the dead-letter queue has been scanned once, or until the time is up.
+/// `is_done` looks up a key if the inbox is on DynamoDB or Redis.
 ///
 /// # Errors
 /// Returns a [`FunctionError`] only for a failure before any message has been moved. Later errors

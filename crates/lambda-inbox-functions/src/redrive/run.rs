@@ -29,6 +29,7 @@ const FROM_ANOTHER_QUEUE: &str = "it came from another queue, not the one in `to
 /// could not be redriven.
 const LISTED_MAX: usize = 100;
 
+/// One run of the `redrive` command, which scans the dead-letter queue (DLQ) once.
 pub(super) struct Run<'a> {
     pub(super) command: Redrive,
     pub(super) key_kind: KeyKind,
@@ -89,9 +90,10 @@ impl Run<'_> {
     /// Estimates how many messages this run did not receive, and decides whether it is finished.
     ///
     /// A queue that returns no more messages may still contain some. The estimate is the queue's
-    /// initial count (`before`) minus the messages seen. SQS's counts lag by a minute or more, so
-    /// the final count may still include messages that this run has deleted. The estimate is
-    /// therefore clamped between `final_count - seen_count` and `final_count - not_deleted`.
+    /// initial count (`before`), plus the copies that have returned to the DLQ, minus the messages
+    /// seen. It must also agree with the final count, which lags by a minute or more. It is
+    /// therefore clamped between `final_count - seen_count` (if SQS still counts all messages that
+    /// this run has deleted) and `final_count - not_deleted` (if SQS counts none of them).
     ///
     /// Source: Amazon SQS API Reference, "GetQueueAttributes".
     pub(super) fn count_unseen(&mut self, before: &Attributes) {

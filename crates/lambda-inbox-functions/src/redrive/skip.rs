@@ -22,7 +22,9 @@ pub(super) async fn validate_ids(
     let now = Instant::now();
     let until = now + until.saturating_duration_since(now).min(VISIBILITY_TIMEOUT) / 3;
     let mut has_more = Ok(true);
-    while has_more == Ok(true) && !malformed_ids(command, scan).is_empty() && Instant::now() < until
+    while has_more == Ok(true)
+        && !unmatched_malformed_ids(command, scan).is_empty()
+        && Instant::now() < until
     {
         has_more = scan.next_batch().await.map(|messages| messages.is_some());
     }
@@ -30,7 +32,7 @@ pub(super) async fn validate_ids(
     released
         .and(has_more)
         .map_err(|error| sqs_error(&scan.queue.url, error))?;
-    let ids = malformed_ids(command, scan);
+    let ids = unmatched_malformed_ids(command, scan);
     if !ids.is_empty() && scan.seen_ids.iter().any(|id| command.selects(id)) {
         return Err(FunctionError::SkipsNothing(ids.join(", ")));
     }
@@ -40,7 +42,7 @@ pub(super) async fn validate_ids(
 }
 
 /// Returns the skip ids that are still unmatched and do not look like a MessageId.
-fn malformed_ids(command: &Redrive, scan: &DlqScan) -> Vec<String> {
+fn unmatched_malformed_ids(command: &Redrive, scan: &DlqScan) -> Vec<String> {
     let mut ids = unmatched_ids(command, scan);
     ids.retain(|id| !is_uuid(&stored_id(id)));
     ids

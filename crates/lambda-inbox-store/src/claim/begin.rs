@@ -35,7 +35,8 @@ const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// mistaken for a dead connection.
 const QUICK_STATEMENT_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// Extra time for a claim on a slow server. Giving up earlier would open another connection, which
+/// The extra time to wait for a claim's response on a recently used connection, where a delay
+/// probably means that the server is slow. Giving up earlier would open another connection, which
 /// would slow the server further.
 pub(super) const SLOW_SERVER_ALLOWANCE: Duration = Duration::from_secs(2);
 
@@ -119,6 +120,7 @@ impl Connection {
         } else {
             (true, SLOW_SERVER_ALLOWANCE + expected_wait)
         };
+        // `has_raised_depth` is false until the connection's first transaction: see `begin`.
         let fits_one_round_trip =
             self.session.has_raised_depth && prepare_sql.is_none() && may_share_round_trip;
         let (mut transaction, sql) = if fits_one_round_trip {
@@ -158,7 +160,8 @@ impl Connection {
     }
 
     /// Returns the deadline for the next response, after which the connection counts as dead. This
-    /// is earlier than `until` only for a reused connection that has not responded yet.
+    /// is earlier than `until` only for a connection that is being reused and has not responded
+    /// since it was idle.
     pub(crate) fn first_response_deadline(
         &self,
         until: Instant,

@@ -20,7 +20,7 @@ type CommittedKeys = HashMap<Key, String>;
 
 impl Connection {
     /// Decides for each entry whether to claim its current key or its legacy key, and returns the
-    /// updated entries in the same order. This takes two round trips.
+    /// updated entries in the same order. This normally takes two round trips.
     pub(super) async fn choose_keys(
         self,
         entries: &[Arc<Entry>],

@@ -97,11 +97,11 @@ where
     Ok(value)
 }
 
-/// Runs `sql`, and returns the value of [`TYPE_LOOKUP_COUNT_SQL`] if `count_lookups` is true, or
-/// else 0.
+/// Runs `sql`, and returns a counter that grows whenever sqlx looks up a type
+/// ([`TYPE_LOOKUP_COUNT_SQL`]) if `count_lookups` is true, or else 0.
 ///
-/// The unique `column` name verifies that the response belongs to this query, which is not the case
-/// after an unfinished COPY.
+/// The result column gets the unique name `column`, so that this function fails if it receives
+/// another query's response. That happens after an unfinished COPY.
 async fn execute_and_count(
     connection: &mut PgConnection,
     sql: &str,

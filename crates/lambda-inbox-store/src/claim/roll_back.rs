@@ -11,7 +11,8 @@ use crate::schema::Profile;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a rollback may take. The limit is short because the rest of the batch waits for it.
+/// How long `Claim::roll_back` may take. The limit is short because the rest of the batch waits for
+/// it.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The column name of the test query that follows the ROLLBACK. It identifies that query's
@@ -22,7 +23,7 @@ impl Claim {
     /// Rolls back in two round trips, and returns the connection if it is still usable. Otherwise
     /// the connection is closed, and the server rolls back.
     ///
-    /// A slow response means that the server is still running a statement that the handler
+    /// A slow response usually means that the server is still running a statement that the handler
     /// abandoned. So this gives up early and closes the connection, which stops that statement.
     ///
     /// Cancel safe: dropping the future closes the connection.
@@ -84,8 +85,8 @@ impl Connection {
     }
 
     /// Returns the SQL that rolls back. On a direct connection it also releases the session's
-    /// advisory locks. The previous message's locks may still be held, because a single-key claim
-    /// releases them only if it inserts its row.
+    /// advisory locks. These may include locks left by the previous message's handler, because the
+    /// statement that claims a single key releases those only if it inserts its row.
     pub(super) fn roll_back_sql(&self) -> &'static str {
         match self.table().profile {
             Profile::Direct => "ROLLBACK; SELECT pg_advisory_unlock_all()",

@@ -14,9 +14,9 @@ use tokio::time::{Instant, timeout_at};
 pub(super) const HAS_CITUS_SQL: &str = "SELECT to_regclass('pg_dist_partition') IS NOT NULL";
 
 impl Connection {
-    /// Fails if `composed_sql` uses a Citus table. This takes one round trip on Citus
-    /// and none elsewhere. The result is not cached, because a table can be distributed at any
-    /// time.
+    /// Fails if `composed_sql`, which combines the claim and the handler's SQL, uses a Citus table.
+    /// This takes one round trip on Citus and none elsewhere. The result is not cached, because a
+    /// table can be distributed at any time.
     pub(super) async fn reject_citus_tables(
         &mut self,
         composed_sql: &str,

@@ -20,9 +20,9 @@ use tokio::time::timeout_at;
 const INSERT_TIME_PER_KEY: Duration = Duration::from_millis(1);
 
 impl Connection {
-    /// Opens a transaction and claims all `entries`. If the keys are probably new, this may try a
-    /// plain INSERT first, which is faster. If a key exists after all, it rolls back and retries
-    /// with ON CONFLICT.
+    /// Opens a transaction and claims all `entries`. If the keys are probably new (`are_new`), this
+    /// may try a plain INSERT first, which is faster. If a key exists after all, it rolls back and
+    /// retries with ON CONFLICT.
     pub(in crate::claim) async fn claim_many(
         mut self,
         entries: &[Arc<Entry>],
@@ -72,6 +72,8 @@ impl Connection {
             .record_result(are_new, all_inserted);
         let claim_or_connection = match result.transaction_id {
             Some(id) => ClaimOrConnection::Claim(Claim::new(transaction.connection, id)),
+            // No key was inserted. Flush the existing rows to disk, so that their messages can be
+            // acknowledged as duplicates.
             None if rows.iter().any(RowClaim::needs_flush) => {
                 let (_, connection) = transaction
                     .send_read_and_commit("", &[], true, limits)

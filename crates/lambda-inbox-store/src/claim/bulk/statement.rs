@@ -2,7 +2,8 @@
 //! sees only the *fresh* messages, whose keys this claim has just inserted.
 //!
 //! The claim and the user's SQL are combined into one *composed* statement, which runs in an
-//! implicit transaction. A batch therefore takes one round trip, and needs no separate COMMIT.
+//! implicit transaction. Without a pooler, a batch therefore normally takes one round trip, and
+//! needs no separate COMMIT.
 
 use super::citus::HAS_CITUS_SQL;
 use crate::claim::begin::{CLEAN_UP_SQL, Limits};
@@ -159,9 +160,10 @@ impl Connection {
     /// waits for other deliveries.
     ///
     /// This takes one round trip, or four behind a pooler. Each of these adds one more: the
-    /// connection is new, the database runs Citus, or another delivery commits a key while the
-    /// claim waits for it. If all messages are duplicates, the statement changes nothing, and two
-    /// more round trips follow.
+    /// connection is new or has been idle, the database runs Citus, or another delivery commits a
+    /// key while the claim waits for it. If all messages are duplicates, the statement changes
+    /// nothing, and two more round trips follow. Looking up legacy keys (those of an earlier
+    /// release) adds more, and so does retrying with ON CONFLICT after a plain INSERT has failed.
     ///
     /// # Errors
     /// [`Failure`], usually at [`Stage::Statement`]. Nothing is stored, unless the error's kind is
@@ -235,7 +237,8 @@ impl Connection {
         }
     }
 
-    /// Sends [`clean_up_sql`] without waiting for its response, which the next query reads.
+    /// Sends [`clean_up_sql`] without waiting for its response, which the next query reads. Does
+    /// nothing behind a pooler.
     async fn send_clean_up(&mut self) {
         if self.is_pooled() {
             return;
@@ -250,6 +253,7 @@ impl Connection {
 
     /// Falls back to an ordinary claim to get the result for each message. This is needed when no
     /// message was fresh, because the composed statement then aborts without returning any rows.
+    /// `error` is the cause of that abort, and is returned if a message turns out to be fresh.
     async fn claim_without_statement(
         self,
         rows: &[FreshRow<'_>],
@@ -314,7 +318,8 @@ impl Connection {
         self.table().profile == Profile::Pooled
     }
 
-    /// Tries the plain INSERT first if it is likely to succeed, and falls back to ON CONFLICT.
+    /// Runs the composed statement. If the keys are probably new, this may first try the variant
+    /// with a plain INSERT, which is faster. On a unique violation, it falls back to ON CONFLICT.
     async fn send_with_fallback(
         &mut self,
         statement: &Composed,
