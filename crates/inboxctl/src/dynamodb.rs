@@ -153,9 +153,9 @@ impl DynamoDbKeys {
         Ok(Some(KeyItem { id, run_token, key }))
     }
 
-    /// Deletes the item, unless the key has been committed again since we read it. Returns `false`
-    /// in that case. The same condition makes SDK retries safe, because a retry cannot delete a key
-    /// that was committed after the first attempt.
+    /// Deletes the item. If the key has been deleted and committed again since we read it, this
+    /// keeps the new item and returns `false`. That also makes it safe for the SDK to retry the
+    /// request.
     async fn delete(&self, found: &KeyItem) -> Result<bool, Error> {
         let request = self
             .client
@@ -200,13 +200,13 @@ impl DynamoDbKeys {
 struct KeyItem {
     /// The item's partition key.
     id: String,
-    /// A random token that identifies the commit that wrote the item.
+    /// A random token that identifies the delivery that wrote the item.
     run_token: String,
     key: BookedKey,
 }
 
 /// Returns the table that `explain`, `forget` and `redrive` use. Returns `None` if `--function` is
-/// set, because the operate function has its own settings.
+/// set, because the command then runs in that Lambda function, which has its own settings.
 pub(crate) fn table_name(common: &Common) -> Option<String> {
     DYNAMODB_TABLE
         .in_env()

@@ -1,5 +1,5 @@
 //! A spinner that shows that a command is still working. It is drawn only if standard error is a
-//! terminal, and never mixes with the command's output.
+//! terminal, and never appears on standard output.
 
 use indicatif::ProgressBar;
 use std::time::Duration;

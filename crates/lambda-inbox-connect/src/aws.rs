@@ -24,8 +24,9 @@ mod default_chain;
 
 /// The timeout for the TCP connection. It can be short, because the endpoint is in the same region.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout for an operation, including its retry and backoff. It is shorter than the database
-/// connection timeout, so that a slow AWS call times out first and is reported as the cause.
+/// The timeout for an operation, including its retry and backoff. It is shorter than the five
+/// seconds allowed for opening a database connection, so that a slow AWS call times out first and
+/// is reported as the cause.
 pub const OPERATION: Duration = Duration::from_secs(4);
 
 /// The TLS provider, which uses the same cryptography library as the database connection.

@@ -26,9 +26,9 @@ pub enum Pooler {
     None,
     /// A pooler that tracks each client's prepared statements across server sessions.
     Tracking,
-    /// A pooler that does not track prepared statements. The statement cache must then be disabled,
-    /// because sqlx names every client's first prepared statement `sqlx_s_1`, so one client could
-    /// run another's.
+    /// A pooler that does not track prepared statements. sqlx names every client's first prepared
+    /// statement `sqlx_s_1`, so one client could run another's. The statement cache must therefore
+    /// be disabled.
     Plain,
     /// A pooler in session mode, which gives each client its own server session. It does not
     /// forward startup options, so consumers treat it as [`Plain`](Self::Plain).
@@ -122,8 +122,8 @@ impl Connector {
         self.tls.weak_mode(self.login.fixed_options())
     }
 
-    /// Clears cached passwords and tokens. Call it before the execution environment is snapshotted,
-    /// so that the snapshot does not contain them.
+    /// Clears the cached secret or AWS credentials. Call it before the execution environment is
+    /// snapshotted, so that the snapshot does not contain them.
     pub fn forget(&self) {
         self.login.clear_cache();
     }
@@ -258,9 +258,9 @@ impl Connector {
     }
 }
 
-/// Uses the options unchanged, unless their TLS mode is `Prefer`. That mode is sqlx's default and
-/// may not have been chosen deliberately, so it is upgraded to `VerifyFull` for any server that is
-/// not on this machine.
+/// Connects with these options, and keeps their TLS mode unless it is `Prefer`. That mode is sqlx's
+/// default and may not have been chosen deliberately, so it is upgraded to `VerifyFull` for any
+/// server that is not on this machine.
 impl From<PgConnectOptions> for Connector {
     fn from(options: PgConnectOptions) -> Self {
         let mode = Some(options.get_ssl_mode()).filter(|mode| !matches!(mode, PgSslMode::Prefer));
@@ -282,8 +282,8 @@ const EXTRA_FLOAT_DIGITS: &str = "2";
 
 /// Returns whether `connection` goes through PgBouncer. Call this before you rely on session state.
 /// The connection must have been opened with sqlx's default `extra_float_digits`, because the check
-/// tests whether that setting took effect. It always does on a direct connection, whereas PgBouncer
-/// either rejects it or is configured to ignore it.
+/// tests whether that setting took effect. Postgres applies the setting, whereas PgBouncer either
+/// rejects it or is configured to ignore it.
 ///
 /// # Errors
 /// Returns an [`sqlx::Error`] if the server does not respond.

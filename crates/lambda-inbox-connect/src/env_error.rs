@@ -103,7 +103,7 @@ pub enum DatabaseEnvError {
         "{DB_TLS} lets the IAM token travel unencrypted; unset it, or use verify-full, verify-ca or require"
     )]
     TokenInTheOpen,
-    /// Startup options are set, but the pooler rejects them.
+    /// Startup options are set, but a pooler is configured, which would reject them.
     #[error(
         "{DB_POOLED} or the URL's pgbouncer=true declares a pooler, but DATABASE_URL or PGOPTIONS \
          has options, which RDS Proxy and PgBouncer reject; set them with ALTER ROLE .. SET \

@@ -156,7 +156,7 @@ pub enum ConnectError {
         /// The signer's error.
         source: Box<dyn Error + Send + Sync>,
     },
-    /// The database does not accept IAM tokens from this user.
+    /// The database rejected this user's IAM token.
     #[error(
         "IAM authentication failed for {user}; run GRANT rds_iam TO {user}, enable IAM \
          authentication on the instance, and grant the function's role rds-db:connect for this \
@@ -176,7 +176,8 @@ pub enum ConnectError {
 crate::debug_is_text!(ConnectError);
 
 impl ConnectError {
-    /// Returns whether the problem must be fixed before a retry can succeed.
+    /// Returns whether the problem is known to need a fix before a retry can succeed. Returns
+    /// `false` if it may be temporary, as a rejected password is during a rotation.
     pub fn needs_a_fix(&self) -> bool {
         match self {
             Self::UnknownIssuer { .. }
@@ -208,9 +209,9 @@ impl ConnectError {
     }
 }
 
-/// Returns the end of the error message for a rejected certificate. Citus generates an X.509
-/// version 1 certificate, but rustls can only parse version 3, so the connection fails even with
-/// `sslmode=require`.
+/// Returns the end of the error message for a rejected certificate. It includes advice if rustls
+/// cannot parse the certificate, which fails the connection even with `sslmode=require`. For
+/// example, Citus generates an X.509 version 1 certificate, but rustls can only parse version 3.
 fn certificate_problem(error: &sqlx::Error) -> &'static str {
     // Match on the message, because rustls has no error variant for an unsupported version. It
     // wraps webpki's error, whose type it does not export.

@@ -23,8 +23,8 @@ fn check_names(names: impl IntoIterator<Item = String>) -> Result<(), DatabaseEn
             table::NAMES
                 .iter()
                 .filter_map(|&setting| match setting.strip_prefix(PREFIX)? {
-                    // Omitting the `DB_` is a common mistake, so it counts as the closest possible
-                    // match.
+                    // Omitting `DB_`, as in `LAMBDA_INBOX_HOST`, is a common mistake, so it counts
+                    // as the closest possible match.
                     known if known.strip_prefix("DB_") == Some(suffix) => Some((1.0, setting)),
                     known => Some((jaro_winkler(known, suffix), setting)),
                 });

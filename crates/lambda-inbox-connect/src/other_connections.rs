@@ -24,6 +24,7 @@ const SQLX_TARGET: &str = "sqlx::query";
 const WRITE_COMMANDS: [&str; 5] = ["INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"];
 
 tokio::task_local! {
+    /// The SQL command of the current handler's first write on another connection.
     static FIRST_WRITE: Cell<Option<&'static str>>;
 }
 
@@ -52,8 +53,10 @@ pub fn with_filter(
 }
 
 /// Returns a layer that applies `filter` and detects writes. Unlike [`with_filter`], it also works
-/// in a subscriber that has per-layer filters. If `filter` has a span directive, those filters may
-/// miss a span that directly follows a discarded sqlx event.
+/// in a subscriber that has per-layer filters.
+///
+/// There is one limitation. If `filter` has a span directive such as `[refund]=info`, the per-layer
+/// filters may miss a span that directly follows an sqlx event that `filter` discards.
 pub fn layer<S: Subscriber>(filter: EnvFilter) -> impl Layer<S> {
     // When `WriteDetector` discards an event, per-layer filters are left with a stale decision,
     // which they could apply to the next event or span. `Interest::sometimes` prevents this by

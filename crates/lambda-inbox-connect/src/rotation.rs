@@ -1,8 +1,8 @@
 //! Defines how to retry a login after the server has rejected the password from a secret.
 //!
-//! A rotation stores the new password as the AWSPENDING version, sets it in the database, and only
-//! then makes it the current version. Between the last two steps, the current version can be
-//! rejected.
+//! A rotation stores the new password as the secret's `AWSPENDING` version, sets the password in
+//! the database, and only then makes that version current. Between the last two steps, the current
+//! version can be rejected.
 //!
 //! Source: AWS Secrets Manager User Guide, "Lambda rotation functions".
 

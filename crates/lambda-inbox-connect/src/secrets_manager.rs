@@ -26,6 +26,7 @@ const SERVICE: &str = "SECRETS_MANAGER";
 const LOGIN_MARGIN: Duration = Duration::from_millis(500);
 
 pub(crate) struct SecretLogin {
+    /// The host, port, database and user, as far as environment variables set them.
     target: Target,
     arn: String,
     region: String,
@@ -148,7 +149,8 @@ impl SecretLogin {
     }
 
     /// Returns the cached secret. Reads it from Secrets Manager first if nothing is cached, or if
-    /// the cache still holds `stale`.
+    /// the cache still holds `stale`, a secret that the caller has already read and wants
+    /// refreshed.
     async fn get_or_fetch_secret(
         &self,
         stale: Option<&Arc<Secret>>,

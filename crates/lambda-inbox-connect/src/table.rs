@@ -1,5 +1,6 @@
-//! Defines every environment variable that lambda-inbox reads. These rows are the single source for
-//! reading the settings, detecting misspelt names, and generating the table in the guide.
+//! Defines lambda-inbox's settings as a table, with one row for each environment variable. The rows
+//! are the single source for reading the settings, detecting misspelt names, and generating the
+//! table in the guide.
 //!
 //! To add a setting, add a row here and use its constant where the value is read. A failing test
 //! then explains how to regenerate the guide.

@@ -33,8 +33,9 @@ pub(super) enum Action {
     Retry { ids: Vec<String> },
     /// Skips an outbox message, so that it is never sent.
     Skip { id: String },
-    /// Retries parked records. `seen_at` is when the UI loaded them, and any record that has failed
-    /// again since then is left alone.
+    /// Retries parked records, which are failed stream or broker records that wait for an operator.
+    /// `seen_at` is when the UI loaded them, and any record that has failed again since then is
+    /// left alone.
     RunParked { ids: Vec<String>, seen_at: String },
     /// Deletes parked records. `seen_at` works as in `RunParked`.
     DropParked { ids: Vec<String>, seen_at: String },
@@ -338,9 +339,9 @@ fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> 
         "{} {sent_label} to {to}.",
         pluralize(report.sent, "message")
     )];
-    // `booked` counts the messages that the redrive recognizes as already processed. Omit a count
-    // of zero, which would wrongly suggest that there are no duplicates. If the key is in the body,
-    // only the consumer can recognize them.
+    // `booked` counts the messages that the redrive recognizes as already processed. It cannot
+    // recognize any if the key is in the body, so omit a count of zero, which would wrongly suggest
+    // that there are no duplicates.
     if report.booked > 0 {
         let processed = pluralize(report.booked, "message");
         facts.push(format!(

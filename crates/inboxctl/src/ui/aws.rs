@@ -95,8 +95,8 @@ const QUEUE_METRICS: [(&str, &str); 2] = [
     ("oldest", "ApproximateAgeOfOldestMessage"),
 ];
 
-/// The values of each chart series, one for each bar. A value is `None` if CloudWatch has no data
-/// point for that bar.
+/// The values of each chart series, one for each bar (time interval) of the chart. A value is
+/// `None` if CloudWatch has no data point for that bar.
 type Series = BTreeMap<&'static str, Vec<Option<f64>>>;
 
 /// Returns a consumer's chart series. Function metrics require `--consumer-function`, and queue

@@ -176,7 +176,8 @@ impl App {
         }
     }
 
-    /// Returns the name of the UI's data source, which is the operate function or the database.
+    /// Returns the name of the UI's data source, which is the Lambda function in `--function`, or
+    /// else the database.
     fn data_source_name(&self) -> String {
         self.common
             .function

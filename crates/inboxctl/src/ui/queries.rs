@@ -38,7 +38,7 @@ pub(super) enum Question {
         consumer: Option<String>,
     },
     Outbox,
-    /// The parked records with the given id, or only the record counts if there is no id.
+    /// The counts of failed stream and broker records. Given an id, also the matching records.
     Glance(Glance),
     Parked,
     ParkedBody {
@@ -136,8 +136,8 @@ impl Question {
     }
 }
 
-/// An older function fails with a deserialization error if it does not know a command. This
-/// replaces that error with advice to upgrade.
+/// Replaces a deserialization error with advice to upgrade. The deployed function (`--function`)
+/// returns that error if it is too old to know a command.
 fn explain_if_too_old(error: Error) -> Error {
     match is_too_old(&error) {
         true => TOO_OLD.into(),

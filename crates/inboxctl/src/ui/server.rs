@@ -116,9 +116,9 @@ async fn guard(request: Request, next: Next) -> Response {
     response
 }
 
-/// Returns whether the `Host` header is a loopback address, and any `Origin` header matches it. The
-/// host is checked because another site can point its own name at 127.0.0.1 (DNS rebinding). Any
-/// port is accepted, so that SSH tunnels work.
+/// Returns whether the `Host` header names `127.0.0.1` or `localhost`, and any `Origin` header
+/// matches it. The host is checked because another site can point its own name at 127.0.0.1 (DNS
+/// rebinding). Any port is accepted, so that SSH tunnels work.
 fn is_local_same_origin(headers: &HeaderMap) -> bool {
     let host = headers.get(HOST).and_then(|value| value.to_str().ok());
     let host = host.unwrap_or_default();
@@ -129,6 +129,7 @@ fn is_local_same_origin(headers: &HeaderMap) -> bool {
         && origins.all(|origin| *origin == format!("http://{host}"))
 }
 
+/// Handles `POST /api`. The string in `state` is the expected `Authorization` header.
 async fn api(
     State(state): State<Arc<(Arc<App>, String)>>,
     headers: HeaderMap,

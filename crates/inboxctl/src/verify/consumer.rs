@@ -24,7 +24,8 @@ const MISSING_RECORD_PATTERN: &str = r"(?i)^$|index|undefined|not iterable|unpac
 pub(super) const SEE_LOG_HINT: &str =
     "For more details, see the function's log and the guide \"Connecting\".";
 
-/// A function whose inbox has answered a direct invocation, and therefore recognizes probes.
+/// A function whose inbox has answered a direct invocation, and therefore recognizes probes. A
+/// *probe* is a test message whose key the inbox commits without running the handler.
 pub(super) struct Consumer {
     /// The consumer name that the function passes to its inbox.
     pub(super) name: String,
@@ -80,8 +81,9 @@ impl Response {
 }
 
 impl Consumer {
-    /// Invokes the function to find out whether it has an inbox that recognizes probes. This is
-    /// safe with every inbox release, because the event has no records to pass to a handler.
+    /// Invokes the function to find out whether it has an inbox that recognizes probes. Fails
+    /// without invoking it unless the user has given `consent`. The invocation is safe with every
+    /// inbox release, because the event has no records to pass to a handler.
     pub(super) async fn detect(
         target: &Target,
         consent: &Result<(), Problem>,
@@ -154,8 +156,8 @@ impl Consumer {
         }
     }
 
-    /// Sends probes (test messages) in `look-up` mode. In this mode the inbox commits nothing, so
-    /// it lists each new probe in `batchItemFailures`.
+    /// Sends probes in `look-up` mode. In this mode the inbox commits nothing, so it lists each new
+    /// probe in `batchItemFailures`.
     ///
     /// If the function returns an error instead, the result is "not checked" rather than a failure,
     /// because SQS would redeliver the messages in that case too.
@@ -170,15 +172,16 @@ impl Consumer {
         )
     }
 
-    /// Invokes the function with these records. `command` is `look-up` or `probe`.
+    /// Invokes the function with these records. `command` is `probe` to commit a probe's key, or
+    /// `look-up` to only check whether it has committed.
     pub(super) async fn send(&self, command: &str, records: &[Value]) -> Result<Response, Problem> {
         let event = json!({ "lambdaInbox": command, "Records": records });
         invoke_inbox(&self.arn, event, self.log_type.clone()).await
     }
 }
 
-/// Lambda returns only the last 4 KB of an invocation's log, so a log of at least this length may
-/// be truncated.
+/// The length from which an invocation's log may be truncated, because Lambda returns only its last
+/// 4 KB.
 const LOG_TAIL_BYTES: usize = 4000;
 
 const UNSUPPORTED_ENGINE: &str = "Probes are only supported on Postgres and DynamoDB.";

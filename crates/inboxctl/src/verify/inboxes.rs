@@ -16,9 +16,9 @@ pub(super) const CODE: &str = "several-inboxes";
 pub(super) async fn check(report: &mut Report, consumer: &Consumer, is_accepted: bool) {
     let result = match consumer.logged_consumer_names().await {
         Ok((names, _)) if names.iter().any(|name| *name != names[0]) => {
-            // Several inboxes make the report inconclusive, which changes the exit code. This does
-            // not apply to functions on release 0.1.4. We recognize that release by the missing
-            // record count, which was added in 0.1.5.
+            // Several inboxes make the report inconclusive, which changes the exit code, unless the
+            // user has passed `--accept`. Functions on release 0.1.4 are exempt too. They are
+            // recognized by not reporting a record count, which was added in 0.1.5.
             report.is_inconclusive |= consumer.reports_record_count && !is_accepted;
             Err(Problem::NotChecked(format!(
                 "The function passes each event to several inboxes ({}). Messages are lost unless it merges the batchItemFailures \

@@ -1,4 +1,5 @@
-//! Checks that CloudWatch extracts a metric from the log line that the inbox writes for a probe.
+//! Checks that CloudWatch extracts a metric from the log line that the inbox writes for a probe (a
+//! test message).
 
 use super::report::{CheckResult, Problem, request_error};
 use super::target::Target;

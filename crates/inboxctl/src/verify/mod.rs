@@ -203,7 +203,8 @@ impl Verify {
     }
 
     /// Adds the `prune` check to the report. If the dry run found keys for `consumer`, it also adds
-    /// the `retention` check.
+    /// the `retention` check. `has_probe_key` means that a probe has committed, so the dry run
+    /// should find at least that key.
     async fn check_prune(
         &self,
         report: &mut Report,

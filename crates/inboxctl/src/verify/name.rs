@@ -8,8 +8,8 @@ pub(super) const SHARED_CODE: &str = "consumer-name-shared";
 /// The `--accept` code for a consumer name that has changed.
 pub(super) const CHANGED_CODE: &str = "consumer-name-changed";
 
-/// The database reports both a shared and a changed name under this key, so only the warning's text
-/// tells them apart.
+/// The key in `Warnings` for a problem with the consumer name. The database uses it for both a
+/// shared and a changed name, so only the warning's text tells them apart.
 const WARNING_KEY: &str = "shared_names";
 /// The beginning of the warning about a changed name.
 const CHANGED_WARNING_PREFIX: &str = "this function has changed";

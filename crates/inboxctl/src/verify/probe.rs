@@ -115,8 +115,8 @@ impl<'a> Probe<'a> {
     }
 
     /// Checks that the response lists an uncommitted probe as failed. If it does not, the user's
-    /// wrapper code probably discards the inbox's response, and every failed message is lost. Call
-    /// this before the probe commits.
+    /// code around the inbox (the *wrapper*) probably discards the inbox's response, and every
+    /// failed message is lost. Call this before the probe commits.
     pub(super) async fn check_response(&self) -> CheckResult {
         let response = self.consumer.look_up(&[self.record()]).await?;
         let is_reported = self.is_listed_in(&response.failed_ids);

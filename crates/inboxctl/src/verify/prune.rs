@@ -39,8 +39,9 @@ pub(super) fn lists_consumer(response: &Value, consumer: &str) -> bool {
     found.any(|item| item == consumer || item["consumer"] == consumer)
 }
 
-/// Evaluates the dry run's response. If a probe has committed (`has_probe_key`), at least one key
-/// exists. A prune that finds none must then have the wrong consumer name or the wrong database.
+/// Evaluates the dry run's response. If a probe (a test message) has committed (`has_probe_key`),
+/// at least one key exists. If a complete dry run then finds none, the prune function has the wrong
+/// consumer name, database or schema.
 pub(super) async fn check(
     function: &str,
     target: &Target,

@@ -93,8 +93,8 @@ pub(super) struct Report {
     lines: Vec<Line>,
     /// Warnings about alarms, which do not count as checks and do not affect the exit code.
     warnings: Vec<Line>,
-    /// Whether we skipped a check that could have revealed message loss. If so, the result cannot
-    /// be "Verified".
+    /// Whether an essential check gave no result, such as one that could have revealed message
+    /// loss. If so, the result cannot be "Verified".
     pub(super) is_inconclusive: bool,
 }
 

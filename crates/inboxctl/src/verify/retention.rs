@@ -111,7 +111,10 @@ struct PruneFunction<'a> {
 }
 
 impl PruneFunction<'_> {
-    /// Checks that no other prune function deletes the consumer's keys too early.
+    /// Checks that no other prune function deletes the consumer's keys too early. `needed` is how
+    /// long a message can be redelivered according to the prune function's settings.
+    /// `needed_with_redrive` includes its time in the dead-letter queue, even if those settings do
+    /// not.
     ///
     /// The check fails only if another function is explicitly configured with this database, this
     /// consumer and a retention below `needed`. In less certain cases, the result is "not checked".
@@ -167,8 +170,8 @@ impl PruneFunction<'_> {
     }
 
     /// Returns how long a function with these variables would keep the consumer's keys, or `None`
-    /// if it would not prune them. The second value is true if the variables set both the consumer
-    /// and the retention explicitly.
+    /// if they do not show that it applies its own retention to those keys. The second value is
+    /// true if the variables set both the consumer and the retention explicitly.
     fn configured_retention(&self, variables: &Variables) -> Option<(Duration, bool)> {
         let settings = parse_settings(variables).ok()?;
         let retention = settings.retention();

@@ -1,4 +1,5 @@
-//! Runs the doctor, and adds its findings to the report as checks.
+//! Checks the deployment's settings by running `inboxctl doctor`, and adds its findings to the
+//! report as checks.
 
 use super::report::{Problem, Report};
 use super::target::Target;

@@ -1,5 +1,5 @@
 //! Reads the configuration of the consumer function and its queue from AWS, and checks that a probe
-//! can reach only that function.
+//! (a test message) can reach only that function.
 
 use super::report::{CheckResult, Problem, request_error};
 use crate::call::{Error, aws_config, find_queue, region};
@@ -145,9 +145,9 @@ impl Target {
         }
     }
 
-    /// Checks that a probe (a test message) can reach only the function version that `verify` has
-    /// examined. Any other version or function might not recognize the probe, and would then pass
-    /// it to its handler.
+    /// Checks that a probe can reach only the function version that `verify` has examined. Any
+    /// other version or function might not recognize the probe, and would then pass it to its
+    /// handler.
     pub(super) async fn require_single_reader(&self) -> Result<(), Problem> {
         let not_sent = |reason: &str| {
             Err(Problem::not_checked(format!(
@@ -209,8 +209,8 @@ impl Target {
         attributes.map_err(request_error("sqs:GetQueueAttributes"))
     }
 
-    /// Finds the functions in this region that may use the same database as `variables`. Also
-    /// returns how many functions were skipped because the user cannot read their variables.
+    /// Finds the functions in this region that may use the database that `variables` configure.
+    /// Also returns how many functions were skipped because the user cannot read their variables.
     pub(super) async fn functions_sharing_database(
         &self,
         variables: &Variables,

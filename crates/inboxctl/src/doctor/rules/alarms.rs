@@ -1,4 +1,5 @@
-//! Rules for alarms whose metric never changes, so that they look healthy but never fire.
+//! Rules for alarms that watch the wrong metric or dimensions, and so look healthy while messages
+//! fail.
 
 use super::{Finding, Severity};
 use crate::doctor::model::deployment::Deployment;
@@ -24,7 +25,7 @@ pub(crate) fn watched_function(alarm: &Alarm) -> Option<&str> {
 /// Returns whether an alarm with this namespace and metric may be one that never fires (see
 /// [`never_firing`]). Pass `None` for a namespace or metric that is unknown.
 ///
-/// Callers use this to decide whether to list an alarm with unknown values as not checked.
+/// An alarm with unknown values is listed as "not checked" only if this returns `true`.
 pub(crate) fn may_never_fire(namespace: Option<&str>, metric: Option<&str>) -> bool {
     match namespace {
         Some(INBOX_NAMESPACE) => true,

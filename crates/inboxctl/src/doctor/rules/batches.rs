@@ -111,6 +111,7 @@ pub(super) fn reserved_concurrency(
     let findings = deployment.sqs_mappings.iter().filter_map(|mapping| {
         let function = &mapping.function;
         let reserved = *function.reserved_concurrency.value()?;
+        // A function without an id cannot be referenced from another stack.
         let searched = function
             .id
             .as_ref()

@@ -68,6 +68,8 @@ fn peak_demand(mapping: &Mapping) -> Option<(u64, u64)> {
     ))
 }
 
+/// Returns the finding for `mapping`. `others` is the peak connection count of all other mappings,
+/// and `limit` is the number of connections that the database allows.
 fn too_many_connections(
     mapping: &Mapping,
     (invocations, per_invocation): (u64, u64),

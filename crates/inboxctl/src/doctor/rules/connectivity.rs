@@ -55,8 +55,8 @@ pub(crate) fn may_use_undeclared_proxy(function: &Function) -> bool {
 
 /// Reports each consumer that calls SQS but has no network route to it.
 ///
-/// `reaches_sqs` is the result of a connectivity test by the operate function (`--function`), which
-/// runs in the consumers' network. It is `None` if that test did not run.
+/// `reaches_sqs` is the result of a connectivity test by the deployed lambda-inbox-operate function
+/// (`--function`), which runs in the consumers' network. It is `None` if that test did not run.
 pub(crate) fn check_route_to_sqs(deployment: &Deployment, reaches_sqs: Option<bool>) -> Report {
     let mut report = Report::default();
     let calls_sqs = |function: &Function| {

@@ -118,7 +118,8 @@ fn new_dlq_snippet(queue: &Queue) -> String {
 
 /// Reports a standard queue whose retention period is at least as long as its dead-letter queue's.
 /// A message keeps its original enqueue time when it moves, so it can expire soon after reaching
-/// the DLQ. FIFO queues are not affected, because they reset that time.
+/// the DLQ. FIFO queues are not affected, because they reset that time. A DLQ that already has the
+/// maximum retention period is not reported.
 ///
 /// Source: Amazon SQS Developer Guide, "Setting up dead-letter queue message retention".
 pub(super) fn short_retention(mapping: &Mapping) -> Option<Finding> {

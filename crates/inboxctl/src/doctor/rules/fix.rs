@@ -209,8 +209,8 @@ impl FixTarget {
     }
 
     /// Wraps configuration lines in their resource block, with a comment that tells the user to
-    /// merge it into the existing resource. If it were pasted as a second resource with the same
-    /// name, it would replace the first.
+    /// merge the block into the existing resource. Otherwise the user might paste it as a second
+    /// resource with the same name, which in a template would replace the first.
     pub(crate) fn wrap_in_resource(&self, lines: &str) -> String {
         const MERGE: &str = "Merge into the existing";
         match self {

@@ -1,5 +1,5 @@
-//! Rules for key derivation and key retention. The prune function deletes old keys, and it must
-//! keep each key for as long as its message can be redelivered.
+//! Rules for key derivation and key retention. The prune function (*prune* for short) deletes old
+//! keys, and it must keep each key for as long as its message can be redelivered.
 
 use super::{Finding, Mapping, Severity, show};
 use crate::doctor::model::deployment::Deployment;
@@ -146,7 +146,8 @@ pub(super) fn check_retention(
 /// The name of a source whose messages outlive their keys, and the corresponding finding.
 type SourceFinding = (String, Finding);
 
-/// Returns the deployment's prune functions, excluding any function that has a mapping.
+/// Returns the deployment's prune functions, excluding any function that has an event source
+/// mapping and is therefore a consumer.
 fn prunes_of(deployment: &Deployment) -> impl Iterator<Item = &Function> {
     let readers = || deployment.readers().map(|reader| &reader.name);
     let functions = deployment.functions.iter();
@@ -277,7 +278,8 @@ fn records_outlive_keys(
     }))
 }
 
-/// Returns the finding for a prune whose retention is too short for `queue`.
+/// Returns the finding for a prune whose retention is too short for `queue`, which can also be the
+/// name of a stream or broker.
 fn pruned_too_early(
     prune: &Function,
     queue: &str,

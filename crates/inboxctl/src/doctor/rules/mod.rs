@@ -40,7 +40,8 @@ use lambda_inbox_connect::table::RETENTION;
 
 /// Checks the deployments, and returns the findings together with what could not be checked.
 ///
-/// The caller runs the remaining rules, which depend on whether a server was examined.
+/// This omits the rules that depend on whether a Postgres or Redis server was examined, such as
+/// `check_connections`. The caller runs those separately.
 pub(crate) fn check(deployments: &[Deployment]) -> Report {
     let mut report = Report::default();
     let mut findings = Vec::new();
@@ -118,8 +119,9 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
     report
 }
 
-/// Returns a `not_checked` line for each environment variable that a rule needs but whose value is
-/// unknown. If all variables are hidden, the code in `input/` has already reported that.
+/// Returns a `not_checked` line for each TLS, pooler or key retention variable that a rule needs
+/// but whose value is unknown. If none of the function's variables can be read, the code in
+/// `input/` has already reported that.
 fn unknown_variables(mapping: &Mapping) -> Vec<String> {
     let function = &mapping.function;
     let mut names = Vec::new();
@@ -236,7 +238,8 @@ fn mapping_disabled(mapping: &Mapping) -> Option<Finding> {
         seen += &format!(" Messages waiting: {messages}.");
     }
     if let Some(age) = mapping.queue.oldest_message_age {
-        // This is a lower bound, because the metric excludes messages that keep failing.
+        // This is a lower bound, because `ApproximateAgeOfOldestMessage` excludes messages that
+        // keep failing.
         seen += &format!(" The oldest is at least {} old.", show(age));
     }
     (!is_enabled).then(|| Finding {
@@ -272,7 +275,7 @@ fn filter_deletes_messages(mapping: &Mapping) -> Option<Finding> {
 
 impl Mapping {
     /// Copies the accepted finding codes from the mapping, its function and its queue to `finding`.
-    /// Users can accept a mapping's finding on any of the three resources.
+    /// Users can accept (suppress) a mapping's finding on any of the three resources.
     fn with_accepted_codes(&self, mut finding: Finding) -> Finding {
         for declaration in [
             &self.declaration,

@@ -14,6 +14,8 @@ const FAN_OUT_FOR_SQS: &str =
 const FAN_OUT_FOR_BROKERS: &str =
     "Feed the queues from a RabbitMQ exchange or an ActiveMQ virtual topic.";
 
+/// Reports shared queues, and DynamoDB streams with too many readers. Any assumption that this
+/// requires is added to `assumed`, which the report lists.
 pub(super) fn check(deployments: &[Deployment], assumed: &mut Vec<String>) -> Vec<Finding> {
     let streams = || {
         deployments

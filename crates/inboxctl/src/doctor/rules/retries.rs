@@ -24,8 +24,8 @@ const SHORT_RECORD_AGE: Duration = Duration::from_secs(3_600);
 /// The retry limit to propose. It matches this project's template.
 const RETRIES_ADVISED: u64 = 1_000;
 
-// At the latest, a failing record gets the status `stored` once it has failed three times and
-// reached one of the following three limits. See docs/guide/parking.md.
+// The inbox stores a record that has failed at least three times as soon as it reaches one of the
+// following limits, if not earlier. See "The exact rule" in docs/reference/parking.md.
 const STORE_AFTER_FAILURES: u64 = 500;
 /// The record age limit, which applies only to Kinesis and DynamoDB.
 const STORE_AT_RECORD_AGE: Duration = Duration::from_secs(20 * 3_600);
@@ -43,7 +43,7 @@ pub(super) fn check(mapping: &StreamMapping) -> Vec<Finding> {
 impl StreamMapping {
     /// Returns whether the mapping supports batch bisection, retry limits and record age limits. On
     /// Kafka, all three need queue mode or provisioned pollers.
-    fn can_bisect(&self) -> Option<bool> {
+    fn supports_retry_settings(&self) -> Option<bool> {
         match self.kind {
             SourceKind::ShardedStream => Some(true),
             SourceKind::Kafka if self.is_queue_mode? => Some(true),
@@ -52,10 +52,11 @@ impl StreamMapping {
         }
     }
 
-    /// Returns the retry limit that is in effect. Kafka without provisioned pollers ignores the
-    /// configured limit, and a Kafka mapping with a destination but no limit gets Lambda's default.
+    /// Returns the retry limit that is in effect. A Kafka mapping ignores the configured limit
+    /// unless it has provisioned pollers or is in queue mode. A Kafka mapping with a destination
+    /// but no limit gets Lambda's default.
     fn effective_retries(&self) -> Setting<u64> {
-        let configured = match self.can_bisect() {
+        let configured = match self.supports_retry_settings() {
             Some(true) => self.retries_max,
             Some(false) => Setting::Unset,
             None => Setting::Unknown,
@@ -86,7 +87,7 @@ impl StreamMapping {
     /// Returns the maximum record age, if it is set and the mapping supports it.
     fn effective_age_max(&self) -> Option<Duration> {
         let seconds = self.age_seconds_max.value().copied();
-        let seconds = seconds.filter(|_| self.can_bisect() == Some(true));
+        let seconds = seconds.filter(|_| self.supports_retry_settings() == Some(true));
         seconds.map(Duration::from_secs)
     }
 
@@ -131,7 +132,7 @@ impl StreamMapping {
 }
 
 /// Reports a Kafka mapping in queue mode that relies on that mode's low default limits. Once it has
-/// a destination and its own retry limit, the other rules apply instead.
+/// a destination and a retry limit above zero, the other rules apply instead.
 fn queue_mode_defaults(mapping: &StreamMapping) -> Option<Finding> {
     let mut changes = vec![(&RETRIES_MAX, RETRIES_ADVISED.to_string())];
     if mapping.bisects != Some(true) {
@@ -167,7 +168,7 @@ fn queue_mode_defaults(mapping: &StreamMapping) -> Option<Finding> {
 /// Reports a mapping that discards a whole batch because of one bad record.
 fn not_bisected(mapping: &StreamMapping) -> Option<Finding> {
     let discard_text = mapping.discard_sentence()?;
-    let (seen, fix) = match mapping.can_bisect()? {
+    let (seen, fix) = match mapping.supports_retry_settings()? {
         true if mapping.bisects? => return None,
         true => (
             format!("{discard_text}, and BisectBatchOnFunctionError is off."),
@@ -181,7 +182,7 @@ fn not_bisected(mapping: &StreamMapping) -> Option<Finding> {
     let mut why =
         "One bad record causes its whole batch to be discarded, so the good records are never processed."
             .to_owned();
-    if !mapping.can_bisect()? {
+    if !mapping.supports_retry_settings()? {
         why += &mapping.inbox_explanation();
     }
     Some(mapping.finding(
@@ -245,7 +246,7 @@ fn no_limit(mapping: &StreamMapping) -> Option<Finding> {
         &why,
         &mapping.common.fix_target.combined_snippet(&changes),
     ];
-    (is_unlimited && mapping.can_bisect()?).then(|| {
+    (is_unlimited && mapping.supports_retry_settings()?).then(|| {
         mapping.finding(
             Severity::Warning,
             "no-retry-limit",
@@ -273,7 +274,7 @@ fn few_retries(mapping: &StreamMapping) -> Option<Finding> {
             .effective_age_max()
             .is_some_and(|age| match (has_inbox, mapping.kind) {
                 // A record can already be old when it first fails, for example if the mapping was
-                // disabled for a while. So compare with the inbox's age limit rather than
+                // disabled for a while. So compare with `STORE_AT_RECORD_AGE` rather than
                 // `blocking_time_max`.
                 (true, SourceKind::ShardedStream) => age <= STORE_AT_RECORD_AGE,
                 (true, _) => age <= mapping.blocking_time_max(),
@@ -302,6 +303,6 @@ fn few_retries(mapping: &StreamMapping) -> Option<Finding> {
         &why,
         &mapping.common.fix_target.combined_snippet(&changes),
     ];
-    (mapping.can_bisect()? && (has_few_retries || has_short_age_limit))
+    (mapping.supports_retry_settings()? && (has_few_retries || has_short_age_limit))
         .then(|| mapping.finding(severity, "few-retries", property, texts))
 }

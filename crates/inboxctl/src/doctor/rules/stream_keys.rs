@@ -5,8 +5,8 @@ use super::{Finding, Severity};
 use crate::doctor::model::stream::StreamMapping;
 
 /// Reports a mapping with enhanced fan-out. Lambda can then spread the user records of one
-/// aggregated Kinesis record over two batches, and they can get the same default key. This is only
-/// a note, because most producers do not aggregate records.
+/// aggregated Kinesis record over two batches, so that two different user records get the same
+/// default key. This is only a note, because most producers do not aggregate records.
 pub(super) fn fan_out(mapping: &StreamMapping) -> Option<Finding> {
     let texts = [
         "The mapping reads Kinesis with enhanced fan-out.",

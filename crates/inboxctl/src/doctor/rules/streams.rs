@@ -45,7 +45,7 @@ pub(super) fn check(deployments: &[Deployment], not_checked: &mut Vec<String>) -
             .into_iter()
             .chain(mapping_findings)
             .chain(retries::check(mapping))
-            // Only a broker deletes the records that a filter excludes. A stream keeps them.
+            // Records that a filter excludes are deleted on Amazon MQ, whereas a stream keeps them.
             .chain(
                 filter_deletes_messages(&mapping.common)
                     .filter(|_| mapping.kind == SourceKind::Broker),

@@ -48,7 +48,8 @@ pub(super) fn publish_denied(topic: &Topic) -> Vec<Finding> {
     findings
 }
 
-/// Returns a `not_checked` line for each policy that the doctor could not read completely.
+/// Returns a `not_checked` line for each policy whose effect on CloudWatch the doctor could not
+/// determine.
 pub(super) fn policies_not_checked(topic: &Topic) -> Vec<String> {
     let name = &topic.name;
     let mut lines = Vec::new();

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 /// The oldest schema version that this release supports, according to the changelog.
 const SUPPORTED_VERSION_MIN: i64 = 18;
-/// How long a key may outlive its retention period without a warning. The prune runs daily, so this
-/// allows for one missed run.
+/// How long a key may outlive its retention period without a warning. The prune function runs
+/// daily, so this allows for one missed run.
 const PRUNE_DELAY_SECONDS_MAX: f64 = 2.0 * 86_400.0;
 /// Partitions must exist for at least this many days, including today. The prune creates them a
 /// week ahead, so fewer days suggest that it has stopped running.
@@ -26,8 +26,8 @@ const TRANSACTION_SECONDS_MAX: f64 = 3_600.0;
 const CONSUMER_DUTY: &str = "consumer";
 const RETENTION_NOT_CHECKED: &str = "whether old keys are pruned: pass the lambda-inbox-operate function as --function, or set \
                             LAMBDA_INBOX_RETENTION and LAMBDA_INBOX_RETENTION_PER_CONSUMER to the prune function's values";
-/// How long an outbox message may remain unsent before it is reported. The relay runs every minute,
-/// so this allows for about ten runs.
+/// How long an outbox message may remain unsent before it is reported. The relay, which sends such
+/// messages, runs every minute, so this allows for about ten runs.
 const UNSENT_SECONDS_MAX: f64 = 600.0;
 /// A table is reported only if its dead rows exceed both this number and half of its live rows.
 /// Smaller counts are harmless in a table of any size. Autovacuum starts when a fifth of the rows
@@ -37,8 +37,8 @@ const DEAD_ROWS_MAX: i64 = 100_000;
 /// Runs all checks on the database.
 ///
 /// `is_local` means that this process connected to the database directly, rather than through the
-/// operate function (`--function`). The facts then reflect the local role and settings, not those
-/// of the deployed functions.
+/// deployed lambda-inbox-operate function (`--function`). The facts then reflect the local role and
+/// settings, not those of the deployed functions.
 pub(crate) fn check(facts: &Facts, is_local: bool) -> Report {
     let Facts { way, database } = facts;
     let mut report = Report::default();
@@ -61,6 +61,8 @@ pub(crate) fn check(facts: &Facts, is_local: bool) -> Report {
     report
         .findings
         .extend(other_servers::foreign_writes(database));
+    // The connected role is always checked for the operate function's privileges. Ignore that
+    // result for a local connection, which may use a different role than the function does.
     let lacking = database.lacking.iter();
     let lacking = lacking.filter(|lacking| {
         !is_local || lacking.duty == CONSUMER_DUTY || lacking.role != database.role

@@ -14,6 +14,7 @@ const CPU_WAIT_THRESHOLD: f64 = 0.25;
 /// least half of the active ones. A few sessions are always waiting, even on a healthy server.
 const WAITING_SESSIONS_THRESHOLD: f64 = 4.0;
 
+// The explanation and the fix for each kind of bottleneck.
 const CPU_BOUND: [&str; 2] = [
     "All CPU cores are busy. More concurrent invocations or connections only make each message \
      slower.",
@@ -46,6 +47,7 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
         }
         return report;
     };
+    // `hidden` is the average number of writing sessions whose state this role may not see.
     if load.hidden >= 1.0 {
         report.not_checked.push(format!(
             "whether the server is near its limit, and other roles' long transactions, because {0} cannot see their sessions: \
@@ -53,9 +55,9 @@ pub(super) fn check(database: &DatabaseFacts) -> Report {
             database.role, database.schema
         ));
     }
-    // `stalled` is the average number of sessions that have waited over two seconds for a
-    // synchronous standby. They still hold their locks and block other sessions, so return early to
-    // avoid reporting the locks as the cause.
+    // `stalled` is the average number of sessions that are waiting for a synchronous standby in a
+    // query that started over two seconds ago. They still hold their locks and block other
+    // sessions, so return early to avoid reporting the locks as the cause.
     if load.stalled > 0.5 {
         report.findings.push(stalled_standby(database));
         return report;

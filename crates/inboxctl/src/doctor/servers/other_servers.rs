@@ -8,6 +8,7 @@ use lambda_inbox_functions::examine::DatabaseFacts;
 /// tables.
 const NAMES_MAX: usize = 5;
 
+/// Reports a Citus database on which `citus_two_phase.sql` has not been fully applied.
 pub(super) fn missing_citus_script(database: &DatabaseFacts) -> Option<Finding> {
     let gaps = database.citus_gaps.as_ref()?;
     let schema = &database.schema;

@@ -1,5 +1,9 @@
 //! Checks the `inbox_parked` table for failed stream or broker records that need an operator or
 //! have waited unusually long.
+//!
+//! A record's status says who retries it. Its source redelivers a `failing` record, and the inbox
+//! itself retries a `stored` one. A `parked` record waits for an operator, who can make it `due`
+//! for a retry.
 
 use crate::call::Common;
 use crate::doctor::finding::{Finding, Location, Severity};

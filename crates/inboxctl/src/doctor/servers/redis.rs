@@ -103,8 +103,9 @@ fn unsafe_policy(address: &str, info: &str) -> Option<Finding> {
     })
 }
 
-/// Reports that the server has evicted keys. The counter persists until the server restarts, so the
-/// finding is downgraded to a note if the server no longer evicts keys.
+/// Reports that the server has evicted keys. The counter persists until the server restarts or its
+/// statistics are reset, so the finding is downgraded to a note if the server no longer evicts
+/// keys.
 fn evicted_keys(address: &str, info: &str) -> Option<Finding> {
     let count: u64 = info_field(info, "evicted_keys")?.parse().ok()?;
     let (severity, fix) = match unsafe_policy(address, info) {

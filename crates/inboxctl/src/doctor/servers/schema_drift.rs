@@ -16,6 +16,8 @@ pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
             missing,
             unexpected,
         } = &mut difference;
+        // Two special values of `table` stand for ownership problems. `missing` then contains the
+        // SQL statements that fix them.
         if table == PARTITION_OWNERS {
             findings.push(partitions_not_owned(missing, &database.schema));
             continue;
