@@ -20,7 +20,7 @@ use tokio::time::Instant;
 /// the database's own timeout error arrives first.
 const SERVER_MARGIN: Duration = Duration::from_secs(5);
 
-/// One fifth of the settle margin is kept for posting the response to Lambda.
+/// The settle margin is divided by this to get the time for posting the response to Lambda.
 const RESPONSE_DIVISOR: u32 = 5;
 
 /// A deadline more than this far in the past is ignored, because `cargo lambda watch` sends a
@@ -47,7 +47,8 @@ impl Clock for SystemClock {
 /// The settings that control how an invocation's time is spent.
 #[derive(Clone)]
 pub(crate) struct Timing {
-    /// How long a claim waits for another delivery of the same message.
+    /// How long a claim, which inserts a message's key, waits for another delivery of the same
+    /// message.
     pub(crate) claim_wait: Duration,
     /// The time before the deadline that is left for COMMIT, ROLLBACK and the response.
     pub(crate) settle_margin: Duration,

@@ -13,7 +13,7 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum InboxError {
-    /// The event is not from SQS or another supported event source.
+    /// The event is malformed, or comes from an event source that this inbox does not support.
     #[error(
         "consumer {consumer} expects an SQS event, or a Kinesis, DynamoDB Streams, Kafka or \
          Amazon MQ event, from an event source mapping"
@@ -73,8 +73,9 @@ pub enum InboxError {
         /// The reason why that record was not processed.
         reason: String,
     },
-    /// The function was invoked to reprocess parked records, but the event's `source` is malformed,
-    /// or is missing although several sources have records waiting.
+    /// The function was invoked to reprocess parked records (stream or broker records that were set
+    /// aside in a table), but the event does not say which. Its `source` is malformed, or is
+    /// missing although several sources have records waiting.
     #[error(
         "consumer {consumer}: nothing was processed, because the event does not specify one of \
          the sources whose records wait: {}; name one, as in \

@@ -9,13 +9,14 @@ use lambda_inbox_store::Consumer;
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// Histogram, seconds: the time from a message's first statement to its outcome. The name follows
-/// OpenTelemetry's conventions.
+/// Histogram, seconds: the time from a message's first statement to its outcome. It is not recorded
+/// for bulk calls. The name follows OpenTelemetry's conventions.
 pub const PROCESS_DURATION: &str = "messaging.process.duration";
 
 /// Histogram, seconds: the time to claim (insert) the key of a message, or the keys of a bulk call,
 /// including the BEGIN and the wait for other deliveries of the same keys. A claim that is sent
-/// together with the previous COMMIT is not measured.
+/// together with the previous COMMIT is not measured. On DynamoDB, this is the time to look up a
+/// batch's keys.
 pub const CLAIM_DURATION: &str = "lambda_inbox.claim.duration";
 
 /// Counter, `{message}`: processed and committed.
@@ -26,7 +27,8 @@ pub const IGNORED: &str = "lambda_inbox.inbox.ignored";
 pub const DUPLICATES: &str = "lambda_inbox.inbox.duplicates";
 /// Counter, `{message}`: the key was committed for a different body.
 pub const MISMATCHES: &str = "lambda_inbox.inbox.mismatches";
-/// Counter, `{message}`: another delivery with the same key was still being processed.
+/// Counter, `{message}`: another delivery with the same key was still being processed, the inbox
+/// table was locked, or DynamoDB kept reporting conflicts or throttling.
 pub const BUSY: &str = "lambda_inbox.inbox.busy";
 /// Counter, `{message}`: returned to the queue untouched.
 pub const NOT_STARTED: &str = "lambda_inbox.inbox.not_started";
@@ -34,7 +36,8 @@ pub const NOT_STARTED: &str = "lambda_inbox.inbox.not_started";
 pub const FAILED: &str = "lambda_inbox.inbox.failed";
 /// Counter, `{message}`: can never be processed.
 pub const POISON: &str = "lambda_inbox.inbox.poison";
-/// Counter, `{message}`: the result of the COMMIT was lost.
+/// Counter, `{message}`: the result of the COMMIT was lost, or the commit could not be confirmed on
+/// disk.
 pub const UNKNOWN: &str = "lambda_inbox.inbox.unknown";
 /// Counter, `{message}`: the handler ended the transaction or ignored an SQL error, which is a bug.
 /// Also incremented when the deployment check finds that a Citus database lacks

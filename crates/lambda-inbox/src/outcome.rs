@@ -23,6 +23,7 @@ pub enum Outcome {
     /// would silently lose it.
     Mismatch,
     /// Another delivery with the same key is still being processed, or the inbox table is locked.
+    /// On DynamoDB, repeated conflicts or throttling also have this outcome.
     Busy,
     /// The handler did not start, because there was no time or no connection, an earlier record of
     /// the same group failed, or finished records had to be acknowledged first.

@@ -27,8 +27,8 @@ impl PostgresHandler for Statement {
     }
 }
 
-/// Makes one attempt to process a set of records: claims the keys and runs the user's SQL in the
-/// same statement.
+/// Makes one attempt to process a set of records: claims (inserts) the keys and runs the user's SQL
+/// in the same statement.
 async fn claim_and_execute(
     statement: &Statement,
     worker: &mut Worker<'_>,
@@ -98,7 +98,7 @@ fn may_be_caused_by_one_record(error: &StoreError) -> bool {
 /// SQL. If that claim succeeds, the user's SQL was the cause.
 ///
 /// Both can fail with the same error. The difference matters because a stream record should be
-/// parked only if the user's SQL fails.
+/// parked (set aside for an operator) only if the user's SQL fails.
 async fn blame_claim_or_statement(
     worker: &mut Worker<'_>,
     set: &RecordSet,
@@ -132,8 +132,8 @@ fn poison_verdict(record: &Record) -> Option<Verdict> {
 /// Returns the record's input row for the statement.
 fn fresh_row(record: &Record) -> FreshRow<'_> {
     let body = match record.entry().status {
-        // An ignored record is claimed like the others, but is left out of `fresh`, the relation
-        // that the user's SQL reads.
+        // An ignored record, such as an S3 test event, is claimed like the others, but is left out
+        // of `fresh`, the relation that the user's SQL reads.
         Status::Ignored => "null",
         Status::Processed => record.body().unwrap_or("null"),
     };

@@ -1,8 +1,8 @@
-//! Processes one message: runs its handler and sends the handler's writes to DynamoDB, retrying if
-//! the result is unknown.
+//! Processes one message: runs its handler and sends the handler's writes to DynamoDB. The writes
+//! are resent after a conflict or throttling, or if the result is unknown.
 //!
 //! Resending is always safe, because each transaction writes the message's key on the condition
-//! that it does not exist yet, so only one of them can succeed.
+//! that the key does not exist yet. At most one transaction can therefore succeed.
 
 use super::failure::{FailureKind, RequestFailure};
 use super::item::{self, Item};
@@ -19,8 +19,8 @@ use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The maximum number of times that the handler runs for one delivery. It runs again if one of its
-/// conditions fails, because the data that it read may have changed in the meantime.
+/// The maximum number of times that the handler runs for one delivery. It runs again if a condition
+/// expression in its writes fails, because the data that it read may have changed in the meantime.
 const HANDLER_RUNS_MAX: u32 = 3;
 
 /// Extra time for the commit, because a handler may finish at the very end of its turn.
@@ -63,8 +63,8 @@ impl<'a> Attempt<'a> {
     }
 
     /// Processes the message and returns the item that stores its key, which either this attempt or
-    /// an earlier delivery has written. If the message must be redelivered, returns its verdict as
-    /// the error.
+    /// another delivery has written. If the message must be redelivered, returns its verdict as the
+    /// error.
     pub(super) async fn run(
         mut self,
         handle: &(dyn Fn() -> HandlerFuture<'a> + Sync),

@@ -3,7 +3,8 @@
 //!
 //! Each transaction fails if its key already exists, which is enough to prevent a second effect.
 //! The lookup is still needed to keep duplicates away from the handler. Otherwise, a handler that
-//! fails with "already paid" would cause the duplicate to be redelivered forever.
+//! fails with "already paid" would cause the duplicate to be redelivered until it reaches the
+//! dead-letter queue.
 
 use super::attempt::Attempt;
 use super::handler::Handler;

@@ -11,7 +11,9 @@ use std::time::Duration;
 /// replay, and does not indicate a shared name.
 const FAN_OUT_WINDOW: Duration = Duration::from_secs(60);
 
-/// Returns whether another function has processed this message from another queue.
+/// Returns whether the consumer name appears to be shared, because `item` shows that another
+/// function has processed this message from another queue. A writer outside of Lambda has no
+/// function name, and counts as another function.
 pub(super) fn is_shared(record: &Record, item: &Item) -> bool {
     let (our_name, our_queue) = function_and_queue(record);
     let name = text(item, FUNCTION_NAME);

@@ -87,8 +87,8 @@ impl HandlerError {
 
     /// Returns whether a retry within the same invocation may succeed. That is the case after a
     /// serialization failure (40001), a deadlock (40P01), a lock timeout on an outbox message
-    /// group, or [a session problem](Self::is_caused_by_session). It also applies if sqlx lost a
-    /// savepoint because a nested `begin()` was cancelled (3B001).
+    /// group, or [a session problem](Self::is_caused_by_session). A retry may also succeed if sqlx
+    /// lost a savepoint because a nested `begin()` was cancelled (3B001).
     pub(crate) fn is_transient(&self) -> bool {
         has_sqlstate(self.error(), &["40001", "40P01", "3B001"])
             || self.advice() == Some(RetryAdvice::AtOnce)
@@ -128,12 +128,13 @@ impl HandlerError {
     }
 
     /// Returns whether a write failed in a read-only transaction. This happens if the handler ends
-    /// the inbox's transaction, because that leaves the session read-only.
+    /// the inbox's transaction, because that leaves the session read-only (except behind a pooler).
     pub(crate) fn is_read_only(&self) -> bool {
         has_sqlstate(self.error(), &["25006"])
     }
 
-    /// Returns whether the handler tried to commit. The server's error message explains the fix.
+    /// Returns whether the handler sent its own COMMIT, which the inbox's deferred trigger rejects.
+    /// The server's error message explains the fix.
     pub(crate) fn is_rejected_commit(&self) -> bool {
         let constraint = Some("only_the_inbox_commits");
         database_errors(self.error()).any(|error| error.constraint() == constraint)

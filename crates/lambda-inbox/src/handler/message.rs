@@ -153,7 +153,7 @@ impl<T> Message<T> {
     }
 
     /// Returns the exact bytes of a Kafka record's key. Returns `None` if the record has no key, or
-    /// if it was parked by an older release that did not save Kafka keys.
+    /// if it was parked (set aside in a table) by an older release that did not save Kafka keys.
     pub fn kafka_key(&self) -> Option<Vec<u8>> {
         decode_base64(self.system_attribute(KAFKA_KEY_ATTRIBUTE)?)
     }

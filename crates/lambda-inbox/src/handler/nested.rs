@@ -116,9 +116,9 @@ impl NestedCalls {
         self.unsuccessful_count.get() > 0
     }
 
-    /// Returns an error if the handler must run again regardless of its result, because sqlx's type
-    /// cache made a call fail. The cache can only be outdated in a session that an earlier handler
-    /// has used.
+    /// Returns an error if the handler must run again regardless of its result, because a type was
+    /// missing from sqlx's cache or was outdated there, which made a call fail. A cached type can
+    /// only be outdated if an earlier handler has used the session (`is_reused_session`).
     pub(crate) fn reason_to_retry(&self, is_reused_session: bool) -> Option<HandlerError> {
         if self.had_type_lookup_error.get() {
             return Some(TypeLookupError.into());
@@ -147,8 +147,9 @@ impl NestedCalls {
         if self.is_behind_plain_pooler && sql_error.map_or(has_looked_up_type, is_lost_statement) {
             self.had_type_lookup_error.set(true);
         }
-        // A replaced type can cause other SQLSTATEs too, such as "undefined function". They are not
-        // checked here, because a handler may expect those errors.
+        // A replaced type causes an internal error (XX000) or a type mismatch (42804). It can cause
+        // other SQLSTATEs too, such as "undefined function". They are not checked here, because a
+        // handler may expect those errors.
         if sql_error.is_some_and(|error| has_sqlstate(error, &["XX000", "42804"])) {
             self.had_stale_type_error.set(true);
         }

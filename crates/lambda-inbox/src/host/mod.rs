@@ -25,16 +25,17 @@ use tower::Service;
 /// If `LAMBDA_INBOX_EVENT_FILE` is set, it processes only the event in that file and prints each
 /// outcome. You can also run the function locally with `cargo lambda watch`.
 ///
-/// With SnapStart, every inbox's connections are closed before the snapshot and opened again after
-/// it.
+/// With SnapStart, every inbox's connections are closed before the snapshot, and reopened when they
+/// are next needed.
 ///
-/// It calls [`install_log`], and logs a warning if the binary was built with `panic = "abort"`.
-/// With the `emf` feature, it writes CloudWatch metrics to the log, unless another metrics recorder
-/// is already installed.
+/// This function calls [`install_log`]. On Lambda, it logs a warning if the binary was built with
+/// `panic = "abort"`. On Lambda with the `emf` feature, it also writes CloudWatch metrics to the
+/// log, unless another metrics recorder is already installed.
 ///
 /// # Outside of Lambda
-/// With the `poll` feature, it polls the queue in `LAMBDA_INBOX_QUEUE_URL`, receives ten messages
-/// at a time, and deletes those that have committed. To increase throughput, run more processes.
+/// With the `poll` feature, it polls the queue in `LAMBDA_INBOX_QUEUE_URL`, receives up to ten
+/// messages at a time, and deletes those that have committed. To increase throughput, run more
+/// processes.
 ///
 /// - The queue can have any visibility timeout, because the timeout is extended while messages are
 ///   being processed. Handlers are subject to the [time limit](crate::InboxBuilder::time_limit).
@@ -51,8 +52,9 @@ use tower::Service;
 ///
 /// # Errors
 /// Returns an error if the application is not running on Lambda and has no queue to poll, or if the
-/// Runtime API or the queue is unreachable. With an event file, it also returns an error if any
-/// message would be redelivered.
+/// Runtime API is unreachable. When polling, it returns an error if the queue or the database is
+/// unusable at startup. With an event file, it also returns an error if any message would be
+/// redelivered.
 pub async fn run<S>(service: S) -> Result<(), lambda_runtime::Error>
 where
     S: Service<LambdaEvent<InboxEvent>, Response = SqsBatchResponse> + Clone + Send + 'static,

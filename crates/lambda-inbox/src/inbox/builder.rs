@@ -25,7 +25,8 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The minimum time limit. With less time, a handler could not even connect to another service.
+/// The minimum for a handler's `time_limit`. With less time, a handler could not even connect to
+/// another service.
 const TIME_LIMIT_MIN: Duration = Duration::from_secs(1);
 
 /// Configures an [`Inbox`]. See [`Inbox::builder`] for an example.
@@ -305,9 +306,10 @@ impl InboxBuilder {
     }
 
     /// Retries a [poison](crate::Outcome::Poison) or [mismatched](crate::Outcome::Mismatch) message
-    /// after `delay`, so that SQS moves it to the dead-letter queue sooner and without the rest of
-    /// its FIFO group. The delay must be at least one second. By default, such a message is retried
-    /// after the queue's visibility timeout. See "Poison messages" in the guide's `retries.md`.
+    /// after `delay`, so that it reaches `maxReceiveCount` sooner, and SQS moves it to the
+    /// dead-letter queue without the rest of its FIFO group. The delay must be at least one second.
+    /// By default, such a message is retried after the queue's visibility timeout. See "Poison
+    /// messages" in the guide's `retries.md`.
     ///
     /// The function needs network access to SQS and the `sqs:ChangeMessageVisibility` permission.
     /// This does not enable backoff, and has no effect on a queue without a dead-letter queue.

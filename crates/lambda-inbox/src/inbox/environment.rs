@@ -49,7 +49,7 @@ impl Inbox {
 }
 
 impl InboxBuilder {
-    /// Creates a builder with the default settings, without reading the environment.
+    /// Creates a builder with the default settings, even if environment variables set other values.
     #[expect(clippy::expect_used, reason = "the defaults cannot be rejected")]
     pub(crate) fn new(consumer: String, connector: Connector) -> Self {
         builder(consumer, Some(connector), &|_| None).expect("the default settings are valid")

@@ -17,7 +17,8 @@ use uuid::Uuid;
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Reading {
-    /// The record's row for the inbox table, or `None` if the record is poison.
+    /// The record's row for the inbox table, or `None` if the record is poison (it can never be
+    /// processed).
     pub entry: Option<Arc<Entry>>,
     /// The reason why the record is poison.
     pub reason: Option<String>,
@@ -25,7 +26,8 @@ pub struct Reading {
     pub message: Option<Message<()>>,
     /// The message group. The records of a group run in order.
     pub group: Option<Arc<str>>,
-    /// The id that the record would have in the `inbox_parked` table.
+    /// The id that the record would have in the `inbox_parked` table, where stream and broker
+    /// records that keep failing are parked (set aside).
     pub row_id: Option<Uuid>,
     /// The JSON that would be stored in `inbox_parked` if the record were parked.
     pub parked: Option<String>,

@@ -9,11 +9,11 @@ const EXPECTED_TYPES: &str = "a string, or the 16 bytes of a UUID";
 
 /// Uses a message attribute as the key.
 ///
-/// The value of a String or Number attribute is used unchanged, except that a UUID is trimmed and
-/// lower-cased. A Binary attribute must contain the 16 bytes of a UUID. A float in an Amazon MQ
-/// header is converted to its shortest form, so `17.0` becomes `17`. If the inbox removes an SNS
-/// envelope, it also looks in the envelope's attributes, but the record's own attributes take
-/// precedence.
+/// The value of a String or Number attribute is used unchanged, except that a hyphenated UUID is
+/// trimmed and lower-cased. A Binary attribute must contain the 16 bytes of a UUID. A float in an
+/// Amazon MQ header is converted to its shortest form, so `17.0` becomes `17`. If the inbox removes
+/// an SNS envelope, it also looks in the envelope's attributes, but the record's own attributes
+/// take precedence.
 #[derive(Clone, Debug)]
 pub struct Attribute {
     name: String,
@@ -32,8 +32,8 @@ impl Attribute {
     }
 
     /// Sets the scope, which is the namespace in which the attribute's values are unique. If two
-    /// producers can send the same value, they need separate scopes and therefore separate
-    /// consumers.
+    /// producers can send the same value, they need separate scopes. A consumer has only one scope,
+    /// so each producer then needs its own consumer.
     #[must_use]
     pub fn scope(mut self, scope: impl Into<String>) -> Self {
         self.scope = scope.into();

@@ -65,7 +65,8 @@ impl DeduplicationId {
         let hash = HashLikeId::parse(id).filter(|_| !self.asserted_unique);
         // SQS writes a content-based id as 64 hex digits, so a body hash in any other format was
         // set by the producer. Rejecting those ids would send the messages to the dead-letter
-        // queue, so they are marked as weak below, and `replace_if_weak` picks another key.
+        // queue, so they are instead marked below as weak (possibly shared by different messages),
+        // and `replace_if_weak` picks another key.
         if matches!(&hash, Some(hash) if hash.is_hex && id.len() == 64 && hash.is_hash_of(body)) {
             return Err(KeyProblem::NotAnIdentity {
                 field: FIELD.to_owned(),
@@ -91,7 +92,7 @@ impl DeduplicationId {
         Ok(found_key)
     }
 
-    /// Warns, only once, that an id looks like a hash although it does not match the message.
+    /// Warns, only once, that an id looks like a hash but is not a known hash of the message.
     fn warn_about_unknown_hash(&self) {
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(

@@ -1,6 +1,6 @@
 //! The key strategy for EDI. The key stays the same when a trading partner resends an interchange.
 
-use super::json_pointer::Place;
+use super::json_pointer::BodyLocation;
 use super::{FoundKey, Key, KeyInput, KeyProblem, StrategyError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -24,7 +24,7 @@ use std::borrow::Cow;
 #[derive(Clone, Debug, Default)]
 pub struct Edi {
     options: KeyOptions,
-    within: Option<Place>,
+    within: Option<BodyLocation>,
     base64: bool,
 }
 
@@ -37,7 +37,7 @@ impl Edi {
     /// Reads the interchange from the string at this JSON pointer (RFC 6901) in the body.
     #[must_use]
     pub fn within(mut self, pointer: impl Into<String>) -> Self {
-        self.within = Some(Place::new(pointer.into()));
+        self.within = Some(BodyLocation::new(pointer.into()));
         self
     }
 
@@ -65,7 +65,7 @@ impl Edi {
     }
 
     pub(super) fn check(&self) -> Result<(), StrategyError> {
-        self.within.as_ref().map_or(Ok(()), Place::check)
+        self.within.as_ref().map_or(Ok(()), BodyLocation::check)
     }
 
     pub(super) fn find(&self, message: &KeyInput<'_>) -> Result<FoundKey, KeyProblem> {
@@ -73,8 +73,9 @@ impl Edi {
         let header = identity(&bytes).map_err(|error| KeyProblem::Body(chain(&error)))?;
         let mut found_key = self.key_from_header(&header)?;
         let mut fingerprint = Fingerprint::of_bytes(&without_line_ends(&bytes));
-        // A resent interchange may differ from the original only in its padding. Also hash the
-        // normalized form, so that the two fingerprints match.
+        // A resent interchange may differ from the original only in its padding. Add the hash of
+        // the normalized form to the fingerprint, so that the copy counts as a duplicate rather
+        // than a mismatch.
         if let Some(unpadded) = without_padding(&bytes) {
             fingerprint = fingerprint.or(&without_line_ends(&unpadded));
             if str::from_utf8(&bytes).is_err() {
@@ -115,11 +116,11 @@ impl Edi {
     fn interchange<'a>(&self, body: &'a str) -> Result<Cow<'a, [u8]>, KeyProblem> {
         let text = match &self.within {
             None => Cow::Borrowed(body),
-            Some(place) => {
-                let raw = place.raw(body).map_err(|_| KeyProblem::Missing {
-                    field: place.field(),
+            Some(location) => {
+                let raw = location.raw(body).map_err(|_| KeyProblem::Missing {
+                    field: location.field(),
                 })?;
-                Cow::Owned(place.text(raw, "the text of an interchange")?)
+                Cow::Owned(location.text(raw, "the text of an interchange")?)
             }
         };
         if !self.base64 {

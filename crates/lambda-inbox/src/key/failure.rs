@@ -62,7 +62,8 @@ pub enum KeyProblem {
         /// Why the value is unsuitable.
         problem: &'static str,
     },
-    /// The body is not in the format that the strategy expects.
+    /// The body is not in the format that the strategy expects, or a custom key function has
+    /// returned an error or panicked.
     #[error("{0}")]
     Body(String),
 }

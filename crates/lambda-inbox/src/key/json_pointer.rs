@@ -14,13 +14,13 @@ use serde_json::value::RawValue;
 /// field appears twice in an object, the record is rejected.
 #[derive(Clone, Debug)]
 pub struct JsonPointer {
-    value: Place,
+    value: BodyLocation,
     scope: Scope,
 }
 
 /// A location in a JSON body, given as a JSON pointer.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct BodyLocation {
     pointer: String,
     /// `None` if `pointer` is invalid. Building the inbox then fails.
     parsed: Option<Pointer>,
@@ -32,7 +32,7 @@ enum Scope {
     /// A fixed name.
     Named(String),
     /// A value that is read from each body.
-    FromBody(Place),
+    FromBody(BodyLocation),
 }
 
 impl JsonPointer {
@@ -43,7 +43,7 @@ impl JsonPointer {
         let pointer = pointer.into();
         Self {
             scope: Scope::Named(pointer.clone()),
-            value: Place::new(pointer),
+            value: BodyLocation::new(pointer),
         }
     }
 
@@ -59,7 +59,7 @@ impl JsonPointer {
     /// own scope.
     #[must_use]
     pub fn scope_at(mut self, pointer: impl Into<String>) -> Self {
-        self.scope = Scope::FromBody(Place::new(pointer.into()));
+        self.scope = Scope::FromBody(BodyLocation::new(pointer.into()));
         self
     }
 
@@ -71,7 +71,7 @@ impl JsonPointer {
         self.value.check()?;
         match &self.scope {
             Scope::Named(scope) => check_scope(scope, self.name()),
-            Scope::FromBody(place) => place.check(),
+            Scope::FromBody(location) => location.check(),
         }
     }
 
@@ -79,13 +79,13 @@ impl JsonPointer {
         let body = message.body()?;
         let scope = match &self.scope {
             Scope::Named(scope) => scope.clone(),
-            Scope::FromBody(place) => place.scope(body)?,
+            Scope::FromBody(location) => location.scope(body)?,
         };
         FoundKey::new(scope, &self.value.find(body)?, || self.value.field())
     }
 }
 
-impl Place {
+impl BodyLocation {
     pub(super) fn new(pointer: String) -> Self {
         Self {
             parsed: Pointer::new(&pointer),

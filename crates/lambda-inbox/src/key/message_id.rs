@@ -6,11 +6,11 @@ use lambda_inbox_store::{Fingerprint, Key};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
-/// The source of all keys that are based on the MessageId. It is not the queue's ARN, because a
-/// message that is read from the dead-letter queue is still the same message.
+/// The source (namespace) of all keys that are based on the MessageId. It is not the queue's ARN,
+/// because a message that is read from the dead-letter queue is still the same message.
 const SOURCE: &str = "sqs";
 
-/// The attribute in which a redrive stores the message's original id.
+/// The attribute in which `inboxctl redrive` stores the message's original id and send time.
 const REDRIVE_STAMP_ATTRIBUTE: &str = "inbox-redrive";
 
 /// The attribute with the message's outbox id, which the sender's outbox assigns.
@@ -35,9 +35,9 @@ const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 /// assigns new MessageIds, so a message that had already committed is processed again afterwards.
 /// `inboxctl redrive` preserves the key by adding a *redrive stamp* to each message.
 ///
-/// The stamp is a String attribute `inbox-redrive` = `v1;<message id>;<sent_at in ms>`. A malformed
-/// stamp is a key failure. Anyone with permission to send to the queue can forge `inbox-id` and
-/// `inbox-redrive`, and so suppress a message whose id they know. Use
+/// The stamp is a String attribute `inbox-redrive` = `v1;<message id>;<sent_at in ms>`. A message
+/// with a malformed stamp fails permanently. Anyone with permission to send to the queue can forge
+/// `inbox-id` and `inbox-redrive`, and so suppress a message whose id they know. Use
 /// [`MessageId::ignoring_attributes`] if untrusted parties can send to the queue.
 #[derive(Clone, Debug, Default)]
 pub struct MessageId {

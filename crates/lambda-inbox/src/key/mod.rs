@@ -1,4 +1,5 @@
-//! Key strategies, which decide whether two messages count as the same.
+//! Key strategies, which decide whether two messages count as the same. A key consists of a
+//! *message id* and a *source*, which is the namespace in which that id is unique.
 //!
 //! | strategy | duplicates detected, besides SQS redeliveries | source | message id |
 //! |---|---|---|---|
@@ -15,13 +16,13 @@
 //! too long or contains a NUL, the record fails permanently. The inbox does not fall back to a
 //! placeholder key or to another strategy. The only exception is a Kafka tombstone, which has no
 //! body and gets the default key if your strategy finds none. Keys are compared byte for byte,
-//! except that a UUID is trimmed and lower-cased.
+//! except that a hyphenated UUID is trimmed and lower-cased.
 //!
 //! An all-zero UUID does not distinguish messages, so the inbox replaces it with the first of these
 //! that the message has: its outbox id, the id of an EventBridge or SNS envelope that the inbox
 //! unwraps, the id in its redrive stamp (see [`MessageId`]), or its MessageId. The inbox logs a
-//! warning, and the claim needs up to four more round trips. A message with an all-zero `inbox-id`
-//! attribute fails permanently.
+//! warning, and inserting the key takes up to four more round trips. A message with an all-zero
+//! `inbox-id` attribute fails permanently.
 //!
 //! ```no_run
 //! use lambda_inbox::Inbox;
@@ -184,7 +185,8 @@ impl KeyStrategy {
         Ok(self.extract_key(record, &content)?.key)
     }
 
-    /// Returns the key of a record whose envelopes have been removed. A [`WeakId`] is replaced.
+    /// Returns the key of a record whose envelopes have been removed. If the strategy finds an id
+    /// that different messages can share (a [`WeakId`]), another id is used instead.
     pub(crate) fn extract_key(
         &self,
         record: &RawRecord,
@@ -282,8 +284,8 @@ pub(crate) struct FoundKey {
     pub(crate) key: Key,
     /// The time at which the message was first sent. If set, it overrides the `SentTimestamp`.
     pub(crate) sent_at: Option<SystemTime>,
-    /// A fingerprint that overrides the default one, if the strategy knows which differences
-    /// between two bodies are irrelevant.
+    /// A fingerprint (hash of the body) that overrides the default one, if the strategy knows which
+    /// differences between two bodies are irrelevant.
     pub(crate) fingerprint: Option<Fingerprint>,
     /// The key that an earlier release computed for this message, if it differs from `key`.
     pub(crate) legacy: Option<Box<LegacyKey>>,
@@ -292,8 +294,8 @@ pub(crate) struct FoundKey {
 }
 
 impl FoundKey {
-    /// Creates a key whose id is `value`. A UUID is trimmed and lower-cased. `field` describes
-    /// where the value was found, and is called only to build an error.
+    /// Creates a key whose id is `value`. A hyphenated UUID is trimmed and lower-cased. `field`
+    /// describes where the value was found, and is called only to build an error.
     pub(crate) fn new(
         source: impl Into<Cow<'static, str>>,
         value: &str,

@@ -25,7 +25,8 @@ impl KeyStrategy {
     }
 
     /// Returns the key that a consumer would use. This is the strategy's key, except for an S3 test
-    /// event, which is always identified by its MessageId.
+    /// event, which is identified by its MessageId. That assumes the default,
+    /// `S3TestEvents::Ignore`.
     pub(crate) async fn key_used_by_consumer(
         &self,
         record: &RawRecord,

@@ -42,8 +42,8 @@ impl WeakId {
 
 /// Replaces a weak key, and returns any other key unchanged.
 ///
-/// The weak key becomes the legacy key, because an earlier release may have committed the message
-/// under it.
+/// The weak key is kept as the *legacy key*, which is also checked for a duplicate, because an
+/// earlier release may have committed the message under it.
 pub(super) fn replace_if_weak(
     found_key: FoundKey,
     message: &KeyInput<'_>,

@@ -68,8 +68,8 @@ impl Cause {
     }
 }
 
-/// Returns the timestamp for the outgoing ids, which must be the same each time that the handler
-/// runs for this message.
+/// Returns the timestamp for the outgoing ids, which is chosen to stay the same if the handler runs
+/// again for this message. It does change once it is `AGE_MAX` old.
 fn id_timestamp(now: u64, entry: &Entry, is_fifo: bool) -> u64 {
     // If the incoming message has a lasting outbox id, use the timestamp in that id, because the
     // send time changes whenever the sender's outbox resends the message.

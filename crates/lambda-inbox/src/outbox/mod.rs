@@ -267,16 +267,18 @@ fn estimated_size(body: &str, attributes: &str) -> usize {
 /// recursive loop after about 16 invocations.
 ///
 /// Control characters are accepted, so that a customer's data cannot make your transaction fail.
-/// SQS rejects such a message later, and it is then parked.
+/// SQS rejects such a message later, and it is then parked (set aside for an operator).
 ///
 /// # Message ids
 /// If a handler runs again because its database was restored or the incoming message's key was
-/// deleted, the outgoing message gets the same id as before. [`OutboxIds`](crate::OutboxIds)
-/// describes how the id is derived. The messages that a handler publishes are numbered per
-/// destination, including any that a nested transaction rolls back.
+/// deleted, the outgoing message gets the same id as before, by default only for a limited time.
+/// [`OutboxIds`](crate::OutboxIds) describes how the id is derived and how long it stays the same.
+/// The messages that a handler publishes are numbered per destination, including any that a nested
+/// transaction rolls back.
 ///
 /// The id is random if you publish outside of a handler, on another connection, with
-/// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`].
+/// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`]. With
+/// `OutboxIds::Dated`, a bulk call with only one message still gets derived ids.
 ///
 /// # Errors
 /// Returns a [`PublishError`] if the message was not stored. In a handler, propagate it with `?`.
@@ -307,9 +309,9 @@ pub async fn publish(
 /// Stores the row and sets its id. Returns the message's id, which the receiver sees.
 ///
 /// If the handler runs again because the incoming message's key was deleted, the row from its first
-/// run still exists. If that row has the same content, it is sent again. Otherwise a second row is
-/// stored under a new row id but with the same message id, so that the receiving inbox reports a
-/// mismatch instead of processing both.
+/// run may still exist. A row with the same content is reused, and is queued again if it was
+/// already sent. If the content differs, a second row is stored under a new row id but with the
+/// same message id, so that the receiving inbox reports a mismatch instead of processing both.
 async fn store_or_resend(
     connection: &mut PgConnection,
     scope: &Scope,
@@ -368,7 +370,7 @@ pub enum PublishError {
          no blanks"
     )]
     Group,
-    /// The message is too large for its destination.
+    /// The body is empty, or the message is too large for its destination.
     #[error(
         "the message is empty or too large ({size} bytes with attributes); there must be a body, \
          and at most {max} bytes in all: store large content in S3 and send its location, or set \

@@ -13,7 +13,7 @@ const AFTER_ALL_GROUPS: &str = "\x7f";
 
 /// The groups that one query covers.
 pub(super) struct Page {
-    /// The cursor: the page starts with the first group after this one.
+    /// The cursor, as `(destination, group name)`. The page starts with the first group after it.
     pub(super) after: Group,
     /// Whether this run has queried the page before, in which case the following pages are already
     /// queued.
@@ -39,10 +39,10 @@ impl Pages {
     /// is the result of its query.
     pub(super) fn add_successors(&mut self, page: Page, due: Due) {
         if let Some(last) = due.last.filter(|_| !page.is_revisit) {
-            // If this page began a new destination, queue two pages: one for the destination after
-            // `last`'s, and one for the groups after `last`. If it began partway through a
-            // destination, continue only while still in that destination, because other pages
-            // already cover the later ones.
+            // `last` is the last group that the query covered. If this page began a new
+            // destination, queue two pages: one for the destination after `last`'s, and one for the
+            // groups after `last`. If it began partway through a destination, continue only while
+            // still in that destination, because other pages already cover the later ones.
             let starts_at_destination = page.after.1 == AFTER_ALL_GROUPS;
             if starts_at_destination {
                 self.add((last.0.clone(), AFTER_ALL_GROUPS.to_owned()), false);

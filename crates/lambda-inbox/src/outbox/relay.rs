@@ -32,9 +32,9 @@ pub struct Relayed {
     pub parked: u64,
 }
 
-/// Sends all due messages in the outbox, and stops at `until` at the latest. Any number of relays
-/// can run concurrently. If you drop the future, close the connection, because a transaction may
-/// still be open.
+/// Sends all due messages in the outbox, and stops sending at `until` at the latest. Recording the
+/// results can take longer. Any number of relays can run concurrently. If you drop the future,
+/// close the connection, because a transaction may still be open.
 ///
 /// `connection` must be direct, or go through a pooler in session mode. `schema` is the schema of
 /// the inbox's tables.
@@ -94,8 +94,8 @@ pub async fn relay_to(
     Ok(relayed)
 }
 
-/// Sends all messages that `search` finds. This takes two round trips to the database for every 100
-/// messages.
+/// Sends all messages that `search` finds. This takes two round trips to the database for each page
+/// of up to 100 messages.
 pub(crate) async fn send_all(
     connection: &mut PgConnection,
     table: &Table,
@@ -135,8 +135,8 @@ pub(crate) async fn send_all(
 }
 
 /// Returns the destinations that appear to be unreachable: none of their messages were sent, and
-/// the failures span more than one request. Rejections are not counted, because they point to a
-/// problem with the message rather than the destination.
+/// more of them failed than fit into one request. Rejections are not counted, because they point to
+/// a problem with the message rather than the destination.
 fn unreachable_destinations(rows: &[OutboxRow], updates: &[Noted]) -> Vec<String> {
     let by_id: HashMap<&str, &Noted> = updates
         .iter()
@@ -158,8 +158,8 @@ fn unreachable_destinations(rows: &[OutboxRow], updates: &[Noted]) -> Vec<String
 /// Sends the first row of each group, then the second, and so on. After a failure, the rest of that
 /// group is not sent.
 ///
-/// A request never contains two rows of the same group, because SQS may accept some entries of a
-/// request and reject others.
+/// A request never contains two rows of the same FIFO group, because SQS could reject the first and
+/// accept the second, which would break their order.
 async fn send_in_order(rows: &[OutboxRow], latest_start: Instant, until: Instant) -> Vec<Noted> {
     let mut groups: Vec<&[OutboxRow]> = rows.chunk_by(OutboxRow::goes_before).collect();
     let mut updates = Vec::with_capacity(rows.len());

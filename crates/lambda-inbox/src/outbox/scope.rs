@@ -28,8 +28,8 @@ pub(crate) fn with_trace<F: Future>(
     INVOCATION_TRACE.scope(trace, invocation)
 }
 
-/// The ids of all messages that were published during one invocation. Some of them may have been
-/// rolled back, and so are not in the outbox table.
+/// The row ids of all messages that the handlers of one batch have published. Some of them may have
+/// been rolled back, and so are not in the outbox table.
 #[derive(Debug)]
 pub(crate) struct Published {
     schema: Schema,
@@ -115,7 +115,8 @@ pub(super) enum NextId {
 }
 
 impl Scope {
-    /// Creates the scope of a handler that is about to run in this claim's transaction.
+    /// Creates the scope of a handler that is about to run in `claim`, the open transaction that
+    /// has inserted the keys. `message` is set if that transaction handles only one message.
     pub(crate) fn new(
         published: &Arc<Published>,
         claim: &mut Claim,
@@ -187,8 +188,8 @@ impl Scope {
         &self.published.schema
     }
 
-    /// Returns whether prepared statements may be used, which requires a connection without a
-    /// pooler.
+    /// Returns whether prepared statements may be used, which is the case inside a handler whose
+    /// own connection does not go through a pooler.
     pub(super) fn may_prepare(&self) -> bool {
         self.call.as_ref().is_some_and(|call| call.is_direct)
     }

@@ -69,8 +69,8 @@ pub(super) async fn send(rows: &[&OutboxRow], until: Instant) -> Vec<SendResult>
             requests.push(request.boxed());
         }
     }
-    // A row counts as failed until its response arrives. If SQS accepts it after the deadline, it
-    // is therefore sent twice.
+    // A row counts as failed until its response arrives. A row that AWS accepts but does not
+    // confirm before the deadline is therefore sent twice.
     let mut results = same_result_for_all(rows, &SendResult::Failed(SQS_UNREACHABLE.to_owned()));
     let mut responses = stream::iter(requests).buffer_unordered(REQUESTS_MAX);
     while let Ok(Some((indices, chunk_results))) = timeout_at(until, responses.next()).await {

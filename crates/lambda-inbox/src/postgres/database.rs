@@ -25,7 +25,8 @@ pub(super) fn consumer_names() -> Vec<Consumer> {
 pub(crate) struct Database {
     pub(crate) settings: Arc<Settings>,
     pub(crate) store: Store,
-    /// When the post-commit deployment check last ran, for each queue.
+    /// When the periodic check for a misconfigured deployment last ran, for each queue or stream
+    /// (see `post_commit/checks.rs`).
     pub(super) last_checks: Mutex<BTreeMap<String, SystemTime>>,
 }
 

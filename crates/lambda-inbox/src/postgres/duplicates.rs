@@ -1,4 +1,4 @@
-//! Finds duplicates before any handler runs, by looking up keys without claiming them.
+//! Finds duplicates before any handler runs, by looking up keys without claiming (inserting) them.
 
 use super::worker::Worker;
 use crate::batch::Batch;

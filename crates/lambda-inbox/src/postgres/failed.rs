@@ -122,7 +122,8 @@ pub(super) fn boundary_violation(
     }
 }
 
-/// Classifies an error that the handler returned, either for the whole set or for one message.
+/// Classifies an error that the handler returned, either for all messages in its transaction or for
+/// one of them.
 fn classify_handler_error(
     batch: &Batch,
     error: &HandlerError,

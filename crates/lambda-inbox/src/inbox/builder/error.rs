@@ -14,7 +14,7 @@ pub enum BuildError {
     /// The key strategy is not valid.
     #[error("the key strategy is invalid")]
     Key(#[source] StrategyError),
-    /// A `may_differ` entry is not a valid JSON pointer.
+    /// A `may_differ` entry is not a valid JSON pointer, is empty, or contains an array index.
     #[error(
         "may_differ has {pointer:?}, which names no field; use a JSON pointer such as /sentAt, or \
          /items/checkedAt for a field in each array item"
@@ -49,11 +49,11 @@ pub enum BuildError {
     /// another delivery with the same key, and block the batch.
     #[error("claim_wait ({CLAIM_WAIT_MS}) must be longer than zero")]
     NoClaimWait,
-    /// The time limit is so short that every handler would be stopped immediately.
+    /// The time limit is less than a second, which is too short for a handler.
     #[error("time_limit ({TIME_LIMIT_S}) must be at least one second")]
     NoTimeLimit,
-    /// The maximum retry delay is less than a second, or longer than SQS can keep a message
-    /// invisible.
+    /// The maximum retry delay is less than a second or more than 11 hours. (SQS can keep a message
+    /// invisible for at most 12 hours.)
     #[cfg(feature = "sqs")]
     #[error(
         "retry_pause_max ({RETRY_PAUSE_MAX_S}, {max:?}) must be between one second and eleven hours"
@@ -74,8 +74,7 @@ pub enum BuildError {
         /// The configured reserve.
         reserve: Duration,
     },
-    /// The retry delay for poison messages is less than a second, or longer than SQS can keep a
-    /// message invisible.
+    /// The retry delay for poison messages is less than a second or more than 11 hours.
     #[cfg(feature = "sqs")]
     #[error(
         "poison_retry ({POISON_RETRY_S}, {delay:?}) must be between one second and eleven hours"
