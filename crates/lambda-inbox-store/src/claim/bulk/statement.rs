@@ -167,7 +167,8 @@ impl Connection {
     ///
     /// # Errors
     /// [`Failure`], usually at [`Stage::Statement`]. Nothing is stored, unless the error's kind is
-    /// [`ErrorKind::Connection`], in which case the outcome is unknown.
+    /// [`ErrorKind::Connection`], in which case the outcome is unknown. Without a pooler, reading
+    /// another delivery's key can also fail after the commit. A retry then finds the stored keys.
     pub async fn run_statement(
         self,
         statement: &Statement,
