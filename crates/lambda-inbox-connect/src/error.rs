@@ -60,7 +60,7 @@ pub enum ConnectError {
     },
     /// The connection cannot be encrypted.
     #[error(
-        "no TLS with {host} could be negotiated; enable TLS on the server, or set \
+        "no TLS with {host}: negotiation failed; enable TLS on the server, or set \
          LAMBDA_INBOX_DB_TLS or sslmode to disable if you trust the network"
     )]
     NoTls {
@@ -122,7 +122,10 @@ pub enum ConnectError {
         arn: String,
     },
     /// A setting is in neither the environment nor the secret.
-    #[error("neither {variable} nor the secret {arn} contains it; set the variable")]
+    #[error(
+        "a setting is missing: neither {variable} nor the secret {arn} contains it; \
+         set the variable"
+    )]
     SecretIncomplete {
         /// The variable to set.
         variable: &'static str,

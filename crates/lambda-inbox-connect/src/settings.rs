@@ -150,7 +150,7 @@ fn with_iam(
     let required = |value: Option<String>, Setting { name, .. }| {
         value.ok_or(DatabaseEnvError::Missing {
             name,
-            why: "a token is made for one user, host and region, so set all three",
+            why: "a token is made for one user, host and region, so set those and the database name",
         })
     };
     let endpoint = crate::iam::Endpoint {

@@ -53,7 +53,7 @@ table! {
         DB_SECRET_ARN = "LAMBDA_INBOX_DB_SECRET_ARN",
             Text("an ARN like arn:aws:secretsmanager:eu-west-1:123456789012:secret:name-AbCdEf"), feature: "secrets-manager";
         /// Logs in with an IAM token instead of a password.
-        DB_AUTH = "LAMBDA_INBOX_DB_AUTH", Word("iam, or nothing"), feature: "iam";
+        DB_AUTH = "LAMBDA_INBOX_DB_AUTH", Word("iam or an empty value"), feature: "iam";
         /// The region that the IAM token is signed for.
         DB_REGION = "LAMBDA_INBOX_DB_REGION", Text("a region"), when: "`AWS_REGION`";
         /// How the server's certificate is verified. Use this variable or `sslmode` in the URL.

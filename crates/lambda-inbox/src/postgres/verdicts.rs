@@ -11,7 +11,8 @@ use lambda_inbox_connect::chain;
 use lambda_inbox_store::{Consumer, RowClaim, Status, StoreError};
 
 const BUSY_REASON: &str = "another delivery of the same message is in progress, or another \
-     transaction has locked the inbox's table, or too many messages were busy to check each one";
+     transaction has locked the inbox's table, or there were too many busy messages to check \
+     individually";
 
 /// Returns the verdict for a record whose transaction has committed.
 pub(crate) fn committed(record: &Record) -> Verdict {
@@ -73,7 +74,7 @@ pub(super) fn handler_failed(error: &HandlerError, consumer: &Consumer) -> Verdi
     if error.is_in_aborted_transaction() {
         let reason = "an earlier SQL statement failed, and the handler continued; return its \
              error, or if the failure is expected, use ON CONFLICT DO NOTHING or run the \
-             statement in connection.begin() and roll that back";
+             statement in lambda_inbox::nested";
         return Verdict::failed(reason)
             .with_sqlstate(sqlstate)
             .with_detail(VerdictDetail::HandlerBug);

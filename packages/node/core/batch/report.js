@@ -78,7 +78,7 @@ function sentence(message, { outcome, reason: why = '', isBug }) {
   if (outcome === 'busy') return ['info', `is busy${andThen}: ${why}`];
   if (outcome === 'poison') return ['error', `can never be processed: ${why}`];
   if (outcome === 'failed' || (outcome === 'not_started' && attempt?.claimError))
-    return ['error', `failed${andThen}${isPastClaim(attempt) ? '' : ' before it was claimed'}: ${why}`];
+    return ['error', `failed${isPastClaim(attempt) ? '' : ' before it was claimed'}${andThen}: ${why}`];
   return placeOf(message) === 'parked' ? ['error', `is skipped, because ${why}`] : ['debug', outcome];
 }
 

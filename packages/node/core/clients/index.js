@@ -70,7 +70,7 @@ function warnIfStrictCannotWatch(client, { isStrict, watched, log }) {
   if (!isStrict || client.checkouts || watched.length) return;
   log(
     'warn',
-    `strict cannot see the writes outside of tx with ${client.name ?? 'this version of the client'}, so they are not refused and can ` +
+    `strict cannot see the writes outside of tx with ${client.name ?? 'this version of the client'}, so they are not blocked and can ` +
       'happen twice. Its other checks still apply. Find such writes with deliverWithFailure in a test',
   );
 }

@@ -35,7 +35,7 @@ function withSecret(settings, secret) {
   const database = settings.database ?? (secret.dbname || secret.dbName || secret.database);
   const user = secret.username || settings.user;
   for (const [name, value] of Object.entries({ HOST: host, NAME: database, USER: user })) {
-    if (!value) throw new Error(`neither LAMBDA_INBOX_DB_${name} nor the secret ${secretArn} contains it; set the variable`);
+    if (!value) throw new Error(`a setting is missing: neither LAMBDA_INBOX_DB_${name} nor the secret ${secretArn} contains it; set the variable`);
   }
   // A secret that alternates users names USER and USER_clone in turn.
   if (settings.user && settings.user.replace(/_clone$/, '') !== user.replace(/_clone$/, '')) {

@@ -77,14 +77,14 @@ function fromParts() {
   const [host, port, database, user, secretArn, auth, region = process.env.AWS_REGION] = PARTS.map(variable);
   const place = { host, database, user, port: port ? whole(port, 'LAMBDA_INBOX_DB_PORT', 1, 65_535) : undefined };
   const mode = variable('DB_TLS');
-  if (auth && auth !== 'iam') throw new Error(`LAMBDA_INBOX_DB_AUTH is ${JSON.stringify(auth)}, expected iam, or nothing`);
+  if (auth && auth !== 'iam') throw new Error(`LAMBDA_INBOX_DB_AUTH is ${JSON.stringify(auth)}, expected iam or an empty value`);
   if (auth && secretArn) throw new Error('LAMBDA_INBOX_DB_AUTH and LAMBDA_INBOX_DB_SECRET_ARN are both set; unset one of them');
   if (secretArn) return { ...place, secretArn, region: regionOfSecret(secretArn), tlsFor: tlsOf(mode, variable('DB_CA')) };
   if (!auth) {
     throw new Error('a database is named, but not how to log in; set LAMBDA_INBOX_DB_SECRET_ARN, or LAMBDA_INBOX_DB_AUTH=iam, or DATABASE_URL instead');
   }
   for (const [name, value] of Object.entries({ HOST: host, USER: user, REGION: region, NAME: database })) {
-    if (!value) throw new Error(`LAMBDA_INBOX_DB_${name} is not set; a token is made for one user, host and region, so set all three`);
+    if (!value) throw new Error(`LAMBDA_INBOX_DB_${name} is not set; a token is made for one user, host and region, so set those and the database name`);
   }
   if (/^(disable|prefer)$/i.test(mode ?? '')) {
     throw new Error('LAMBDA_INBOX_DB_TLS lets the IAM token travel unencrypted; unset it, or use verify-full, verify-ca or require');

@@ -17,7 +17,7 @@ async function decode({ record }, { schema, json = true }) {
   try {
     const text = textOf(record);
     if (text === undefined && record.bytes && !json && schema == null) return undefined;
-    if (text === undefined) throw new Permanent('the message has no text');
+    if (text === undefined) throw new Permanent('the message has no text body');
     const body = json ? parse(text) : text;
     return schema == null ? body : await validated(body, schema);
   } catch (error) {

@@ -95,7 +95,7 @@ def _sentence(message: Message, verdict: Verdict) -> tuple[str, str]:
         "mismatch": ("error", f"is a mismatch{and_then}: {why}"),
         "busy": ("info", f"is busy{and_then}: {why}"),
         "poison": ("error", f"can never be processed: {why}"),
-        "failed": ("error", f"failed{and_then}{'' if message.state.is_past_claim else ' before it was claimed'}: {why}"),
+        "failed": ("error", f"failed{'' if message.state.is_past_claim else ' before it was claimed'}{and_then}: {why}"),
     }.get(outcome, ("error", f"is skipped, because {why}") if message.place == "parked" else ("debug", outcome))
 
 

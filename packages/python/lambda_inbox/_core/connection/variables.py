@@ -53,7 +53,7 @@ def database_url(stage: str | None = None) -> str:
         )
     auth, arn = _variable("DB_AUTH"), _variable("DB_SECRET_ARN")
     if auth not in ("", "iam"):
-        raise RuntimeError(f'LAMBDA_INBOX_DB_AUTH is "{auth}", expected iam, or nothing')
+        raise RuntimeError(f'LAMBDA_INBOX_DB_AUTH is "{auth}", expected iam or an empty value')
     if auth and arn:
         raise RuntimeError("LAMBDA_INBOX_DB_AUTH and LAMBDA_INBOX_DB_SECRET_ARN are both set; unset one of them")
     if not auth and not arn:
@@ -69,7 +69,7 @@ def _url_by_secret(arn: str, stage: str | None) -> str:
     def needed(name: str, *fields: str) -> str:
         if value := _variable(name) or next(filter(None, map(secret.get, fields)), ""):
             return value
-        raise RuntimeError(f"neither LAMBDA_INBOX_{name} nor the secret {arn} contains it; set the variable")
+        raise RuntimeError(f"a setting is missing: neither LAMBDA_INBOX_{name} nor the secret {arn} contains it; set the variable")
 
     host, name, user = needed("DB_HOST", "host"), needed("DB_NAME", "dbname", "dbName", "database"), needed("DB_USER", "username")
     # A secret that alternates users names USER and USER_clone in turn.
@@ -87,7 +87,9 @@ def _url_by_token() -> str:
     def needed(name: str, default: str = "") -> str:
         if value := _variable(name) or default:
             return value
-        raise RuntimeError(f"LAMBDA_INBOX_{name} is not set; a token is made for one user, host and region, so set all three")
+        raise RuntimeError(
+            f"LAMBDA_INBOX_{name} is not set; a token is made for one user, host and region, so set those and the database name"
+        )
 
     host, port, user = needed("DB_HOST"), _port(None), needed("DB_USER")
     region, name = needed("DB_REGION", os.environ.get("AWS_REGION", "")), needed("DB_NAME")

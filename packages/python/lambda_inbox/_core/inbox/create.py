@@ -50,7 +50,7 @@ OFFER = Offer(
 )
 
 STRICT_CANNOT_WATCH = (
-    "strict cannot see the writes outside of tx with an adapter, so they are not refused and can happen twice. Its other checks still "
+    "strict cannot see the writes outside of tx with an adapter, so they are not blocked and can happen twice. Its other checks still "
     "apply. Find such writes with deliver_with_failure in a test"
 )
 

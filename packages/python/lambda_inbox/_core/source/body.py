@@ -24,7 +24,7 @@ def decode(message: _HasRecord, schema: Any = None, json: bool = True, decoder: 
         if (text := text_of(message.record)) is None:
             if message.record.get("bytes") and not json and schema is None:
                 return None
-            raise Permanent("the message has no text")
+            raise Permanent("the message has no text body")
         body = parse(text, decoder) if json else text
         return body if schema is None else _validated(body, without_bom(text) if json else None, schema)
     except Permanent as error:
