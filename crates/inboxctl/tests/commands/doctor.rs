@@ -266,6 +266,57 @@ async fn a_prune_that_cannot_keep_partitions_is_found_with_the_statements_to_pas
     sql(&prune, drop).await;
 }
 
+/// Responds to every Lambda request with `lambda`. The account has no alarms, and SQS denies access.
+async fn mount_account(aws: &MockServer, lambda: serde_json::Value) {
+    let denied = serde_json::json!({"__type": "AccessDenied"});
+    let good = || ResponseTemplate::new(200);
+    // An empty map in CBOR.
+    let no_alarms = good().set_body_bytes([0xa0]);
+    for (path, answer) in [
+        ("^/20", good().set_body_json(lambda)),
+        (
+            "DescribeAlarms",
+            no_alarms.insert_header("smithy-protocol", "rpc-v2-cbor"),
+        ),
+        ("^/$", ResponseTemplate::new(403).set_body_json(denied)),
+    ] {
+        Mock::given(path_regex(path))
+            .respond_with(answer)
+            .mount(aws)
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn the_suggested_concurrency_leaves_connections_for_other_mappings() {
+    let world = World::migrated().await;
+    let suggested_for = async |queues: &[&str]| -> u64 {
+        let aws = MockServer::start().await;
+        let mappings = queues.iter().map(|queue| {
+            serde_json::json!({
+                "UUID": queue,
+                "EventSourceArn": format!("arn:aws:sqs:eu-west-1:111122223333:{queue}"),
+                "FunctionResponseTypes": ["ReportBatchItemFailures"],
+            })
+        });
+        let lambda = serde_json::json!({"EventSourceMappings": mappings.collect::<Vec<_>>()});
+        mount_account(&aws, lambda).await;
+        let variables = [
+            ("AWS_REGION", "eu-west-1"),
+            ("AWS_ENDPOINT_URL", &aws.uri()),
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+        ];
+        let output = world.run_with(&[DOCTOR, &["send"]].concat(), &variables);
+        let findings = output.json_whatever_the_code()["findings"].to_string();
+        let (_, value) = findings.split_once("MaximumConcurrency=").expect(&findings);
+        let digits: String = value.chars().take_while(char::is_ascii_digit).collect();
+        digits.parse().unwrap()
+    };
+    let alone = suggested_for(&["post"]).await;
+    assert_eq!(suggested_for(&["post", "parcels"]).await, alone / 2);
+}
+
 /// The emulators have no provisioned mode, so Lambda is a mock.
 #[tokio::test]
 async fn provisioned_pollers_decide_how_many_connections_there_are() {
@@ -277,23 +328,7 @@ async fn provisioned_pollers_decide_how_many_connections_there_are() {
             "FunctionResponseTypes": ["ReportBatchItemFailures"],
             "ProvisionedPollerConfig": {"MaximumPollers": pollers},
         }]});
-        let denied = serde_json::json!({"__type": "AccessDenied"});
-        let good = || ResponseTemplate::new(200);
-        // An empty map in CBOR.
-        let no_alarms = good().set_body_bytes([0xa0]);
-        for (path, answer) in [
-            ("^/20", good().set_body_json(lambda)),
-            (
-                "DescribeAlarms",
-                no_alarms.insert_header("smithy-protocol", "rpc-v2-cbor"),
-            ),
-            ("^/$", ResponseTemplate::new(403).set_body_json(denied)),
-        ] {
-            Mock::given(path_regex(path))
-                .respond_with(answer)
-                .mount(&aws)
-                .await;
-        }
+        mount_account(&aws, lambda).await;
         let variables = [
             ("AWS_REGION", "eu-west-1"),
             ("AWS_ENDPOINT_URL", &aws.uri()),

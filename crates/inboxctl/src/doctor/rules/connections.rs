@@ -81,6 +81,10 @@ fn too_many_connections(
         mapping.function.environment.get("LAMBDA_INBOX_DB_POOLED"),
         Setting::Is("on" | "tracking")
     );
+    // Leave a fifth of the connections for other clients, and divide the rest among the mappings
+    // in proportion to their demand.
+    let total = invocations * per_invocation + others;
+    let suggested_invocations = limit * 4 / 5 * invocations / total;
     let others = if others > 0 {
         format!(" Other consumers open {others}.")
     } else {
@@ -106,7 +110,6 @@ fn too_many_connections(
             invocations * per_invocation
         ),
         why: why.to_owned(),
-        // Leave a fifth of the connections for other clients.
-        fix: mapping.concurrency_snippet(limit * 4 / 5 / per_invocation.max(1)),
+        fix: mapping.concurrency_snippet(suggested_invocations),
     }
 }
