@@ -180,8 +180,8 @@ impl Consumer {
     }
 }
 
-/// The length from which an invocation's log may be truncated, because Lambda returns only its last
-/// 4 KB.
+/// Lambda returns only the last 4 KB of an invocation's log, so a log of at least this length may
+/// have been truncated.
 const LOG_TAIL_BYTES: usize = 4000;
 
 const UNSUPPORTED_ENGINE: &str = "Probes are only supported on Postgres and DynamoDB.";

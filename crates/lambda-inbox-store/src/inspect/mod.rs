@@ -1,9 +1,9 @@
 //! The queries behind the operator commands: what happened to a message, the inbox's current
 //! status, and what is wrong with the database.
 //!
-//! None of this runs while a message is processed. Queries on the inbox's tables are short
-//! transactions, which generally have a statement timeout, and use an index or read a bounded
-//! number of rows, however many keys there are.
+//! None of this runs while a message is processed. Queries on the inbox's tables run in short
+//! transactions, generally with a statement timeout. To stay fast on large tables, they use an
+//! index or read a bounded number of rows.
 //!
 //! Only [`forget()`], [`change_parked`], [`retry_parked`] and [`drop_parked`] change data.
 

@@ -1,4 +1,4 @@
-//! Declares in the database how long each *prune* (a job that deletes expired keys) keeps keys.
+//! Declares the retention period of each *prune* (a job that deletes expired keys) in the database.
 //! Deployments that share a schema may have different retentions, so a prune that covers all
 //! consumers reads these declarations to avoid deleting another deployment's keys early.
 //!

@@ -42,8 +42,9 @@ impl Simulator {
             .map(|message| message.record.take())
             .collect();
         if !self.config.batching_window().is_zero() {
-            // On AWS, a record without attributes has this null field only if the mapping has a
-            // batching window, as LocalStack's tests have recorded.
+            // For a record without message attributes, AWS sends `md5OfMessageAttributes: null`
+            // only if the mapping has a batching window. Source: events recorded by LocalStack's
+            // tests.
             for record in records.iter_mut().filter_map(Value::as_object_mut) {
                 record
                     .entry("md5OfMessageAttributes")

@@ -38,7 +38,7 @@ pub(super) async fn roll_back(
     if claim.pooler() == Pooler::Plain
         && let Some(reason) = type_lookup_failure(&fault)
     {
-        // The connection is reused, because it has now cached the type.
+        // Keep the connection, because sqlx has now cached the result of its type lookup there.
         worker.return_connection(claim.roll_back(until).await);
         return AttemptError::TypeLookup(reason);
     }

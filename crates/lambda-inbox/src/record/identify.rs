@@ -65,7 +65,8 @@ impl Record {
         settings: &Settings,
         deadline: &Deadline,
     ) -> Result<Option<WeakId>, Verdict> {
-        // `id()` rejects a blank id. The raw field is cloned so that the entry shares its `Arc`.
+        // `id()` returns `None` for a blank id. The value is taken from `raw.message_id`, because
+        // cloning that `Arc` avoids copying the string.
         let Some(message_id) = self.id().and(self.raw.message_id.clone()) else {
             return Err(Verdict::poison(DecodeError::NoMessageId));
         };

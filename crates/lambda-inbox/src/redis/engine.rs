@@ -155,9 +155,9 @@ impl<'a> Invocation<'a> {
         self.keys.claim(position).await
     }
 
-    /// Waits for a permit. In the meantime, the lane's records count as waiting, unless a lookup
-    /// has shown that they will not run. Waiting records can shorten the time limit of the handlers
-    /// that are running.
+    /// Waits for a permit. In the meantime, the batch reserves time for the records in `rest`,
+    /// unless a lookup has shown that they will not run. This can shorten the time limit of the
+    /// handlers that are running.
     async fn wait_for_permit(&self, rest: &[usize], permit: &mut Permit<'a>) {
         let possibly_new = rest
             .iter()

@@ -120,8 +120,8 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
 }
 
 /// Returns a `not_checked` line for each TLS, pooler or key retention variable that a rule needs
-/// but whose value is unknown. If none of the function's variables can be read, the code in
-/// `input/` has already reported that.
+/// but whose value is unknown. A function whose entire environment is unreadable is reported by the
+/// code in `input/`.
 fn unknown_variables(mapping: &Mapping) -> Vec<String> {
     let function = &mapping.function;
     let mut names = Vec::new();

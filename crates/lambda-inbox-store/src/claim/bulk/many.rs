@@ -72,8 +72,8 @@ impl Connection {
             .record_result(are_new, all_inserted);
         let claim_or_connection = match result.transaction_id {
             Some(id) => ClaimOrConnection::Claim(Claim::new(transaction.connection, id)),
-            // No key was inserted. Flush the existing rows to disk, so that their messages can be
-            // acknowledged as duplicates.
+            // No key was inserted, but some of the existing keys may not be durable yet. Flush the
+            // WAL before their messages are acknowledged as duplicates.
             None if rows.iter().any(RowClaim::needs_flush) => {
                 let (_, connection) = transaction
                     .send_read_and_commit("", &[], true, limits)

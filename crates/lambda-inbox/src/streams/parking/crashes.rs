@@ -6,10 +6,11 @@
 //! row for its first batch from each shard.
 //!
 //! If a batch has a leftover start row, it is normally *isolated*: its records run one at a time,
-//! each with its own start row. An outage can also leave a row behind, but the process survives it.
-//! To avoid mistaking an outage for a crash, a start is counted only in a process's first batch
-//! from the shard. After three counted starts that never finished, the record is treated as
-//! failed. The count is kept in the start row, separately from the record's ordinary failures.
+//! each with its own start row. That row counts the record's unfinished starts, separately from its
+//! ordinary failures. After three unfinished starts, the record is treated as failed.
+//!
+//! An outage can also leave a start row behind, but does not crash the process. To avoid mistaking
+//! an outage for a crash, the count increases only in a process's first batch from the shard.
 
 use super::failures::{apply_decisions, committed_neighbours, failure_row};
 use super::state::{ParkingState, TrackedRecord};
@@ -35,8 +36,8 @@ const KEEPS_CRASHING_REASON: &str =
 /// lower if the broker discards messages after a few deliveries.
 const STARTS_MAX: u32 = 3;
 
-/// How many of a process's first batches are treated as coming from a new shard, and so get a start
-/// row, if the source does not identify its shards.
+/// If the source does not identify its shards, a new process writes a start row for this many
+/// batches, as if each came from a new shard.
 const INITIAL_BATCH_COUNT: usize = 10;
 
 /// The shards and partitions that this process has received batches from.
@@ -209,10 +210,12 @@ pub(crate) async fn delete_start_row(worker: &mut Worker<'_>, state: &ParkingSta
     }
 }
 
-/// Returns the ids of the rows to delete after a batch. If a record had a leftover start row and is
-/// now complete, that row and its failure row are both obsolete. So is any start row that this
-/// invocation wrote and has not deleted yet. The DELETE skips rows whose status is `stored`, `due`
-/// or `parked`.
+/// Returns the ids of the rows to delete after a batch:
+///
+/// - The start row and failure row of each completed record that had a leftover start row.
+/// - Any start row that this invocation wrote and has not deleted yet.
+///
+/// The DELETE skips rows whose status is `stored`, `due` or `parked`.
 pub(super) fn obsolete_rows(records: &[TrackedRecord<'_>]) -> Vec<Uuid> {
     let mut ids = Vec::new();
     for tracked in records {
