@@ -146,8 +146,8 @@ impl Connector {
     /// # Errors
     /// Returns a [`ConnectError`] whose message explains how to fix the problem.
     pub async fn connect(&self, until: Instant) -> Result<PgConnection, ConnectError> {
-        // Treat every pooler as `Tracking`, because `Plain` would disable the caller's statement
-        // cache.
+        // Treat every pooler as `Tracking`, so that the returned connection keeps sqlx's statement
+        // cache, which `Plain` would disable.
         let pooler = match self.is_pooled() {
             true => Pooler::Tracking,
             false => Pooler::None,

@@ -50,8 +50,8 @@ pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), TooSho
     worst.map_or(Ok(()), Err)
 }
 
-/// Returns a candidate error for each key retention that must cover `lifetime`. The result includes
-/// retentions that are long enough, so the caller must filter it.
+/// Builds a [`TooShort`] for each key retention that must cover `lifetime`, without comparing the
+/// durations. The caller discards those whose retention is long enough.
 fn shortfall_candidates(
     retention: &Retention,
     lifetime: &Lifetime,

@@ -120,10 +120,10 @@ impl FunctionSettings {
     /// `LAMBDA_INBOX_SOURCE_RETENTION`. This method is public for `inboxctl`.
     #[doc(hidden)]
     pub fn declared_lifetimes(&self) -> Vec<Lifetime> {
-        let lifetime = |(consumer, kept): &(Option<Consumer>, Duration)| Lifetime {
+        let lifetime = |(consumer, retention): &(Option<Consumer>, Duration)| Lifetime {
             consumer: consumer.clone(),
             origin: SOURCE_RETENTION.to_string(),
-            queue: *kept,
+            queue: *retention,
             dead_letters: Duration::ZERO,
         };
         self.source_retention.iter().map(lifetime).collect()

@@ -74,8 +74,8 @@ pub enum InboxError {
         reason: String,
     },
     /// The function was invoked to reprocess parked records (stream or broker records that were set
-    /// aside in a table), but the event does not say which. Its `source` is malformed, or is
-    /// missing although several sources have records waiting.
+    /// aside in a table), but the event does not say from which source. Its `source` field is
+    /// malformed, or is missing although several sources have records waiting.
     #[error(
         "consumer {consumer}: nothing was processed, because the event does not specify one of \
          the sources whose records wait: {}; name one, as in \

@@ -84,9 +84,9 @@ impl Transaction {
     /// Reads the rows of `entries` and ends the transaction, which must not have inserted any key.
     /// When this returns, the rows are on disk.
     ///
-    /// If any entry has the one-flush flag, the read and the flush take one round trip. If none has
-    /// it, the rows are read first, and a second round trip follows only if one needs a flush. A
-    /// row needs a flush if the server has synchronous standbys, or if it was stored with the flag,
+    /// If any entry has the one-flush flag, the read and the flush take one round trip. Otherwise
+    /// the rows are read first, and a second round trip follows only if a row needs a flush. That
+    /// is the case if the server has synchronous standbys, or if the row was stored with the flag,
     /// for example before `LAMBDA_INBOX_ONE_FLUSH` was disabled.
     pub(super) async fn read_and_end(
         self,

@@ -47,8 +47,8 @@ pub struct Search<'a> {
     /// Restricts the search to the groups after this one, which is the previous search's
     /// [`Due::last`].
     pub after: Option<&'a Group>,
-    /// How long to leave a previously failed message to other senders. The search skips such a
-    /// message until it has been due for this long.
+    /// Skips a previously failed message until it has been due for this long, so that other senders
+    /// can retry it first.
     pub leaves_failed: Duration,
 }
 

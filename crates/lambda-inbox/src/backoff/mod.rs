@@ -42,7 +42,7 @@ pub(crate) async fn set_retry_delays(batch: &Batch) {
     let Some(arn) = batch.queue_arn() else {
         return;
     };
-    if !needs_request(records, redelivery) {
+    if !may_need_visibility_change(records, redelivery) {
         return;
     }
     let latest = Instant::now() + SQS_REQUEST_TIMEOUT;
@@ -90,7 +90,7 @@ fn failed_records(records: &[Record]) -> impl Iterator<Item = &Record> {
 
 /// Returns whether any message may need its visibility timeout changed. Usually none does, because
 /// the first backoff delay is the queue's own timeout.
-fn needs_request(records: &[Record], redelivery: &Redelivery) -> bool {
+fn may_need_visibility_change(records: &[Record], redelivery: &Redelivery) -> bool {
     let is_delayed = |record: &Record| match Backoff::for_record(record) {
         Backoff::QueueDefault => false,
         Backoff::Exponential => record.receive_count > 1,

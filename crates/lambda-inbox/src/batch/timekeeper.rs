@@ -76,8 +76,8 @@ impl Timekeeper {
         self.stats().was_any_stopped
     }
 
-    /// Returns whether a stream record whose handler is stopped is exempt from parking (being set
-    /// aside in a table).
+    /// Returns whether a stream record is exempt from parking if its handler is stopped. Parking
+    /// sets a failing record aside in a table.
     ///
     /// The record is exempt if long turns are allowed and another handler has already succeeded.
     /// That handler used part of the time, so the stopped record may just be slow, and a later

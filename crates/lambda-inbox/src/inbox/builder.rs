@@ -116,8 +116,9 @@ impl InboxBuilder {
         ///   `mode`. Wherever the guide's runbooks refer to the table `inbox`, use `inbox_by_time`.
         /// - To tell whether a stream consumer is still committing, the inbox reads only the
         ///   table's 5,000 newest keys. A consumer that lags far behind the others has no key among
-        ///   them. Once five of its records are `parked` and wait for an operator, further failing
-        ///   records usually get the status `stored`, and are retried automatically.
+        ///   them, so it appears to have stopped committing. As a result, parking usually stops
+        ///   after five of its records. Further failing records get the status `stored`, so they
+        ///   are retried automatically instead of waiting for an operator.
         /// - A sender who forges the time in the `inbox-redrive` message attribute can get a
         ///   message processed again. If senders are untrusted, use
         ///   [`ignoring_attributes`](crate::key::MessageId::ignoring_attributes).
@@ -180,10 +181,10 @@ impl InboxBuilder {
         /// `synchronous_commit = remote_apply`, for a message whose handler publishes to the
         /// outbox, or from a message's third receive onward.
         ///
-        /// If the flush cannot be confirmed, the affected messages have the outcome `unknown`. Any
-        /// that did commit are duplicates on the next delivery, so the outcome hook never sees them
-        /// as processed. The last handler of a batch may be stopped earlier than usual, because
-        /// time is reserved for the flush as if it were one more message.
+        /// If the flush cannot be confirmed, the affected messages have the outcome `unknown`. If
+        /// such a message did commit, it is a duplicate on its next delivery, so the outcome hook
+        /// never sees it as processed. The last handler of a batch may be stopped earlier than
+        /// usual, because time is reserved for the flush as if it were one more message.
         one_flush(one_flush: bool) => one_flush;
         /// Sets how long a stream or broker record may keep failing before it is parked (set aside
         /// in a table), so that its group can continue. Defaults to 300 s. The record must also

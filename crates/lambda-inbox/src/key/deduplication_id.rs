@@ -64,9 +64,9 @@ impl DeduplicationId {
         let body = record.body.as_deref().unwrap_or_default();
         let hash = HashLikeId::parse(id).filter(|_| !self.asserted_unique);
         // SQS writes a content-based id as 64 hex digits, so a body hash in any other format was
-        // set by the producer. Rejecting those ids would send the messages to the dead-letter
-        // queue, so they are instead marked below as weak (possibly shared by different messages),
-        // and `replace_if_weak` picks another key.
+        // set by the producer. A producer's hash is not rejected, because that would send the
+        // message to the dead-letter queue. Instead, the code below marks the id as weak (different
+        // messages may share it), and `replace_if_weak` picks another key.
         if matches!(&hash, Some(hash) if hash.is_hex && id.len() == 64 && hash.is_hash_of(body)) {
             return Err(KeyProblem::NotAnIdentity {
                 field: FIELD.to_owned(),

@@ -71,8 +71,9 @@ pub(crate) enum RetryEnd {
     Failed(Verdict),
     /// Another delivery holds at least one of the keys, or the inbox table is locked.
     Busy(Verdict),
-    /// The connection was lost, and no further reconnect is allowed. The verdict comes from a
-    /// COMMIT whose result never arrived, or from an earlier `DirtySession` error.
+    /// The connection was lost, and no further reconnect is allowed. The verdict is `Unknown` if
+    /// the result of a COMMIT never arrived. Otherwise it is the verdict of an earlier
+    /// `DirtySession` error.
     Abandoned(Verdict),
     /// The remaining records were rolled back only because others in their transaction failed.
     RolledBackWithOthers,

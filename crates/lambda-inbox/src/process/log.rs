@@ -12,7 +12,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 /// defaults to `info`. [`run`](crate::run) calls this.
 ///
 /// With this subscriber, the inbox also warns once if a handler writes through an sqlx connection
-/// other than its own. To get that warning with a subscriber of your own, add
+/// other than the one that it was given. To get that warning with a subscriber of your own, add
 /// [`second_pool_layer`].
 ///
 /// Each line has a timestamp, because Lambda treats a line without one as INFO, and drops it if the

@@ -268,8 +268,9 @@ impl Which<'_> {
         }
     }
 
-    /// Returns `IS TRUE` if the filter has ids, and otherwise an empty string. Appending that to a
-    /// condition stops Postgres from using the condition's index, which may match a million rows.
+    /// Returns `IS TRUE` if the filter has ids, and otherwise an empty string. Appending `IS TRUE`
+    /// to a condition stops Postgres from using the condition's index, which may match a million
+    /// rows.
     fn index_bypass_sql(self) -> &'static str {
         if self.ids.is_empty() { "" } else { "IS TRUE" }
     }
@@ -291,16 +292,16 @@ impl Which<'_> {
         let status_predicate = match (self.open_to, self.ids) {
             (None, _) => "IS NOT NULL",
             (Some(Change::Retry), []) => "IN ('parked', 'due', 'stored')",
-            // A drop without ids keeps the stored records, because most of them are only waiting
+            // Without ids, `Drop` keeps the stored records, because most of them are only waiting
             // behind another record. It also keeps records that have never failed, such as skipped
             // ones.
             (Some(Change::Drop), []) => {
                 &format!("IN ('parked', 'due') AND failures > 0 AND reason <> {SKIPPED_REASON}")
             }
             (Some(Change::Retry | Change::Drop), _) => "<> 'running'",
-            // A skip without ids excludes `failing` rows that have no `last_commit`. Only a failure
-            // sets that column, so such a row may just be the marker that is written at the start
-            // of a batch to detect crashes.
+            // Without ids, `Skip` excludes `failing` rows that have no `last_commit`. Only a
+            // failure sets that column, so such a row may just be the marker that is written at the
+            // start of a batch to detect crashes.
             (Some(Change::Skip), []) => {
                 "IN ('failing', 'stored') AND (status = 'stored' OR last_commit IS NOT NULL)"
             }

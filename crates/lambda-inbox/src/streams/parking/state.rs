@@ -65,8 +65,8 @@ pub(crate) struct CrashState {
     pub(super) was_parked_or_stored: bool,
     /// Whether the batch runs one record at a time, because an earlier delivery never finished.
     pub(crate) is_isolated: bool,
-    /// Whether this attempt increments `unfinished_starts`. Only a process's first batch from a
-    /// shard does, so that an outage is not mistaken for a crash.
+    /// Whether this attempt increments `unfinished_starts`. The count increases only in the first
+    /// batch that a process receives from a shard, so that an outage is not mistaken for a crash.
     pub(super) is_start_counted: bool,
     /// Whether this invocation has written a start row that it has not deleted yet.
     pub(super) start_row_needs_delete: AtomicBool,
@@ -110,8 +110,8 @@ impl<'a> TrackedRecord<'a> {
         self.record.needs_redelivery() && !self.state.is_parked_or_stored()
     }
 
-    /// Returns whether this record blocks the later records in its group. A parked record normally
-    /// does not, unless this invocation retried it from the table (as `stored` or `due`) and then
+    /// Returns whether this record blocks the later records in its group. A parked record blocks
+    /// them only if this invocation retried it from the table (as `stored` or `due`) and then
     /// parked it.
     pub(crate) fn blocks_group(self) -> bool {
         let has_failed_retry = self.state.is_from_table && self.state.is_parked_or_stored();

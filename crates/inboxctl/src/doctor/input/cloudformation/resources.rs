@@ -127,8 +127,8 @@ impl<'a> Template<'a> {
     }
 
     /// Searches all stacks for the queue or function with this name, and returns its stack and
-    /// logical ID. A name from [`Self::tagged_name`] has a hidden tag that identifies both. Any
-    /// other name is compared with `QueueName` or `FunctionName`.
+    /// logical ID. A name from [`Self::tagged_name`] carries the stack's index and the logical ID
+    /// in a hidden tag. Any other name is compared with `QueueName` or `FunctionName`.
     ///
     /// `reference` is the string that the name was taken from. If it is an ARN and the name has no
     /// tag, the ARN's region and account must also match the stack's.
@@ -365,8 +365,8 @@ impl Properties<'_> {
     }
 
     /// Returns an ID for the source with this ARN. The ID normally depends only on the ARN. If the
-    /// ARN contains unknown values, it also includes the deployment stage's folder, because those
-    /// values can differ between stages.
+    /// ARN contains unknown values, the ID also includes the deployment stage's folder, because
+    /// those values can differ between stages.
     pub(super) fn source_id(&self, arn: &str) -> Option<String> {
         let folder = unknown_origin(arn).and_then(|_| self.stage_folder());
         (!arn.is_empty()).then(|| format!("{folder:?} {arn}"))

@@ -90,7 +90,7 @@ impl<'a> Template<'a> {
         let stream_arn = consumer.and_then(|(stack, id)| stack.properties(id).text("StreamARN"));
         let arn = strip_consumer_suffix(stream_arn.as_deref().unwrap_or(arn));
         stream_info.has_fan_out |= consumer.is_some();
-        stream_info.source_table = self.table_that_feeds(arn);
+        stream_info.source_table = self.source_table_name(arn);
         let Some((stack, id)) = self.find_kinesis_stream(arn) else {
             return (source_name(arn).map(for_display), stream_info);
         };
@@ -113,7 +113,7 @@ impl<'a> Template<'a> {
 
     /// Returns the name of a DynamoDB table that writes its changes to this Kinesis stream. A
     /// global table specifies a stream for each replica.
-    fn table_that_feeds(self, arn: &str) -> Option<String> {
+    fn source_table_name(self, arn: &str) -> Option<String> {
         const STREAM_PROPERTY: &str = "KinesisStreamSpecification";
         let find_stream = |from: Self, arn: &str| {
             from.find_kinesis_stream(arn)
