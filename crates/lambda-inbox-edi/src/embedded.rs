@@ -90,7 +90,8 @@ fn follows_line_end(body: &[u8], at: usize) -> bool {
 }
 
 /// Returns whether the tag at `at` is part of a value, because its first character or the character
-/// before it is escaped with the release character (EDIFACT's escape character).
+/// before it is escaped with the release character (EDIFACT's escape character), as in `?UNB` or
+/// `?'UNB`.
 fn is_part_of_value(body: &[u8], at: usize, outer: &Header) -> bool {
     let Some(release) = outer.delimiters.release else {
         return false;

@@ -26,7 +26,7 @@ pub(super) async fn check(
     consumer: &str,
     response: &Value,
 ) -> CheckResult {
-    let Some(kept) = reported_retention(response, consumer) else {
+    let Some(key_retention) = reported_retention(response, consumer) else {
         return Err(Problem::not_checked(format!(
             "{function} does not report its retention, which an option in its code could override. Upgrade it to lambda-inbox 0.1.5."
         )));
@@ -40,14 +40,15 @@ pub(super) async fn check(
     };
     let name = target.queue_name();
     let lifetime = settings.lifetime(name, target.is_fifo(), queue.retention, dlq_retention);
-    let needed = lifetime.total();
+    let required_retention = lifetime.total();
     let seen = format!(
         "The deployed prune keeps keys for {}, and messages from {name} can be redelivered for {}.",
-        show(kept),
-        show(needed)
+        show(key_retention),
+        show(required_retention)
     );
-    let needed_with_redrive = needed + dlq_retention.saturating_sub(lifetime.dead_letters);
-    if kept >= needed {
+    let required_with_redrive =
+        required_retention + dlq_retention.saturating_sub(lifetime.dead_letters);
+    if key_retention >= required_retention {
         // Only the Node and Python prune functions report `retention_seconds`. They always list
         // their consumers explicitly, in a variable or in code.
         let has_consumer_list = response["retention_seconds"].is_number()
@@ -59,13 +60,13 @@ pub(super) async fn check(
             has_consumer_list,
         };
         prune
-            .check_other_prunes(target, needed, needed_with_redrive, &seen)
+            .check_other_prunes(target, required_retention, required_with_redrive, &seen)
             .await?;
     }
-    if kept >= needed_with_redrive {
+    if key_retention >= required_with_redrive {
         return Ok(seen);
     }
-    if kept >= needed {
+    if key_retention >= required_retention {
         return Err(Problem::NotChecked(format!(
             "{seen} That is only safe if you never redrive, because the dead-letter queue keeps messages for another {}.",
             show(dlq_retention)
@@ -81,7 +82,7 @@ pub(super) async fn check(
         ),
         format!(
             "Set the retention of {function} to at least {}. If its code has the option `retention`, that overrides LAMBDA_INBOX_RETENTION.",
-            show(needed.saturating_sub(GRACE))
+            show(required_retention.saturating_sub(GRACE))
         ),
     ))
 }
@@ -111,18 +112,19 @@ struct PruneFunction<'a> {
 }
 
 impl PruneFunction<'_> {
-    /// Checks that no other prune function deletes the consumer's keys too early. `needed` is how
-    /// long a message can be redelivered according to the prune function's settings.
-    /// `needed_with_redrive` includes its time in the dead-letter queue, even if those settings do
-    /// not.
+    /// Checks that no other prune function deletes the consumer's keys too early.
+    /// `required_retention` is how long a message can be redelivered according to the prune
+    /// function's settings. `required_with_redrive` includes its time in the dead-letter queue,
+    /// even if those settings do not.
     ///
     /// The check fails only if another function is explicitly configured with this database, this
-    /// consumer and a retention below `needed`. In less certain cases, the result is "not checked".
+    /// consumer and a retention below `required_retention`. In less certain cases, the result is
+    /// "not checked".
     async fn check_other_prunes(
         &self,
         target: &Target,
-        needed: Duration,
-        needed_with_redrive: Duration,
+        required_retention: Duration,
+        required_with_redrive: Duration,
         seen: &str,
     ) -> Result<(), Problem> {
         let consumer = self.consumer;
@@ -141,20 +143,20 @@ impl PruneFunction<'_> {
             )
         });
         for (other, variables) in &others {
-            let Some((kept, is_explicit)) = self.configured_retention(variables) else {
+            let Some((key_retention, is_explicit)) = self.configured_retention(variables) else {
                 continue;
             };
-            if other == function_name(self.function) || kept >= needed_with_redrive {
+            if other == function_name(self.function) || key_retention >= required_with_redrive {
                 continue;
             }
             if is_explicit
-                && kept < needed
+                && key_retention < required_retention
                 && configured_database(variables) == configured_database(self.variables)
             {
                 return Err(Problem::failed(
                     format!(
                         "{seen} But {other} is also configured to prune {consumer}, and keeps keys for only {} ({CODE}).",
-                        show(kept)
+                        show(key_retention)
                     ),
                     format!(
                         "Delete {other}, or remove {consumer} from its LAMBDA_INBOX_PRUNE_CONSUMERS."
@@ -163,7 +165,7 @@ impl PruneFunction<'_> {
             }
             uncertainty = Some(format!(
                 "if {other} prunes this consumer, it keeps keys for only {}.",
-                show(kept)
+                show(key_retention)
             ));
         }
         uncertainty.map_or(Ok(()), |reason| Err(inconclusive(reason)))
@@ -176,11 +178,13 @@ impl PruneFunction<'_> {
         let settings = parse_settings(variables).ok()?;
         let retention = settings.retention();
         let consumer = Consumer::new(self.consumer).ok()?;
-        let kept = retention.of(&consumer).saturating_add(GRACE);
+        let key_retention = retention.of(&consumer).saturating_add(GRACE);
         let has_retention = variables.contains_key(table::RETENTION.name);
         match retention.pruned_consumers() {
-            Some(named) => named.contains(&consumer).then_some((kept, has_retention)),
-            None => (has_retention && !self.has_consumer_list).then_some((kept, false)),
+            Some(named) => named
+                .contains(&consumer)
+                .then_some((key_retention, has_retention)),
+            None => (has_retention && !self.has_consumer_list).then_some((key_retention, false)),
         }
     }
 }

@@ -33,8 +33,8 @@ pub(super) struct KeyLookup<'a> {
     is_done: Option<&'a IsDone>,
     schema: Schema,
     /// The consumers whose keys are searched. The first is the one that the command requests. If
-    /// the database does not list that consumer as a reader of the source queue, the readers that
-    /// it does list follow.
+    /// the database does not list that consumer as a reader of the source queue, the queue's known
+    /// readers are appended.
     consumers: Vec<Consumer>,
     /// Whether the requested consumer is the only known reader of the queue.
     is_only_reader: bool,

@@ -90,28 +90,33 @@ impl Run<'_> {
     /// Estimates how many messages this run did not receive, and decides whether it is finished.
     ///
     /// A queue that returns no more messages may still contain some. The estimate is the queue's
-    /// initial count (`before`), plus the copies that have returned to the DLQ, minus the messages
-    /// seen. It must also agree with the final count, which lags by a minute or more. It is
-    /// therefore clamped between `final_count - seen_count` (if SQS still counts all messages that
-    /// this run has deleted) and `final_count - not_deleted` (if SQS counts none of them).
+    /// initial count (`initial_attributes`), plus the copies that have returned to the DLQ, minus
+    /// the messages seen. It must also agree with the final count, which lags by a minute or more.
+    /// It is therefore clamped between `final_count - seen_count` (if SQS still counts all messages
+    /// that this run has deleted) and `final_count - not_deleted` (if SQS counts none of them).
     ///
     /// Source: Amazon SQS API Reference, "GetQueueAttributes".
-    pub(super) fn count_unseen(&mut self, before: &Attributes) {
+    pub(super) fn count_unseen(&mut self, initial_attributes: &Attributes) {
         let seen_count = self.scan.seen_ids.len() as u64;
         let not_deleted = self.scan.receipt_handles.len() as u64;
-        let initial_count = before.visible + before.hidden + self.history.repeated_copies;
-        self.report.unseen = match (initial_count.checked_sub(seen_count), self.report.remaining) {
+        let expected_count =
+            initial_attributes.visible + initial_attributes.hidden + self.history.repeated_copies;
+        self.report.unseen = match (
+            expected_count.checked_sub(seen_count),
+            self.report.remaining,
+        ) {
             (Some(unseen), Some(final_count)) => unseen.clamp(
                 final_count.saturating_sub(seen_count),
                 final_count.saturating_sub(not_deleted),
             ),
-            // The run has seen more messages than the initial count, so that count is unreliable.
+            // The run has seen more messages than expected, so the initial count is unreliable.
             (None, Some(final_count)) => final_count.saturating_sub(not_deleted),
             (unseen, None) => unseen.unwrap_or_default(),
         };
         // On a FIFO queue, the messages left in the DLQ block the rest of their groups. Another run
         // would be blocked too, so this one counts as finished.
-        let is_blocked = self.scan.queue.is_fifo() && not_deleted > 0 && before.hidden == 0;
+        let is_blocked =
+            self.scan.queue.is_fifo() && not_deleted > 0 && initial_attributes.hidden == 0;
         self.report.finished = self.report.unseen == 0 || is_blocked;
     }
 

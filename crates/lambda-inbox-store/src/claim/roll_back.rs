@@ -85,8 +85,8 @@ impl Connection {
     }
 
     /// Returns the SQL that rolls back. On a direct connection it also releases the session's
-    /// advisory locks. These may include locks left by the previous message's handler, because the
-    /// statement that claims a single key releases those only if it inserts its row.
+    /// advisory locks. The session may still hold locks from the previous message's handler,
+    /// because a single-message claim releases advisory locks only if it inserts its key.
     pub(super) fn roll_back_sql(&self) -> &'static str {
         match self.table().profile {
             Profile::Direct => "ROLLBACK; SELECT pg_advisory_unlock_all()",

@@ -57,8 +57,8 @@ pub(super) struct Columns<'a> {
     /// `None` if every status is [`Status::Processed`].
     pub(super) statuses: Option<Vec<&'a str>>,
     pub(super) fingerprints: Vec<&'a [u8]>,
-    /// The SQS MessageIds, or `None` if there are none to store, as when each entry's key is
-    /// already its MessageId.
+    /// The SQS MessageIds, or `None` if there are none to store, for example because each entry's
+    /// key is already its MessageId.
     pub(super) transport_ids: Option<Vec<Option<&'a str>>>,
 }
 

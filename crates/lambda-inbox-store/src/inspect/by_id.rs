@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::collections::HashMap;
 
-/// The limit for looking up an id separately under each *prefix*, which is a pair of consumer and
-/// source at the start of an old table's primary key. With this many prefixes or more, one table
-/// scan may be faster.
+/// The primary key of an old table begins with `(consumer, source)`, so finding an id takes one
+/// index lookup for each such *prefix*. With this many prefixes or more, the table is scanned
+/// instead, which may be faster.
 const PREFIXES_MAX: usize = 10_000;
 
 /// A committed key. Its message has been processed or ignored.

@@ -49,8 +49,9 @@ pub async fn readers_of(
 /// the prune, and the age of the newest pruned key minus one hour.
 ///
 /// Returns `None` if neither is recorded or the role lacks permission to read them. Returns
-/// [`Duration::MAX`] if the consumer has a key among the newest 5,000 of the time-ordered table,
-/// because that table rejects messages that are too old.
+/// [`Duration::MAX`] if the consumer uses the time-ordered table, because that table rejects
+/// messages that are too old. This is detected by looking for the consumer in the table's newest
+/// 5,000 rows.
 ///
 /// # Errors
 /// The database error if a query fails.

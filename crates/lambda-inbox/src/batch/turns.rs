@@ -35,10 +35,10 @@ const WAITING_RESERVE_DIVISOR: u32 = 10;
 
 /// Limits how much [`Budget::no_start_period`] can shorten a suspect's turn.
 ///
-/// Until a handler has been stopped, a suspect gets at least `time_left / 2` minus a deduction of
-/// `no_start_period / 2`. Without this cap on the deduction, a large [`Budget::reserve`] would mean
-/// a long no-start period and therefore a short turn. But a large `reserve` suggests that even
-/// healthy messages are slow and need a long turn.
+/// Until a handler has been stopped, a suspect gets at least
+/// `time_left / 2 - min(no_start_period / 2, SUSPECT_DEDUCTION_MAX)`. The cap matters if
+/// [`Budget::reserve`] is large, which suggests that even healthy messages are slow. The no-start
+/// period is then long too, and would otherwise shorten the turn that those messages need.
 const SUSPECT_DEDUCTION_MAX: Duration = Duration::from_millis(250);
 
 /// The time that one invocation has, and how it is divided.

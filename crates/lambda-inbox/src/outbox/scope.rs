@@ -65,8 +65,8 @@ pub(crate) struct Scope {
 /// One call of a handler.
 struct HandlerCall {
     /// The memory address of the handler's connection, which is used to recognize it. Only messages
-    /// published on this connection get a derived id, because those on other connections are not
-    /// rolled back if the handler fails.
+    /// published on this connection get an id that is derived from the incoming message, because
+    /// those on other connections are not rolled back if the handler fails.
     connection_address: usize,
     /// Whether that connection goes directly to Postgres, without a pooler.
     is_direct: bool,
@@ -93,7 +93,7 @@ struct Series {
 #[derive(Clone, Debug)]
 pub(super) struct Origin {
     entry: Arc<Entry>,
-    /// The namespace and time from which dated ids are derived.
+    /// The UUID namespace and the timestamp of the outgoing ids, for `OutboxIds::Dated`.
     dated: Cause,
 }
 

@@ -60,10 +60,11 @@ impl Engine for StreamEngine<'_> {
 }
 
 impl StreamEngine<'_> {
-    /// Returns whether duplicates must be identified before any record runs. Without that lookup, a
-    /// record that has already committed could be queued in the parking table behind a later record
-    /// of its group. The lookup also shows whether other records in the batch have already
-    /// committed, which affects whether a failing record is parked.
+    /// Returns whether duplicates must be identified before any record runs. If a group has records
+    /// waiting in the parking table, its incoming records are queued behind them, and without the
+    /// lookup that would include redelivered records that have already committed. The lookup also
+    /// shows whether other records in the batch have already committed, which affects whether a
+    /// failing record is parked.
     fn needs_duplicate_lookup(&self) -> bool {
         self.states.iter().any(|state| {
             let has_failed_before = state.had_row && !state.is_from_table;

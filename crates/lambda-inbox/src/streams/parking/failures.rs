@@ -67,9 +67,10 @@ pub(super) fn failure_cause(tracked: TrackedRecord<'_>, deadline: &Deadline) -> 
         return None;
     }
     match verdict.detail {
-        // The failure may not be this record's fault. If the record came from the parking table,
-        // its reservation is released, and it runs first in its group next time. Otherwise the
-        // attempt is counted, so that a bulk handler retries the record in a smaller set.
+        // The failure may not be this record's fault. For a record from the parking table, the
+        // attempt is not counted: its reservation is released later, and it runs first in its group
+        // next time. For any other record, the attempt is counted, so that a bulk handler retries
+        // the record in a smaller set.
         VerdictDetail::FailedInSet
         | VerdictDetail::Stopped {
             is_exempt_from_parking: true,

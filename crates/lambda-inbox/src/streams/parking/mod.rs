@@ -168,8 +168,8 @@ pub(super) async fn waiting_sources(
 }
 
 /// Reserves and returns the next `stored` or `due` records of one source, or of all sources. The
-/// result is empty if there are none, or if the table cannot be read. For `is_repeated_batch`, see
-/// `is_repeat` in `Parking::Take`.
+/// result is empty if there are none, or if the table cannot be read. `is_repeated_batch` means
+/// that an earlier invocation already completed the current batch (see `Parking::Take`).
 pub(super) async fn reserve_waiting_records(
     database: &Database,
     source: Option<&str>,
@@ -228,7 +228,7 @@ fn record_from_row(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
 pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     let stream = record.raw.stream()?;
     let key = record.entry.as_ref().map(|entry| &entry.key);
-    // If the source can repeat ids and the key has the default scope (such as `kafka:TOPIC`),
+    // If the source can repeat ids and the key is scoped to that source (such as `kafka:TOPIC`),
     // prefer the key. It may include a content hash, which distinguishes records with the same id.
     let has_default_scope = key.is_some_and(|key| key.source() == stream.source);
     let prefers_key = has_default_scope && stream.system.may_repeat_keys();

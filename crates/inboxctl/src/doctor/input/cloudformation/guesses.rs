@@ -8,8 +8,8 @@ use serde_json::Value;
 const STACK_NAME: &str = "${AWS::StackName}";
 
 impl Template<'_> {
-    /// Records the guess that each `(placeholder, value)` pair in `values` makes, such as that
-    /// `${Stage}` is `prod`. `owner` is the resource or file that contains the placeholders.
+    /// Records each `(placeholder, value)` pair in `values` as a guess, for example that `${Stage}`
+    /// is `prod`. `owner` is the resource or file that contains the placeholders.
     ///
     /// Returns false if a different value has also been guessed for any of them. Otherwise it lists
     /// the guesses in the report and returns true.

@@ -155,6 +155,7 @@ fn stream_info<'a>(mapping: Resource<'a>) -> (Option<String>, StreamInfo) {
     let (referrer, key) =
         consumer.map_or((mapping, SOURCE_ARN), |consumer| (consumer, "stream_arn"));
     let stream = find(referrer, STREAM, key);
+    // Check whether a DynamoDB table feeds its changes into this Kinesis stream.
     let mut feeds = mapping
         .plan
         .of_type("aws_dynamodb_kinesis_streaming_destination");
