@@ -73,9 +73,12 @@
 //!   because it no longer has its fixed length, but in a UNB, `ACME FOODS` may silently become
 //!   `ACMEFOODS`.
 //!
-//! A wrapped header is still rejected in two cases. If the next line begins with another segment,
-//! the UNB has lost its terminator or was truncated. If line ends are the segment terminators, it
-//! is impossible to tell a terminator from a line wrap.
+//! A wrapped header is still rejected in two cases:
+//!
+//! - The next line begins with another segment, which means that the UNB has lost its terminator or
+//!   was truncated.
+//! - Line ends are the segment terminators, so a terminator cannot be distinguished from a line
+//!   wrap.
 //!
 //! # Character encoding
 //!

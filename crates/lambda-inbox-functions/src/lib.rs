@@ -7,8 +7,8 @@
 //! DDL, and pruning would fall behind under load.
 //!
 //! To build them in your own project, call [`run_migrate`], [`run_prune`] or `run_operate`. Use
-//! [`migrate_with`] if your tables need more than one repeatable script. All functions read their
-//! settings from the environment, as [`FunctionSettings`] describes.
+//! [`migrate_with`] if a single idempotent SQL script is not enough to migrate your own tables. All
+//! functions read their settings from the environment, as [`FunctionSettings`] describes.
 //!
 //! Each command is a struct, which the functions parse from JSON and `inboxctl` parses from its
 //! command line. The fields' doc comments become `inboxctl`'s help text. A deployed function may be

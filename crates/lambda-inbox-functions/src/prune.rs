@@ -108,9 +108,9 @@ async fn check_retention(settings: &FunctionSettings) -> Result<(), FunctionErro
         });
     }
     lifetimes.extend(non_sqs_lifetimes.iter().cloned());
-    // A lifetime (how long a source can redeliver a message) that names no consumer is the default
-    // for consumers without their own. If there is no such default, assume conservatively that they
-    // read an SQS queue with the maximum retention period.
+    // A lifetime is how long a source can redeliver a message. An entry without a consumer is the
+    // default for all consumers that have no entry. If there is no such default, assume
+    // conservatively that they read an SQS queue with the maximum retention period.
     if !lifetimes.iter().any(|lifetime| lifetime.consumer.is_none()) {
         lifetimes.push(Lifetime {
             consumer: None,

@@ -146,7 +146,7 @@ impl StoreError {
     }
 
     /// Returns whether the statement may have taken effect despite the error. That is possible if
-    /// the server did not respond or closed the connection. Any other server error means that the
+    /// the server closed the connection or did not respond. Any other server error means that the
     /// statement had no effect.
     pub fn is_in_doubt(&self) -> bool {
         let code = self.sqlstate();
@@ -254,12 +254,12 @@ fn is_encoding_error(server_error: &dyn DatabaseError) -> bool {
 /// The redacted error of a user's statement. It replaces a server message that may quote a body,
 /// such as "invalid input syntax for type bigint", and keeps only the SQLSTATE and object names.
 #[derive(Debug, thiserror::Error)]
-#[error("the server's message is hidden, because it may quote the body{place} (SQLSTATE {code})")]
+#[error("the server's message is hidden, because it may quote the body{names} (SQLSTATE {code})")]
 struct StatementRefused {
     code: String,
     /// The objects that the error names, formatted for appending to the message, such as
     /// `, table orders, column total`. Empty if the error names none.
-    place: String,
+    names: String,
 }
 
 /// The name of a Citus table that the user's statement uses.
@@ -298,7 +298,7 @@ fn redact(stage: Stage, error: &sqlx::Error) -> Option<StatementRefused> {
         .filter_map(|(kind, name)| Some(format!(", {kind} {}", (*name)?)));
     Some(StatementRefused {
         code: server_error.code().to_owned(),
-        place: names.collect(),
+        names: names.collect(),
     })
 }
 

@@ -20,8 +20,9 @@ pub(crate) struct Report {
     /// has a line in `not_checked`.
     #[serde(skip)]
     pub(crate) unreadable_queues: Vec<String>,
-    /// Errors from failed requests, which make the command fail. Denied and optional requests for
-    /// AWS settings are excluded. Each error also has a line in `not_checked`.
+    /// Errors from failed requests, which make the command fail. Each also has a line in
+    /// `not_checked`. If a request for AWS settings was optional or lacked permission, its error
+    /// appears only in `not_checked`.
     #[serde(skip)]
     pub(crate) failed_requests: Vec<String>,
 }
@@ -53,8 +54,8 @@ impl Report {
     /// Separates the accepted findings, sorts the others by severity, and removes duplicates.
     ///
     /// A finding is accepted if its code is in `accepted_codes` or in its template's metadata. An
-    /// accepted code that matches no finding is listed in `not_checked`. For a code in metadata,
-    /// that happens only if a resource that the metadata covers has some other finding.
+    /// accepted code that matches no finding is listed in `not_checked`. Metadata is read through
+    /// the findings, so an unused code there goes unnoticed if its resources have no findings.
     pub(crate) fn finalize(&mut self, accepted_codes: &HashMap<String, String>) {
         let template_codes = self
             .findings

@@ -120,7 +120,8 @@ impl Connection {
         } else {
             (true, SLOW_SERVER_ALLOWANCE + expected_wait)
         };
-        // `has_raised_depth` is false until the connection's first transaction: see `begin`.
+        // A connection's first BEGIN needs its own round trip, because it also raises sqlx's
+        // transaction depth: see `begin`.
         let fits_one_round_trip =
             self.session.has_raised_depth && prepare_sql.is_none() && may_share_round_trip;
         let (mut transaction, sql) = if fits_one_round_trip {
@@ -162,13 +163,9 @@ impl Connection {
     /// Returns the deadline for the next response, after which the connection counts as dead. This
     /// is earlier than `until` only for a connection that is being reused and has not responded
     /// since it was idle.
-    pub(crate) fn first_response_deadline(
-        &self,
-        until: Instant,
-        expected_wait: Duration,
-    ) -> Instant {
+    pub(crate) fn first_response_deadline(&self, until: Instant, extra_time: Duration) -> Instant {
         if self.is_reused() {
-            until.min(Instant::now() + FIRST_RESPONSE_TIMEOUT + expected_wait)
+            until.min(Instant::now() + FIRST_RESPONSE_TIMEOUT + extra_time)
         } else {
             until
         }

@@ -97,8 +97,8 @@ where
     Ok(value)
 }
 
-/// Runs `sql`, and returns a counter that grows whenever sqlx looks up a type
-/// ([`TYPE_LOOKUP_COUNT_SQL`]) if `count_lookups` is true, or else 0.
+/// Runs `sql`. If `count_lookups` is true, returns a counter that grows whenever sqlx looks up a
+/// type ([`TYPE_LOOKUP_COUNT_SQL`]). Otherwise, returns 0.
 ///
 /// The result column gets the unique name `column`, so that this function fails if it receives
 /// another query's response. That happens after an unfinished COPY.

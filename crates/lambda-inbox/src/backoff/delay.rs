@@ -43,8 +43,8 @@ impl Backoff {
                 Self::Fixed(Duration::ZERO)
             }
             // A poison message or a mismatch (a known key with a different body) can never succeed,
-            // so a longer delay would only hold up its FIFO group. With the other outcomes, the
-            // message itself did not fail.
+            // so a longer delay would only hold up its FIFO group. The remaining outcomes need no
+            // backoff, because the message itself did not fail.
             (None, _) => Self::QueueDefault,
         }
     }

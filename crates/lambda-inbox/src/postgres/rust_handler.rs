@@ -101,8 +101,8 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         let messages = retain_claimed(worker, set, rows, decoded, is_in_transaction);
         match claim_or_connection {
             ClaimOrConnection::Claim(claim) => {
-                // If the result of an earlier COMMIT was lost, this successful claim shows that it
-                // did not commit.
+                // If the response to an earlier attempt's COMMIT was lost, that attempt cannot have
+                // committed, because the key could be claimed again.
                 set.last_verdict = None;
                 Ok(Some((claim, messages)))
             }

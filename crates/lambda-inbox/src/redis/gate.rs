@@ -28,11 +28,11 @@ impl HandlerGate {
         loop {
             let guard = self.0.lock().await;
             if let Poll::Ready(output) = poll!(&mut handler) {
-                let reopen = async move {
+                let release_lock = async move {
                     yield_now().await;
                     drop(guard);
                 };
-                return (output, reopen);
+                return (output, release_lock);
             }
             drop(guard);
             pending!();

@@ -122,9 +122,10 @@ impl StreamConsumer {
     /// A function may have a different handler for each source, so only the records of `source` are
     /// processed. It is `None`, meaning all sources, only if the schema is too old to select one.
     ///
-    /// `is_repeated_batch` means that an earlier invocation completed this invocation's batch, and
-    /// so may have crashed while retrying a waiting record. To avoid repeating the crash, nothing
-    /// is then processed while records are still reserved.
+    /// `is_repeated_batch` means that Lambda redelivered a batch that was already complete, so the
+    /// earlier invocation may have crashed while retrying a waiting record. An invocation reserves
+    /// the records that it retries. To avoid repeating the crash, a repeated batch triggers no
+    /// retries while any such reservation is active.
     async fn process_waiting_records(
         &self,
         source: Option<&str>,

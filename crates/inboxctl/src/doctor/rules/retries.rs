@@ -24,8 +24,8 @@ const SHORT_RECORD_AGE: Duration = Duration::from_secs(3_600);
 /// The retry limit to propose. It matches this project's template.
 const RETRIES_ADVISED: u64 = 1_000;
 
-// The inbox stores a record that has failed at least three times as soon as it reaches one of the
-// following limits, if not earlier. See "The exact rule" in docs/reference/parking.md.
+// Once a record has failed three times, the inbox stores it at the latest when it reaches one of
+// the following limits. See "The exact rule" in docs/reference/parking.md.
 const STORE_AFTER_FAILURES: u64 = 500;
 /// The record age limit, which applies only to Kinesis and DynamoDB.
 const STORE_AT_RECORD_AGE: Duration = Duration::from_secs(20 * 3_600);

@@ -38,7 +38,8 @@ impl AccountReader {
                 self.deployment.not_checked.push(line);
             }
             if source.contains(":sqs:") {
-                // Skip the metrics of a cross-account queue, because they are in the other account.
+                // If the mapping is disabled, also read the age of the queue's oldest message. Skip
+                // this for a cross-account queue, because its metrics are in the other account.
                 let is_cross_account =
                     are_in_different_accounts(Some(source), config.function_arn());
                 let is_disabled = mapping.is_enabled == Some(false);

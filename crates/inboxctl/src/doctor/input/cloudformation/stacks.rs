@@ -13,10 +13,11 @@ pub(super) struct Stacks {
     /// The values passed with `--parameter`.
     pub(super) cli_parameters: HashMap<String, String>,
     pub(super) exports: Vec<Export>,
-    /// A cache of evaluated conditions, keyed by stack index, condition name and whether lines for
-    /// the report (`Notes`) were being recorded. A cache hit records no lines. Without the flag, a
-    /// condition that was first evaluated without recording would therefore never have its
-    /// assumptions reported.
+    /// A cache of evaluated conditions, keyed by stack index, condition name and a boolean.
+    ///
+    /// The boolean says whether the evaluation recorded `Notes` for the report. It is needed
+    /// because a cache hit records none, so a condition that was first evaluated without notes
+    /// would never have its assumptions reported.
     pub(super) conditions: RefCell<HashMap<(usize, String, bool), Value>>,
     /// The values that were guessed for each unknown parameter, keyed by stack index and a
     /// description of the parameter. More than one value means that the guesses conflict.

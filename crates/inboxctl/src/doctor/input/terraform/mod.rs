@@ -177,7 +177,8 @@ fn find_source_queue<'a>(mapping: Resource<'a>) -> Option<Resource<'a>> {
             .plan
             .of_type(MAPPING)
             .filter(|other| !other.is_same_as(Some(mapping)));
-        // Mappings with the same `fix_target` are instances of one `count` or `for_each` block.
+        // If only one queue is a candidate, check only the other instances of this mapping's
+        // `count` or `for_each` block, which have the same `fix_target`.
         let competitors =
             others.filter(|other| has_alternatives || other.fix_target() == mapping.fix_target());
         let is_taken = competitors
@@ -356,8 +357,8 @@ fn has_unresolved_redrive(queue: Resource<'_>) -> bool {
             .any(may_target)
 }
 
-/// Reads an alarm. If it has dimensions but none is known yet, the metric is left empty too, so
-/// that no rule reports the dimensions as missing.
+/// Reads an alarm. If it has dimensions but none is known yet, the result omits both the dimensions
+/// and the metric, so that no rule reports the dimensions as missing.
 fn alarm(alarm: Resource<'_>) -> Alarm {
     let text_or_empty = |name| alarm.text(name).unwrap_or_default().to_owned();
     let dimensions = alarm.read("dimensions", |value| value.as_object().cloned());

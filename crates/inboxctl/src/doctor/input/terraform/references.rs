@@ -64,9 +64,9 @@ struct Resolver<'a> {
     referrer: Vec<AddressSegment<'a>>,
     /// The addresses of the possible targets.
     addresses: Vec<Vec<AddressSegment<'a>>>,
-    /// Whether an argument that is missing from the plan may be `null`, rather than just unknown
-    /// until apply. This is true only for queues, because the plan omits a queue's redrive policy
-    /// in both cases.
+    /// Whether the argument may turn out to be `null`. This is true only for queues, because the
+    /// plan omits a queue's redrive policy both when it is `null` and when it is unknown until
+    /// `apply`.
     may_be_null: bool,
     /// Whether a variable with the value `false` or 0 was encountered.
     may_be_disabled: Cell<bool>,
