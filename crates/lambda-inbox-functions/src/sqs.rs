@@ -49,14 +49,14 @@ pub(crate) fn sqs_error(queue: &str, reason: String) -> FunctionError {
 }
 
 impl FunctionSettings {
-    /// Returns how long this queue's messages can be redelivered with the same keys. `dead_letters`
-    /// is the retention period of its dead-letter queue, or zero if it has none.
+    /// Returns how long this queue's messages can be redelivered with the same keys.
+    /// `dlq_retention` is the retention period of its dead-letter queue, or zero if it has none.
     pub fn lifetime(
         &self,
         queue: &str,
         is_fifo: bool,
         retention: Duration,
-        dead_letters: Duration,
+        dlq_retention: Duration,
     ) -> Lifetime {
         let configured = self
             .queues
@@ -68,7 +68,7 @@ impl FunctionSettings {
             origin: format!("queue {queue}"),
             queue: retention,
             dead_letters: if includes_dlq {
-                dead_letters
+                dlq_retention
             } else {
                 Duration::ZERO
             },

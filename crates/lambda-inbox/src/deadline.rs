@@ -4,12 +4,12 @@
 //! whole batch. Each step therefore ends earlier, based on two settings in [`Timing`], the
 //! *reserve* and the *settle margin*:
 //!
-//! | time before the deadline       | what ends                           | method              |
-//! |--------------------------------|-------------------------------------|---------------------|
-//! | the reserve                    | starting records                    | `may_start`         |
-//! | the settle margin              | handlers                            | `handler_until`     |
-//! | half of the settle margin      | optional work, such as the outbox   | `post_commit_until` |
-//! | a fifth of the settle margin   | waiting for a COMMIT or a ROLLBACK  | `settle_until`      |
+//! | time before the deadline     | what happens                            | method              |
+//! |------------------------------|-----------------------------------------|---------------------|
+//! | the reserve                  | no more records are started             | `may_start`         |
+//! | the settle margin            | running handlers are stopped            | `handler_until`     |
+//! | half of the settle margin    | optional work, such as the outbox, ends | `post_commit_until` |
+//! | a fifth of the settle margin | waiting for a COMMIT or a ROLLBACK ends | `settle_until`      |
 
 use lambda_inbox_store::Limits;
 use std::sync::Arc;

@@ -55,14 +55,17 @@ pub enum S3TestEvents {
 #[non_exhaustive]
 pub enum OutboxIds {
     /// The id is derived from the consumer, its queue, the handled message's key, the destination
-    /// and a publish counter. It contains a recent time, so a receiver with the time-ordered layout
-    /// accepts it, but it stays the same only for a limited period:
+    /// and a publish counter. It contains a recent timestamp, so a receiver with the time-ordered
+    /// layout accepts it. To stay recent, the timestamp advances every ten days, which changes the
+    /// id. The initial timestamp depends on the handled message's key:
     ///
-    /// | the handled message's key | the time in the id | the id stays the same |
-    /// |---|---|---|
-    /// | the MessageId, on a standard queue | the hour of the first send | for ten days after that hour, even after `inboxctl redrive` |
-    /// | the `inbox-id` from another outbox | the time in that id | for ten days after that time, and then it changes every ten days; it never changes if the `inbox-id` is a lasting id |
-    /// | any other | the Monday before the send, 00:00 UTC | if the message is resent in the same week, and runs within ten days of that Monday |
+    /// - For a MessageId on a standard queue, it is the hour in which the message was first sent,
+    ///   even after `inboxctl redrive`.
+    /// - For an `inbox-id` from another outbox, it is the timestamp in that id. If the `inbox-id`
+    ///   is a lasting id, the published id never changes.
+    /// - For any other key, it is Monday, 00:00 UTC, of the week in which the message was sent. A
+    ///   resent message therefore produces the same ids if it is resent in the same week, and runs
+    ///   within ten days of that Monday.
     ///
     /// This is the default, so that upgrading does not change any ids.
     #[default]

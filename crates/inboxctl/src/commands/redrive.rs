@@ -265,8 +265,8 @@ pub(crate) async fn run_until_done(
             ..run
         };
         report_progress(format!("{} sent, {} deleted", total.sent, total.booked));
-        // Repeating would not help: a dry run would see the same messages again, and a stuck run
-        // would stay stuck.
+        // Repeating would not help after a dry run, which would see the same messages again, or
+        // after a run that moved nothing or could not receive some of the messages.
         if input.command.dry_run || is_stuck {
             break;
         }

@@ -202,9 +202,11 @@ impl Verify {
         Some(direct_probe.created_at)
     }
 
-    /// Adds the `prune` check to the report. If the dry run found keys for `consumer`, it also adds
-    /// the `retention` check. `has_probe_key` means that a probe has committed, so the dry run
-    /// should find at least that key.
+    /// Adds the `prune` check to the report. If the prune function's dry run finds keys under the
+    /// consumer's name (`consumer`), this also adds the `retention` check.
+    ///
+    /// `has_probe_key` is true if a probe has committed, in which case the dry run should find at
+    /// least the probe's key.
     async fn check_prune(
         &self,
         report: &mut Report,

@@ -150,8 +150,10 @@ pub struct Redriven {
     pub reasons: BTreeMap<String, String>,
     /// Whether this was a dry run, in which nothing was sent or deleted.
     pub dry_run: bool,
-    /// Whether the whole queue was scanned, except for FIFO messages that are blocked by those left
-    /// in it. If not, run the redrive again, but first wait five minutes if `unseen` is not zero.
+    /// Whether the whole queue was scanned. On a FIFO queue, this ignores messages that are blocked
+    /// because earlier messages in their group were left in the queue.
+    ///
+    /// If this is `false`, run the redrive again. Wait five minutes first if `unseen` is not zero.
     pub finished: bool,
     /// The error that stopped the run, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -175,11 +177,11 @@ pub async fn redrive(
     let mut command = input.command;
     // Also match each id in its normalized form, in which a UUID is trimmed and in lower case.
     for ids in command.only.iter_mut().chain([&mut command.skip]) {
-        let stored: Vec<String> = ids
+        let normalized: Vec<String> = ids
             .iter()
             .map(|id| lambda_inbox_store::stored_id(id).into_owned())
             .collect();
-        ids.extend(stored);
+        ids.extend(normalized);
     }
     let settings = FunctionSettings::from_env()?;
     let consumer = Consumer::new(command.consumer.as_str()).map_err(FunctionError::Consumer)?;

@@ -43,13 +43,13 @@ pub async fn decide(
         ),
         Decision::Retry(Some(ids)) => (RESET_TO_WAITING, UNSENT_BY_ID, "o.id", id_arguments(ids)),
         Decision::Skip(ids) => (SET_SKIPPED, UNSENT_BY_ID, "o.id", id_arguments(ids)),
-        Decision::Resend(destination, since) => (
+        Decision::Resend(destination, lookback) => (
             RESET_TO_WAITING,
             "o.status = 'sent' AND o.destination = ?1 AND o.done_at > now() - make_interval(secs => ?2)",
             "o.done_at",
             Arguments::default()
                 .text(Some(destination))
-                .text(Some(&since.as_secs_f64().to_string())),
+                .text(Some(&lookback.as_secs_f64().to_string())),
         ),
     };
     // Wait for any sender that is sending the chosen rows. A sender locks only the first row of a

@@ -85,10 +85,14 @@ fn bind_row(sql: String, row: &OutboxRow) -> Query<'_, Postgres, PgArguments> {
 /// row.
 ///
 /// The position is normally a negative placeholder that a trigger replaces during the COMMIT: see
-/// `migrations/0007_outbox_places.sql`. In two cases, the expression locks the group and takes the
-/// final position immediately: if the table lacks that trigger, and if the transaction is
-/// serializable. In a serializable transaction, the trigger's reads would conflict with all other
-/// publishers. The SQL function `publish` applies the same rules.
+/// `migrations/0007_outbox_places.sql`. The expression instead locks the group and takes the final
+/// position immediately if:
+///
+/// - the table lacks that trigger, or
+/// - the transaction is serializable, because the trigger's reads would then conflict with all
+///   other publishers.
+///
+/// The SQL function `publish` applies the same rules.
 async fn position_sql(
     connection: &mut PgConnection,
     schema: &Schema,
@@ -100,7 +104,7 @@ async fn position_sql(
     }
     let schema = schema.quoted();
     // RDS Proxy pins a session whose SQL contains `nextval`, so call a wrapper function instead,
-    // unless `can_prepare` shows that the connection is direct. A schema older than version 16
+    // unless the connection is direct (`can_prepare` is true). A schema older than version 16
     // lacks the wrapper, and falls back to `nextval`.
     let function = format!("{schema}.next_outbox_position()");
     let next_position = match !can_prepare && function_exists(connection, &function).await? {

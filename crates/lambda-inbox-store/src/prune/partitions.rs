@@ -47,8 +47,8 @@ fn is_in_use(error: &sqlx::Error) -> bool {
 
 impl Run<'_> {
     /// Creates the upcoming partitions and drops the expired ones, oldest first. Also handles
-    /// partitions that an interrupted run left detached or half detached. A dry run changes
-    /// nothing.
+    /// partitions that an interrupted run left detached or half detached ("detach pending" in
+    /// Postgres). A dry run changes nothing.
     ///
     /// A partition can only be dropped as a whole, so a consumer's expired keys remain until all
     /// other keys in the partition have expired too. This uses more space, but never deletes a key

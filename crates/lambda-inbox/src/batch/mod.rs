@@ -107,9 +107,10 @@ impl Batch {
     /// redelivered records may be [postponed](turns::postponed_positions) to their next delivery.
     /// `statuses` has one item for each record.
     ///
-    /// Records are postponed so that this invocation can return a response, which is the only way
-    /// to acknowledge the duplicates. Otherwise, a handler that crashes or blocks in every
-    /// invocation would send the committed messages of its batch to the dead-letter queue too.
+    /// Duplicates can only be acknowledged by returning a response. If one message's handler
+    /// crashes or blocks in every invocation, there is never a response, so even the batch's
+    /// committed messages would end up in the dead-letter queue. Postponing the unfinished records
+    /// lets this invocation respond.
     pub(crate) fn acknowledge_duplicates_first(&self, statuses: &[KeyStatus]) {
         let messages: Vec<_> = self
             .records

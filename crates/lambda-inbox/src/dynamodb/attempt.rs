@@ -94,7 +94,7 @@ impl<'a> Attempt<'a> {
         &mut self,
         handle: &(dyn Fn() -> HandlerFuture<'a> + Sync),
     ) -> Result<Item, Verdict> {
-        let mut runs = Retries::with_max_attempts(HANDLER_RUNS_MAX);
+        let mut handler_retries = Retries::with_max_attempts(HANDLER_RUNS_MAX);
         loop {
             let mut writes = Vec::new();
             let work = async { handle().await.map(|returned| writes = returned) };
@@ -112,7 +112,7 @@ impl<'a> Attempt<'a> {
             match self.send(&writes).await {
                 Err(failure)
                     if failure.kind == FailureKind::ConditionFailed
-                        && runs.wait_for_retry(self.turn_end()).await => {}
+                        && handler_retries.wait_for_retry(self.turn_end()).await => {}
                 result => return result.map_err(verdict_for),
             }
         }
@@ -123,10 +123,10 @@ impl<'a> Attempt<'a> {
     async fn send(&mut self, writes: &[TransactWriteItem]) -> Result<Item, RequestFailure> {
         let mut retries = Retries::with_max_attempts(SEND_ATTEMPTS_MAX);
         loop {
-            let latest = self.turn_end().max(Instant::now()) + COMMIT_GRACE;
-            let latest = latest.min(self.batch.deadline.settle_until());
+            let deadline = self.turn_end().max(Instant::now()) + COMMIT_GRACE;
+            let deadline = deadline.min(self.batch.deadline.settle_until());
             let result = retries
-                .with_timeout(latest, self.table.commit(&self.key_item, writes))
+                .with_timeout(deadline, self.table.commit(&self.key_item, writes))
                 .await;
             let result = result.unwrap_or_else(|| Err(RequestFailure::timed_out()));
             let kind = result.as_ref().err().map(|failure| failure.kind);

@@ -32,14 +32,18 @@ impl Retries {
         }
     }
 
-    /// Waits for a request until the current timeout expires, but not beyond `latest`. Returns
+    /// Waits for a request until the current timeout expires, but not beyond `deadline`. Returns
     /// `None` if there was no response in time.
     pub(super) async fn with_timeout<T>(
         &mut self,
-        latest: Instant,
+        deadline: Instant,
         request: impl Future<Output = T>,
     ) -> Option<T> {
-        let result = timeout_at(latest.min(Instant::now() + self.timeout), Box::pin(request)).await;
+        let result = timeout_at(
+            deadline.min(Instant::now() + self.timeout),
+            Box::pin(request),
+        )
+        .await;
         result.inspect_err(|_| self.timeout *= 2).ok()
     }
 

@@ -2,12 +2,14 @@
 //! COMMIT may return before it is durable, so its verdict must not be reported until the WAL has
 //! been flushed.
 //!
-//! Normally, the row is known to be durable once the worker's next transaction commits with a
-//! flush, because a server crash that lost the row would also have aborted that transaction. This
-//! holds only if the next transaction's claim (its BEGIN and key insert) was sent together with the
-//! unflushed COMMIT, or if that transaction has read the row. Otherwise, or if the transaction does
-//! not commit, the worker confirms the row by reading it again before its next claim. That read can
-//! use any connection.
+//! A worker confirms that the row is durable in one of two ways:
+//!
+//! - Normally, its next transaction commits with a flush. That proves the row is durable, because a
+//!   server crash that lost the row would also have aborted the transaction. This holds only if
+//!   the transaction has read the row, or if its claim (its BEGIN and key insert) was sent
+//!   together with the unflushed COMMIT.
+//! - If there is no such transaction, or it does not commit, the worker reads the row again before
+//!   its next claim. This read can use any connection.
 
 use super::worker::{Unflushed, Worker};
 use crate::batch::span;

@@ -123,7 +123,7 @@ pub(super) fn check_retention(
     // The doctor cannot see consumer names, because they are set in code. So if a prune is limited
     // to certain consumers, we do not know whether it applies to a source. In that case, report a
     // finding only if every prune would delete the keys too early.
-    let count_too_short = |source: &str| {
+    let count_findings_for = |source: &str| {
         let findings = findings_by_prune.iter().flat_map(|(_, findings)| findings);
         findings.filter(|(name, _)| name == source).count()
     };
@@ -131,7 +131,7 @@ pub(super) fn check_retention(
         let prunes_all_consumers =
             matches!(prune.environment.get(PRUNE_CONSUMERS.name), Setting::Unset);
         for (source, finding) in findings {
-            if prunes_all_consumers || count_too_short(source) >= prunes.len() {
+            if prunes_all_consumers || count_findings_for(source) >= prunes.len() {
                 report.findings.push(finding.clone());
             } else {
                 report.not_checked.push(format!(

@@ -30,7 +30,8 @@ const GROUP_NAME_ATTRIBUTES: &[&str] = &["", ".CacheParameterGroupName"];
 
 impl<'a> Template<'a> {
     /// Searches all stacks for the resource that `value` refers to through one of these attributes.
-    /// Attributes are unknown before deployment, so this looks for their placeholders in `value`.
+    /// An attribute's value is unknown before deployment, so the doctor evaluates it to a unique
+    /// placeholder string. This looks for such a placeholder in `value`.
     fn find_referenced(
         self,
         kinds: &'static [&str],

@@ -83,16 +83,19 @@ fn nested_template(
     if path.is_file() {
         return Some(File::read(&path));
     }
-    let has_path = |file: &File, url: &str| {
+    let matches_path = |file: &File, url: &str| {
         file.path != *parent_path
             && Path::new(url).ends_with(file.path.strip_prefix(folder).unwrap_or(&file.path))
     };
-    let should_match_by_name = is_url(&url) && !files.iter().any(|file| has_path(file, &url));
+    let should_match_by_name = is_url(&url) && !files.iter().any(|file| matches_path(file, &url));
     let is_match = |file: &File, url: &str| {
         let name = url.rsplit(['/', '}']).next().unwrap_or_default();
-        let has_name = file.path != *parent_path && file.path.file_name() == Some(name.as_ref());
-        has_path(file, url)
-            || should_match_by_name && has_name && file.may_match_name(url, &parent.stack().file)
+        let matches_name =
+            file.path != *parent_path && file.path.file_name() == Some(name.as_ref());
+        matches_path(file, url)
+            || should_match_by_name
+                && matches_name
+                && file.may_match_name(url, &parent.stack().file)
     };
     let mut matches = files.iter().filter(|file| is_match(file, &url));
     let file = matches.next().filter(|_| matches.next().is_none())?;
