@@ -15,9 +15,9 @@
 //!   unreadable. This is `UNA`, or `ISA` or `UNB` with the current element separator.
 //! - Any other header at the start of a segment, if it is complete and readable.
 //! - A complete header in the middle of a segment, if it follows a line end or uses the current
-//!   element separator. This happens when two files are concatenated. A UNB must then also have the
-//!   digits and letters that ISO 9735 requires in S001 and S004, so that ordinary elements cannot
-//!   be mistaken for a header.
+//!   element separator. This happens when two files are concatenated. A UNB must then also have a
+//!   well-formed syntax identifier (S001) and a numeric date (S004), as ISO 9735 requires, so that
+//!   ordinary elements cannot be mistaken for a header.
 //! - The end of the body. A missing trailer is not an error.
 //!
 //! Anywhere else, the letters `ISA` and `UNB` are data. That includes a tag that follows an escaped

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 /// rotation logs in as each of them in turn, and both can use a new object only if `USER` owns it.
 /// The migration, which runs before this query, tries to reassign the clone's existing objects to
 /// `USER`. If the clone still owns any, the role is not switched and the query returns a warning.
-const ACT_AS_FIRST_USER: &str = "SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
+const SET_ORIGINAL_ROLE_SQL: &str = "SELECT CASE WHEN NOT EXISTS (SELECT FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid
         WHERE datname = current_database() AND refobjid = member AND deptype = 'o' AND classid <> 'pg_default_acl'::regclass)
       THEN left(set_config('role', rolname, false), 0)
       ELSE format('the next rotation may stop the consumer: run REASSIGN OWNED BY %I TO %I', current_user, rolname) END AS warning
@@ -220,7 +220,7 @@ async fn create_tables_and_roles(
 ) -> Result<MigrateAnswer, FunctionError> {
     let schema = &settings.schema;
     let migrated = lambda_inbox_store::migrate(connection, schema).await?;
-    for row in query_with_deadline(until, connection.fetch_all(ACT_AS_FIRST_USER)).await? {
+    for row in query_with_deadline(until, connection.fetch_all(SET_ORIGINAL_ROLE_SQL)).await? {
         let warning: &str = sqlx::Row::try_get(&row, 0).unwrap_or_default();
         if !warning.is_empty() {
             tracing::warn!("{warning}");

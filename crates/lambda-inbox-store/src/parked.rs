@@ -47,10 +47,10 @@ pub enum Parking<'a> {
         /// How long the records' groups are reserved. The reservation ends earlier once every
         /// record has failed or been released.
         time: Duration,
-        /// Whether an earlier invocation already completed every record in this batch. If so, that
-        /// invocation may have crashed afterwards, while retrying a stored record. To avoid
-        /// repeating the crash, the request then returns no records while a reservation is
-        /// outstanding.
+        /// Whether this batch was redelivered although an earlier invocation completed all of its
+        /// records. That invocation may have crashed while retrying a stored record, before it
+        /// could respond. To avoid repeating the crash, the request then returns no records while a
+        /// reservation is outstanding.
         is_repeat: bool,
         /// The consumer's parking settings.
         patience: Patience,

@@ -32,8 +32,8 @@ const DIMENSION_REPLACEMENT: [&str; 2] =
     [r#"["function_name","consumer"]"#, r#"["function_name"]"#];
 
 /// The metrics are written early once this many of the inbox's histogram values are pending,
-/// because a log line holds only 100 values per histogram and the collector drops the rest. This
-/// limit is lower, to leave room for values that other threads record at the same time.
+/// because a log line holds only 100 values per histogram and the collector drops the rest. The
+/// threshold is below 100 to leave room for values that other threads record at the same time.
 const PENDING_VALUES_MAX: usize = 80;
 
 /// The process-wide recorder.

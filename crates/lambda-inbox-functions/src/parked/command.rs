@@ -90,7 +90,8 @@ pub struct Choice {
     pub dry_run: bool,
     /// The `now` timestamp from an earlier response. Records that have failed since then are left
     /// unchanged, because the operator has not seen those failures. For `skip`, and for records
-    /// that the inbox retries automatically, only a record's first failure counts.
+    /// that the inbox retries automatically, the timestamp is compared with the record's first
+    /// failure instead of its latest.
     #[cfg_attr(feature = "clap", arg(skip))]
     pub seen_at: Option<String>,
     /// Continues an unfinished command that used `all`. Pass the previous response's `next` here,
@@ -140,8 +141,8 @@ pub struct ParkedAnswer {
     #[serde(default)]
     pub never_failed: u64,
     /// The number of failed records that stopped blocking their group because of this command. A
-    /// record that fails its retry blocks the later records in its group, until an operator retries
-    /// those later records by id.
+    /// record whose retry has failed blocks the later records in its group. Retrying one of the
+    /// later records by id removes the block.
     #[serde(default)]
     pub overtaken: u64,
     /// The position to continue from, if the function ran out of time during a command with `all`.

@@ -206,8 +206,8 @@ impl Claim {
 
 impl Connection {
     /// Returns the COMMIT to send when no claim follows it. On a direct connection, this SQL also
-    /// releases the session's advisory locks. Normally the next claim releases them, but without
-    /// one they would outlive the invocation. The unlock follows the COMMIT, so that the next
+    /// releases the session's advisory locks, which would otherwise outlive the invocation because
+    /// there is no next claim to release them. The unlock follows the COMMIT, so that the next
     /// session to acquire a lock sees this transaction's changes.
     pub(super) fn commit_sql(&self) -> &'static str {
         match self.table().profile {

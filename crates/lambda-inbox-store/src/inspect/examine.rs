@@ -180,8 +180,8 @@ pub async fn examine(
         partition_difference = owners::check_partitions(&mut inspector).await?;
     }
     // Check the owners whatever the schema version, because a wrong owner blocks the upgrade. If
-    // `check_partitions` has already suggested a fix for the partitions, skip them here, because
-    // two fixes could undo each other.
+    // `check_partitions` has already suggested a fix for the partitions, exclude them from this
+    // check, because two fixes could undo each other.
     let owner_difference =
         owners::check_objects(&mut inspector, partition_difference.is_none()).await?;
     facts

@@ -74,7 +74,7 @@ fn claim_ctes(table: &Table, insert: Insert, extra_columns: &str) -> String {
         ),
         Profile::Pooled => (String::new(), ""),
     };
-    let (check, returning) = match insert {
+    let (primary_key_check, returning) = match insert {
         Insert::OnConflict => (
             String::new(),
             format!("{on_conflict} RETURNING source, message_id"),
@@ -90,7 +90,7 @@ fn claim_ctes(table: &Table, insert: Insert, extra_columns: &str) -> String {
         ),
     };
     format!(
-        "WITH {ctes}{check}lambda_inbox_message AS (\
+        "WITH {ctes}{primary_key_check}lambda_inbox_message AS (\
            SELECT unnest(?4::text[]) AS source, unnest(?5::text[]) AS message_id, \
              unnest(?6::int8[]) AS sent_at, unnest(?7::text[]) AS status, \
              unnest(?8::bytea[]) AS fingerprint, unnest(?9::text[]) AS transport{extra_columns}, \
@@ -203,7 +203,8 @@ pub(crate) fn composed_sql(table: &Table, insert: Insert, statement: &str) -> St
         Insert::Plain => ("lambda_inbox_message", plain_insert_result_sql()),
         Insert::OnConflict => (WON_MESSAGES_SQL, claim_result_or_fail_sql(table)),
     };
-    // Only the inbox's own SQL is converted, so the user's statement keeps its question marks.
+    // Convert placeholders from `?1` to `$1` only in the inbox's own SQL, so that the user's
+    // statement keeps its question marks.
     let claim = with_dollar_placeholders(&claim_ctes(table, insert, DELIVERY_COLUMNS));
     let result = with_dollar_placeholders(&result);
     format!(

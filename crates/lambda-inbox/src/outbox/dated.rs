@@ -69,7 +69,8 @@ impl Cause {
 }
 
 /// Returns the timestamp for the outgoing ids, which is chosen to stay the same if the handler runs
-/// again for this message. It does change once it is `AGE_MAX` old.
+/// again for this message. However, a timestamp that has reached the age `AGE_MAX` is moved
+/// forward.
 fn id_timestamp(now: u64, entry: &Entry, is_fifo: bool) -> u64 {
     // If the incoming message has a lasting outbox id, use the timestamp in that id, because the
     // send time changes whenever the sender's outbox resends the message.

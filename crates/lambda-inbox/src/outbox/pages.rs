@@ -39,14 +39,14 @@ impl Pages {
     /// is the result of its query.
     pub(super) fn add_successors(&mut self, page: Page, due: Due) {
         if let Some(last) = due.last.filter(|_| !page.is_revisit) {
-            // `last` is the last group that the query covered. If this page began a new
-            // destination, queue two pages: one for the destination after `last`'s, and one for the
-            // groups after `last`. If it began partway through a destination, continue only while
-            // still in that destination, because other pages already cover the later ones.
+            // `last` is the last group that the query covered.
             let starts_at_destination = page.after.1 == AFTER_ALL_GROUPS;
             if starts_at_destination {
+                // Skip the remaining groups of `last`'s destination, to reach the next destination.
                 self.add((last.0.clone(), AFTER_ALL_GROUPS.to_owned()), false);
             }
+            // Continue with the groups after `last`. A page that began partway through a
+            // destination continues only within it, because other pages cover later destinations.
             if starts_at_destination || last.0 == page.after.0 {
                 self.add(last, false);
             }

@@ -215,8 +215,8 @@ pub(crate) struct Alarm {
     pub(crate) queue_id: Option<String>,
     /// The ARNs of the alarm's actions. Only available for a deployed alarm.
     pub(crate) actions: Vec<String>,
-    /// Whether the alarm's actions are disabled. For a deployed alarm, this is set only if it
-    /// watches one of the functions being checked, or one of their queues.
+    /// Whether the alarm's actions are disabled. Always `false` for a deployed alarm that watches
+    /// neither the functions being checked nor their queues.
     pub(crate) is_muted: bool,
 }
 

@@ -128,9 +128,9 @@ pub(super) fn too_few_receives(mapping: &Mapping) -> Option<Finding> {
 ///
 /// The count is never lower than the queue's current one, and is rounded up to an even number. The
 /// reason is that on an odd-numbered receive, the inbox may acknowledge a duplicate and return
-/// without processing the batch's other redelivered messages. With an odd count, that could be
-/// their last receive, and they would move to the DLQ. See "Finished messages are acknowledged
-/// first" in docs/decisions.md.
+/// without processing the batch's other redelivered messages. If `maxReceiveCount` were odd, those
+/// messages could be skipped on their last receive and move to the DLQ. See "Finished messages are
+/// acknowledged first" in docs/decisions.md.
 fn propose_settings(mapping: &Mapping) -> Option<(Duration, u64)> {
     let visibility_min = mapping
         .queue
@@ -190,9 +190,9 @@ const SHORTEST_DELAY_QUARTERS: u32 = 3;
 /// unknown or invalid.
 ///
 /// Without backoff, each delay is the visibility timeout. With `LAMBDA_INBOX_RETRY_PAUSE_MAX_S`,
-/// the first delay is the visibility timeout, and each later one is four times the previous one, up
-/// to that variable's value. To account for jitter, each is multiplied by `quarters / 4`, but is
-/// never shorter than the visibility timeout.
+/// the delay starts at the visibility timeout and quadruples with each retry, up to that variable's
+/// value. To account for jitter, each delay is multiplied by `quarters / 4`, but is never shorter
+/// than the visibility timeout.
 fn total_retry_delay(
     mapping: &Mapping,
     visibility: Duration,

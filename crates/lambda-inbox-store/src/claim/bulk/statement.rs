@@ -159,11 +159,12 @@ impl Connection {
     /// When this returns, keys and effects are durable. `limits.claim_wait` is how long the claim
     /// waits for other deliveries.
     ///
-    /// This takes one round trip, or four behind a pooler. Each of these adds one more: the
-    /// connection is new or has been idle, the database runs Citus, or another delivery commits a
-    /// key while the claim waits for it. If all messages are duplicates, the statement changes
-    /// nothing, and two more round trips follow. Looking up legacy keys (those of an earlier
-    /// release) adds more, and so does retrying with ON CONFLICT after a plain INSERT has failed.
+    /// This takes one round trip, or four behind a pooler. One more round trip is needed in each of
+    /// the following cases: the connection is new or has been idle, the database runs Citus, or
+    /// another delivery commits a key while the claim waits for it. If all messages are duplicates,
+    /// the statement changes nothing, and two more round trips follow. Looking up legacy keys
+    /// (those of an earlier release) adds more, and so does retrying with ON CONFLICT after a plain
+    /// INSERT has failed.
     ///
     /// # Errors
     /// [`Failure`], usually at [`Stage::Statement`]. Nothing is stored, unless the error's kind is

@@ -49,7 +49,7 @@ pub(super) fn hidden_variable_names(function: Resource<'_>) -> Vec<String> {
 pub(super) fn find(function: Resource<'_>) -> Option<Cache> {
     let mut caches = CACHES.iter().flat_map(|kind| function.plan.of_type(kind));
     let cache = match redis_url(function) {
-        Some(url) => caches.find(|cache| has_host_in(*cache, url))?,
+        Some(url) => caches.find(|cache| matches_url(*cache, url))?,
         None => {
             let referenced = CACHES.map(|kind| function.candidates(kind, VARIABLES_PATH, None));
             function.assume_unique(REDIS_URL.name, &referenced.concat())?
@@ -81,7 +81,7 @@ fn redis_url(function: Resource<'_>) -> Option<&str> {
     function.values["environment"][0]["variables"][REDIS_URL.name].as_str()
 }
 
-fn has_host_in(cache: Resource<'_>, url: &str) -> bool {
+fn matches_url(cache: Resource<'_>, url: &str) -> bool {
     let host = |path: &&str| cache.values.pointer(path)?.as_str();
     let mut hosts = HOST_POINTERS
         .iter()
