@@ -39,9 +39,9 @@ pub(super) fn lists_consumer(response: &Value, consumer: &str) -> bool {
     found.any(|item| item == consumer || item["consumer"] == consumer)
 }
 
-/// Evaluates the dry run's response. If a probe (a test message) has committed (`has_probe_key`),
-/// at least one key exists. If a complete dry run then finds none, the prune function has the wrong
-/// consumer name, database or schema.
+/// Evaluates the dry run's response. `has_probe_key` means that a probe (a test message) has
+/// committed, so the consumer has at least one key. If a complete dry run still finds no keys, the
+/// prune function has the wrong consumer name, database or schema.
 pub(super) async fn check(
     function: &str,
     target: &Target,

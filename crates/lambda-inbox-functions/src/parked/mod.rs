@@ -215,7 +215,7 @@ impl ParkedTable {
         counts: &[ParkedCount],
     ) -> Result<(), ParkedError> {
         let retention = &self.retention;
-        let outlives_keys = |count: &ParkedCount| {
+        let exceeds_key_retention = |count: &ParkedCount| {
             let consumer = Consumer::new(&count.consumer);
             let key_retention =
                 consumer.map_or(retention.of_others(), |consumer| retention.of(&consumer));
@@ -223,7 +223,7 @@ impl ParkedTable {
         };
         // Return early if no record is older than the key retention, because the query below may
         // read all of the consumer's rows.
-        if !counts.iter().any(outlives_keys) {
+        if !counts.iter().any(exceeds_key_retention) {
             return Ok(());
         }
         filter.may_lack_key = true;
@@ -234,7 +234,7 @@ impl ParkedTable {
             STATEMENT_TIMEOUT,
         )
         .await?;
-        match counts.into_iter().find(outlives_keys) {
+        match counts.into_iter().find(exceeds_key_retention) {
             Some(old) => Err(ParkedError::OlderThanKeys(old.consumer)),
             None => Ok(()),
         }

@@ -130,11 +130,12 @@ impl Connection {
     ///
     /// This normally takes one round trip. The following cases add more:
     ///
-    /// - One for BEGIN, if the connection is new or must prepare the statement. The same applies if
-    ///   it has been idle for more than five seconds and the claim may take more than a second.
-    /// - One to read the existing row, if a single key is claimed and it already exists, and
-    ///   sometimes another to flush it. With several keys, the read is needed if another delivery
-    ///   commits one while this claim waits.
+    /// - One for BEGIN, if the connection is new or must prepare the statement. BEGIN is also sent
+    ///   separately if the connection has been idle for more than five seconds and the claim may
+    ///   take more than a second.
+    /// - One to read an existing row, and sometimes another to flush the WAL. A claim of one key
+    ///   needs this read whenever the key exists. A claim of several keys needs it if another
+    ///   delivery commits one of those keys while the claim waits.
     /// - One to end the transaction, if several keys are claimed and none is new.
     /// - Two to roll back and retry, if a plain INSERT of several keys finds that one exists.
     /// - Two to look up legacy keys, if any entry has one.

@@ -89,7 +89,8 @@ pub(crate) struct Session {
     pub(crate) statements: Arc<Statements>,
     /// Whether sqlx's transaction depth has been raised: see [`depth`].
     pub(crate) has_raised_depth: bool,
-    /// How many claims in this session have inserted keys for a Rust handler to process.
+    /// The number of [`Claim`](crate::Claim)s created in this session, which shows whether a Rust
+    /// handler may already have used the session.
     pub(crate) handler_count: u32,
     /// Whether the session currently has the settings for SQL-statement handlers.
     pub(crate) has_statement_settings: bool,

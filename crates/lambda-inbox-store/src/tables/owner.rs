@@ -1,6 +1,7 @@
 //! Transfers the inbox's objects to the owner of the `inbox` table, whichever role created them.
-//! Otherwise, after an administrator had run the migrations, the table's owner could no longer run
-//! them, and the SECURITY DEFINER functions would have the administrator's privileges.
+//! Without this, an administrator who runs a migration would own the new objects. The table's owner
+//! could then not run later migrations, and the SECURITY DEFINER functions would have the
+//! administrator's privileges.
 //!
 //! An object is transferred only if its current owner can still use it afterwards, for example
 //! because that role is an administrator. Other objects are left alone, because their owner might
@@ -12,10 +13,13 @@ use crate::schema::{Schema, dollar_quote};
 use crate::sql::milliseconds;
 use crate::tables::ddl::LOCK_TIMEOUT;
 
-/// Returns a query for the objects that have the wrong owner. Its columns are `name`, `present`
-/// (the current owner), `owner` (the correct one), `is_time_ordered`, `schema`, `loses_nothing`
-/// (whether the transfer is safe: the current owner can still use the object, and a function can
-/// still use the inbox's tables) and `statement` (the ALTER that transfers the object).
+/// Returns a query for the objects that have the wrong owner, with these columns:
+///
+/// - `name`, `schema` and `is_time_ordered` describe the object.
+/// - `present` is the current owner, and `owner` is the correct one.
+/// - `loses_nothing` is true if the transfer is safe, which means that the current owner can still
+///   use the object. A function must also keep its access to the inbox's tables.
+/// - `statement` is the ALTER that transfers the object.
 pub(crate) fn wrong_owners_sql(schema: &Schema) -> String {
     schema.rewrite_script(include_str!("wrong_owners.sql"))
 }

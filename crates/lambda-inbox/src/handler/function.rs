@@ -9,9 +9,9 @@ use futures_util::future::ErrInto;
 /// Every such function implements this trait, so you never need to implement it. It exists because
 /// a handler's future borrows the arguments, which a bound on `Fn` cannot express.
 ///
-/// `Body`, the message's body type, is only a marker. `Handler` and the other handler traits have
-/// blanket implementations for functions, which must not overlap with implementations that you
-/// write. Each therefore has two `HandlerFn` bounds:
+/// `Body` is the message's body type, and exists only to satisfy Rust's coherence rules. `Handler`
+/// and the other handler traits have blanket implementations for functions. To avoid conflicts with
+/// your own implementations, each blanket implementation has two `HandlerFn` bounds:
 ///
 /// - The bound with `Body` lets you implement the handler trait for `Arc<YourType>`.
 /// - The bound without `Body` lets you implement it for a wrapper that accepts any body.

@@ -18,11 +18,17 @@
 //! body and gets the default key if your strategy finds none. Keys are compared byte for byte,
 //! except that a hyphenated UUID is trimmed and lower-cased.
 //!
-//! An all-zero UUID does not distinguish messages, so the inbox replaces it with the first of these
-//! that the message has: its outbox id, the id of an EventBridge or SNS envelope that the inbox
-//! unwraps, the id in its redrive stamp (see [`MessageId`]), or its MessageId. The inbox logs a
-//! warning, and inserting the key takes up to four more round trips. A message with an all-zero
-//! `inbox-id` attribute fails permanently.
+//! An all-zero UUID does not distinguish messages, so the inbox logs a warning and uses the first
+//! available id from this list instead:
+//!
+//! 1. The message's outbox id.
+//! 2. The id of an EventBridge or SNS envelope that the inbox unwraps.
+//! 3. The id in the message's redrive stamp (see [`MessageId`]).
+//! 4. The MessageId.
+//!
+//! Inserting such a key takes up to four more round trips. There is no fallback if the
+//! [`MessageId`] strategy reads an all-zero outbox id (the `inbox-id` attribute), so that message
+//! fails permanently.
 //!
 //! ```no_run
 //! use lambda_inbox::Inbox;

@@ -30,7 +30,8 @@ use tracing::Span;
 const CONNECT_RETRY_WITHIN: Duration = Duration::from_secs(1);
 
 /// When a claim finds a duplicate, it also reads the keys of up to this many upcoming records.
-/// Duplicates tend to arrive together, and each separate read may have to wait for a flush.
+/// Duplicates tend to arrive together, and reading each one separately could cost a WAL flush,
+/// because a duplicate is acknowledged only once its row is durable.
 const UPCOMING_MAX: usize = 100;
 
 /// A verdict that is not final yet, because its row has committed but may not be on disk. See
@@ -272,11 +273,11 @@ impl<'a> Worker<'a> {
     pub(super) async fn settle(&mut self, claim: Claim, set: &RecordSet) -> Settled {
         let limits = self.batch.deadline.limits();
         let is_lane_finished = self.lane.is_empty();
-        // With `LAMBDA_INBOX_ONE_FLUSH`, this COMMIT can defer its flush to the next COMMIT. That
-        // makes the current message's verdict depend on the next handler, and can shorten that
-        // handler's time limit to leave time for confirming the commit. So do not defer if either
-        // message is on its third or later delivery, because it may soon move to the dead-letter
-        // queue.
+        // With `LAMBDA_INBOX_ONE_FLUSH`, this COMMIT can defer its flush to the next COMMIT.
+        // Deferring puts both messages at some risk: the current verdict is not final until the
+        // next handler has finished, and that handler may get less time, because some is reserved
+        // for confirming this commit. So do not defer if either message is on its third or later
+        // delivery, because it may soon move to the dead-letter queue.
         let has_low_receive_count = |record: &Record| record.receive_count < SUSPECT_RECEIVE_COUNT;
         let next = self.peek_next_record().map(|next| Next {
             entry: Arc::clone(next.entry()),

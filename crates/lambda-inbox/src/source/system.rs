@@ -88,7 +88,7 @@ impl System {
 
     /// Returns whether two different records can get the same default key. This is possible even if
     /// `has_unique_ids` is true. For example, the user records within an aggregated Kinesis record
-    /// share an id, plus an index that depends on where the batch begins.
+    /// share an id. Their keys differ only by an index, which depends on where the batch begins.
     pub(crate) fn may_repeat_keys(self) -> bool {
         match self {
             Self::Kinesis | Self::Kafka | Self::RabbitMq => true,

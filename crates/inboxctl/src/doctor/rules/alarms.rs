@@ -22,8 +22,8 @@ pub(crate) fn watched_function(alarm: &Alarm) -> Option<&str> {
     (watches_inbox_metric(alarm) && alarm.dimensions.len() == 1).then_some(name.as_str())
 }
 
-/// Returns whether an alarm with this namespace and metric may be one that never fires (see
-/// [`never_firing`]). Pass `None` for a namespace or metric that is unknown.
+/// Returns whether the [`never_firing`] rule may apply to an alarm with this namespace and metric.
+/// Pass `None` for a namespace or metric that is unknown.
 ///
 /// An alarm with unknown values is listed as "not checked" only if this returns `true`.
 pub(crate) fn may_never_fire(namespace: Option<&str>, metric: Option<&str>) -> bool {

@@ -20,7 +20,7 @@ pub struct Changed {
     /// The number of records that keep the status `stored`, and so are still retried automatically.
     pub stored: i64,
     /// The number of parked or due records that were not dropped, because they have never failed.
-    /// They are counted only for a drop that has no ids and runs in chunks.
+    /// They are counted only when dropping all records (the filter has no ids) with `after` set.
     pub never_failed: i64,
     /// The number of failed records that stopped blocking their group because of this change. A
     /// record that fails its retry blocks the later records in its group, until an operator retries
@@ -66,9 +66,9 @@ pub async fn change_parked(
     let mut overtaken_sql = no_op();
     let change_sql = match change {
         Change::Drop => format!("DELETE FROM {table} {}", where_clause("true")),
-        // Clear `last_commit`, so that a skipped record does not count towards the limit on
-        // automatic parking. That limit is five records between two commits, because a consumer
-        // that commits nothing may itself be broken.
+        // A consumer that commits nothing may itself be broken, so automatic parking is limited to
+        // five records since the consumer's last commit. Clear `last_commit`, so that a skipped
+        // record does not count towards that limit.
         Change::Skip => format!(
             "UPDATE {table} SET status = 'parked', last_commit = NULL, running_until = NULL, runs_alone = false, \
                reason = CASE WHEN failures = 0 OR status = 'stored' AND last_commit IS NULL THEN {SKIPPED_REASON} ELSE reason END {}",

@@ -19,8 +19,9 @@ use tokio::time::Instant;
 /// the next delivery can continue where this one ran out of time.
 const STORE_CHUNK_SIZE: usize = 500;
 
-/// Writes the rows that were not written while the batch ran, such as those of records that must
-/// wait behind their group or are about to expire. Also deletes the rows that are now obsolete.
+/// Makes the batch's remaining changes to the parking table. For example, it saves records that
+/// must wait for earlier records in their group, or that are about to expire from their source. It
+/// also deletes obsolete rows.
 pub(crate) async fn finish_batch(database: &Database, batch: &Batch, states: &[ParkingState]) {
     let settings = &*database.settings;
     let records = pair_with_states(&batch.records, states);
@@ -88,9 +89,9 @@ fn expiring_records<'a>(records: &[TrackedRecord<'a>], settings: &Settings) -> V
     expiring
 }
 
-/// Returns the unfinished records that must wait in the table. These are the records that were
-/// prevented from running (see `ParkingState::is_held_back`), and those that share a group with
-/// such a record or with one that is now `stored` or `due`.
+/// Returns the unfinished records that must wait in the table. A record must wait if it was held
+/// back (see `ParkingState::is_held_back`), or if any record in its group was held back or is now
+/// `stored` or `due`.
 fn records_to_store<'a>(records: &[TrackedRecord<'a>]) -> Vec<Failure<'a>> {
     let waiting_groups: HashSet<&str> = records
         .iter()
@@ -139,14 +140,14 @@ async fn release_rows(database: &Database, records: &[TrackedRecord<'_>], until:
             not_run.extend(state.row_id);
         }
     }
-    let ended = crashes::obsolete_rows(records);
-    if committed.is_empty() && not_run.is_empty() && ended.is_empty() {
+    let obsolete = crashes::obsolete_rows(records);
+    if committed.is_empty() && not_run.is_empty() && obsolete.is_empty() {
         return;
     }
     let request = Parking::Release {
         committed: &committed,
         not_run: &not_run,
-        ended: &ended,
+        ended: &obsolete,
     };
     if let Err(Outage(reason)) = query(database, &request, until).await {
         let consumer = database.settings.consumer.as_str();

@@ -39,10 +39,10 @@ impl AccountReader {
         }
     }
 
-    /// Looks up each function whose inbox metrics an alarm watches, unless the user passed it, and
-    /// adds it to the deployment if it exists. This lets the rules detect alarms on a deleted or
-    /// misspelled function. Only the name is recorded, because these functions often belong to
-    /// other teams.
+    /// Looks up the functions that are named in alarms on inbox metrics, and adds those that exist
+    /// to the deployment. This lets the rules detect alarms on a deleted or misspelled function.
+    /// Functions that the user passed are skipped. For the others, only the name is recorded,
+    /// because they often belong to other teams.
     ///
     /// If a lookup is denied, the function is assumed to exist and is listed as not checked. Any
     /// other failure stops the lookups, and that function and all remaining ones are treated as if

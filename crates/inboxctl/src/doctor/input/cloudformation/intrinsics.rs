@@ -89,9 +89,9 @@ impl<'a> Template<'a> {
         // stack.
         let stack = (name != "Fn::ImportValue").then_some(self.index);
         let unknown_result = |cause: &Value, parts: &Value| {
-            // Name the placeholder after the unknown input that caused it, but never name an import
-            // after a pseudo parameter such as `AWS::Region`. With that name, `is_opaque` would
-            // treat the imported value as safe to split, although it could contain any delimiter.
+            // Name the placeholder after the unknown input, unless this is an import and the input
+            // is a pseudo parameter such as `AWS::Region`. `is_opaque` assumes that a pseudo
+            // parameter is safe to split, but an imported value could contain any delimiter.
             let origin = find_unknown_origin(cause)
                 .filter(|origin| stack.is_some() || !origin.starts_with("AWS::"));
             distinct_placeholder(origin.as_deref().unwrap_or(name), (stack, name, parts))

@@ -102,8 +102,8 @@ fn deployment(silent: Template<'_>) -> Deployment {
 }
 
 /// Lists the parts of a template that the doctor cannot read, such as macros and modules, because
-/// they may contain a queue or its consumer. Also notes which file was assumed for a nested stack's
-/// URL.
+/// they may contain a queue or its consumer. If a nested stack refers to its template by URL, this
+/// also reports which local file the doctor assumed to be that template.
 fn note_unread_parts(template: Template<'_>) {
     let file = &template.stack().file;
     let path = file.path.display();
