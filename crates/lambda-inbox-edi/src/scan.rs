@@ -30,7 +30,7 @@ use crate::embedded;
 use crate::header::Header;
 use crate::read;
 use crate::segments::{Segment, Segments};
-use crate::text::{is_cr_or_lf, padding_len_at, skip_filler};
+use crate::text::{is_cr_or_lf, nbsp_or_eof_len_at, skip_filler};
 use crate::{EdiError, Excerpt, Interchange, Standard};
 
 /// The maximum size of a tag and the separator after it, allowing for line ends in between.
@@ -116,7 +116,7 @@ fn skip_after_trailer(body: &[u8], trailer_end: usize, terminator: &Terminator) 
     let mut at = skip_filler(body, trailer_end);
     while let Some(len) = terminator
         .len_at(body, at)
-        .or_else(|| padding_len_at(body, at))
+        .or_else(|| nbsp_or_eof_len_at(body, at))
     {
         at = skip_filler(body, at + len);
     }

@@ -91,7 +91,7 @@ pub(crate) fn skip_filler(body: &[u8], from: usize) -> usize {
 }
 
 /// Returns the length in bytes of the non-breaking space or Ctrl-Z at `at`, if there is one.
-pub(crate) fn padding_len_at(body: &[u8], at: usize) -> Option<usize> {
+pub(crate) fn nbsp_or_eof_len_at(body: &[u8], at: usize) -> Option<usize> {
     match body.get(at..)? {
         [0xC2, NON_BREAKING_SPACE, ..] => Some(2),
         [NON_BREAKING_SPACE | END_OF_FILE, ..] => Some(1),

@@ -16,7 +16,8 @@ use tokio::time::{Instant, timeout_at};
 /// added, a run ends before the default schedule starts the next one, a minute later.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// The extra time that is allowed after sending stops, to record which messages were sent.
+/// The extra time that is allowed after sending stops, to record which messages were sent and to
+/// read the backlog.
 const STATUS_UPDATE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The maximum number of unsent messages that a response lists.

@@ -66,7 +66,7 @@ pub enum QueueError {
         /// The SDK's error.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// SQS rejected the request.
+    /// SQS rejected the request, or it failed without a timeout or a connection error.
     #[error(
         "SQS rejected the request for queue {queue}; check the queue's address, and grant the \
          function's role sqs:GetQueueAttributes and sqs:GetQueueUrl on it, or set \

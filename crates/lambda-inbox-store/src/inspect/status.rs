@@ -65,7 +65,7 @@ pub struct FailureCount {
     pub consumer: String,
     /// `failed`, `poison`, `mismatch` or `unknown`.
     pub outcome: String,
-    /// The number of failed attempts.
+    /// The number of failed attempts. It is a lower bound if the query reached its row limit.
     pub count: i64,
 }
 
@@ -194,12 +194,12 @@ struct ConsumerCounts {
     oldest_at: Option<String>,
     /// Whether the query on the time-ordered table reached its row limit before it had covered the
     /// last hour. If so, `last_minute` and `last_hour` are lower bounds.
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl ConsumerCounts {
     async fn into_status(self, inspector: &mut Inspector<'_>) -> sqlx::Result<ConsumerStatus> {
-        let count = |counted| match self.is_cut {
+        let count = |counted| match self.is_truncated {
             true => Count::AtLeast(counted),
             false => Count::capped(counted),
         };
@@ -252,7 +252,7 @@ fn keyed_counts_sql(schema: &Schema) -> String {
     };
     format!(
         "SELECT consumer, '{}' AS layout, {} AS keys, {} AS last_minute, {} AS last_hour, {} AS newest_at, \
-           {} AS oldest_at, false AS is_cut FROM ({}) AS present",
+           {} AS oldest_at, false AS is_truncated FROM ({}) AS present",
         Layout::Keyed.name(),
         count_sql(""),
         count_sql("AND i.processed_at > now() - interval '1 minute'"),
@@ -272,7 +272,7 @@ fn time_ordered_counts_sql(schema: &Schema) -> String {
            count(*) FILTER (WHERE processed_at > now() - interval '1 minute') AS last_minute, \
            count(*) FILTER (WHERE processed_at > now() - interval '1 hour') AS last_hour, \
            {} AS newest_at, NULL AS oldest_at, \
-           sum(count(*)) OVER () > {COUNT_MAX} AND min(min(sent_at)) OVER () > now() - interval '1 hour' AS is_cut \
+           sum(count(*)) OVER () > {COUNT_MAX} AND min(min(sent_at)) OVER () > now() - interval '1 hour' AS is_truncated \
          FROM (SELECT consumer, sent_at, processed_at FROM {} ORDER BY sent_at DESC LIMIT {row_limit}) AS newest \
          GROUP BY consumer",
         Layout::TimeOrdered.name(),

@@ -57,7 +57,7 @@ pub(super) fn prune_keys_sql(schema: &Schema) -> String {
 }
 
 /// Returns a query like [`prune_keys_sql`] for the failure log or the outbox. A null `$1` selects
-/// all consumers.
+/// all consumers, and is required for the outbox.
 pub(super) fn prune_table_sql(schema: &Schema, table: &str) -> String {
     let schema = schema.quoted();
     format!("SELECT {schema}.prune_log('{table}', make_interval(secs => $2), $1, $3, $4)")

@@ -29,8 +29,8 @@ pub struct Migrated {
 /// wait up to a minute for each other. Applied migrations are recorded in `schema.migration`,
 /// separately from the user's own migrations.
 ///
-/// Each run ends by transferring the inbox's objects to the owner of the table `inbox`, so it is
-/// safe to migrate as an administrator.
+/// The migration ends by transferring the inbox's objects to the owner of the table `inbox`, unless
+/// their current owner would lose access. It is therefore safe to migrate as an administrator.
 ///
 /// This works on a direct connection and through RDS Proxy or PgBouncer. Close the connection if
 /// this future is cancelled, because a transaction may be open.

@@ -178,8 +178,8 @@ pub(crate) fn allows_long_turns(rolls_back: bool, is_sqs: bool, receive_counts: 
 
 /// Returns how many messages of a batch may run at once.
 ///
-/// The number is reduced if most messages are overdue, because a healthy message can never finish
-/// while it runs alongside one that blocks the thread or crashes the process.
+/// On SQS, the number is reduced if most messages are overdue, because a healthy message can never
+/// finish while it runs alongside one that blocks the thread or crashes the process.
 pub(crate) fn worker_count(is_sqs: bool, receive_counts: &[u32], concurrency: usize) -> usize {
     let overdue = receive_counts.iter().filter(|&&count| is_overdue(count));
     let is_mostly_overdue = 2 * overdue.count() > receive_counts.len();

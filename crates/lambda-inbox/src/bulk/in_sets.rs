@@ -15,7 +15,7 @@ use crate::batch::Batch;
 use crate::batch::turns::{self, SUSPECT_RECEIVE_COUNT};
 use crate::error::Outage;
 use crate::outcome::Verdict;
-use crate::postgres::one_by_one::move_past;
+use crate::postgres::one_by_one::finish_records;
 use crate::postgres::{
     PostgresHandler, RecordHooks, RecordSet, TimeLimit, Worker, duplicates, retry_attempt,
 };
@@ -74,7 +74,7 @@ pub(crate) async fn process_in_sets(
                 );
             }
         }
-        move_past(&mut worker, &wave, hooks).await;
+        finish_records(&mut worker, &wave, hooks).await;
     }
     worker.finish().await;
     Ok(())

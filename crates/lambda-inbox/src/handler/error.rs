@@ -9,8 +9,8 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-/// The error that a handler returns. Any error converts into it, so you can use `?` everywhere. By
-/// default, the message is retried. If a retry cannot succeed, write
+/// The error that a handler returns. Any `Send + Sync + 'static` error converts into it, so you can
+/// use `?`. By default, the message is retried. If a retry cannot succeed, write
 /// `.map_err(HandlerError::permanent)?`, or mark the variant in your error type with [`Permanent`].
 ///
 /// The error message is logged, so do not quote the message body in it. The inbox itself never logs

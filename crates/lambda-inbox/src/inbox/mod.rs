@@ -121,12 +121,12 @@ impl Inbox {
 
     /// Uses one INSERT, UPDATE or DELETE as the handler. The statement reads from the relation
     /// `fresh`, which has a row for each new message. It is sent together with the keys, so a batch
-    /// takes one round trip. FIFO queues are not supported. On a stream, each run receives at most
-    /// one record per group, which preserves their order.
+    /// takes one round trip, or four behind a pooler. FIFO queues are not supported. On a stream,
+    /// each run receives at most one record per group, which preserves their order.
     ///
     /// | column of `fresh` | type | value |
     /// |---|---|---|
-    /// | `position` | `integer` | the message's position in key order, starting at 1 |
+    /// | `position` | `bigint` | the message's position in the inbox table's index order; duplicates leave gaps |
     /// | `message_id` | `text` | the SQS MessageId |
     /// | `source`, `key` | `text` | the inbox key |
     /// | `body` | `jsonb` | the body without its envelopes; if it is not valid `jsonb`, only that message is poison |

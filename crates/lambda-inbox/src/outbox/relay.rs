@@ -156,7 +156,7 @@ fn unreachable_destinations(rows: &[OutboxRow], updates: &[Noted]) -> Vec<String
 }
 
 /// Sends the first row of each group, then the second, and so on. After a failure, the rest of that
-/// group is not sent.
+/// group is not sent. No new round starts after `latest_start`.
 ///
 /// A request never contains two rows of the same FIFO group, because SQS could reject the first and
 /// accept the second, which would break their order.

@@ -64,7 +64,7 @@ impl Engine for PostgresEngine {
     }
 
     fn post_commit<'a>(&'a self, batch: &'a Batch) -> BoxFuture<'a, ()> {
-        Box::pin(post_commit::report_and_send(&self.database, batch))
+        Box::pin(post_commit::run_steps(&self.database, batch))
     }
 
     fn has_key<'a>(

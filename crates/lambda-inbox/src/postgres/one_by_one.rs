@@ -26,7 +26,8 @@ pub(crate) trait RecordHooks: Sync {
         async { true }
     }
 
-    /// Runs after a record's last attempt, unless that attempt ended in an outage.
+    /// Runs after a record's last attempt, unless that attempt ended in an outage. It is not called
+    /// for records that run in sets.
     fn after_record(
         &self,
         _worker: &mut Worker<'_>,
@@ -37,7 +38,7 @@ pub(crate) trait RecordHooks: Sync {
 
     /// Runs when the worker is done with the records at these positions, even if they never
     /// started, and before `blocks_group` is called for them.
-    fn before_moving_on(
+    fn on_records_finished(
         &self,
         _worker: &mut Worker<'_>,
         _positions: &[usize],
@@ -125,21 +126,21 @@ pub(crate) async fn process_lanes(
             }
             hooks.after_record(&mut worker, position).await;
         }
-        move_past(&mut worker, &[position], hooks).await;
+        finish_records(&mut worker, &[position], hooks).await;
     }
     worker.finish().await;
     Ok(())
 }
 
-/// Runs the `before_moving_on` hook for these records, and blocks the message group of each one
+/// Runs the `on_records_finished` hook for these records, and blocks the message group of each one
 /// that failed. This preserves the order of a FIFO queue.
-pub(crate) async fn move_past(
+pub(crate) async fn finish_records(
     worker: &mut Worker<'_>,
     positions: &[usize],
     hooks: &impl RecordHooks,
 ) {
     let batch = worker.batch;
-    hooks.before_moving_on(worker, positions).await;
+    hooks.on_records_finished(worker, positions).await;
     for &position in positions {
         let record = &batch.records[position];
         // A record without a verdict is waiting for a flush, and `flush.rs` blocks its group if the

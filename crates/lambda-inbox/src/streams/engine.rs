@@ -109,7 +109,7 @@ impl RecordHooks for StreamEngine<'_> {
         crashes::delete_start_row(worker, &self.states[position]).await;
     }
 
-    async fn before_moving_on(&self, worker: &mut Worker<'_>, positions: &[usize]) {
+    async fn on_records_finished(&self, worker: &mut Worker<'_>, positions: &[usize]) {
         parking::record_failures(worker, positions, self.states).await;
     }
 

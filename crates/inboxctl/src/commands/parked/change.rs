@@ -93,8 +93,8 @@ async fn call_until_done(
     Ok(answer)
 }
 
-/// Describes what was changed, or what a dry run would change. Fails if the user listed a record by
-/// id and it was not changed.
+/// Describes what was changed, or what a dry run would change. Except in a dry run, fails if the
+/// user listed a record by id and it was not changed.
 fn describe_outcome(
     change: Change,
     choice: &Choice,

@@ -11,7 +11,7 @@ use super::database::Database;
 use crate::batch::Batch;
 
 /// Writes the failure log, sends the outbox messages, and checks the deployment.
-pub(super) async fn report_and_send(database: &Database, batch: &Batch) {
+pub(super) async fn run_steps(database: &Database, batch: &Batch) {
     if batch.settings.failure_log {
         failure_log::write(&database.store, batch).await;
     }

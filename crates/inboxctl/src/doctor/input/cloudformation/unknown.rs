@@ -12,11 +12,11 @@ const CLOSE: char = '⟩';
 /// tag.
 pub(super) const TAG_DELIMITER: char = '⦙';
 
-/// Returns a placeholder that is tagged with a hash of `parts`. The tag distinguishes unknown
-/// values with the same `origin`. For example, if `parts` is the stack index, parameters with the
+/// Returns a placeholder that is tagged with a hash of `context`. The tag distinguishes unknown
+/// values with the same `origin`. For example, if `context` is the stack index, parameters with the
 /// same name in two stacks get different placeholders.
-pub(super) fn distinct_placeholder(origin: &str, parts: impl Hash) -> Value {
-    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(parts);
+pub(super) fn distinct_placeholder(origin: &str, context: impl Hash) -> Value {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(context);
     format!(
         "{}{TAG_DELIMITER}{hash}{TAG_DELIMITER}",
         placeholder(origin)

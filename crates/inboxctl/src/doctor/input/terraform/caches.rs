@@ -28,7 +28,7 @@ const HOST_POINTERS: [&str; 5] = [
 /// If any value is known only after `apply`, the plan hides all variables, including their names.
 /// If the function already used Redis or DynamoDB, we assume that it keeps its previous variable
 /// names. For any other function, including a new one, the result is empty.
-pub(super) fn hidden_variable_names(function: Resource<'_>) -> Vec<String> {
+pub(super) fn assumed_variable_names(function: Resource<'_>) -> Vec<String> {
     let has_unknown_variables = function.is_known_after_apply(VARIABLES_PATH);
     let before = function
         .change()

@@ -214,15 +214,15 @@ fn named_functions(referrer: Resource<'_>) -> Vec<Option<Resource<'_>>> {
 fn function(resource: Resource<'_>) -> Function {
     let variables = entries(&resource.values["environment"][0]["variables"]);
     let variables = variables.map(|(name, value)| (name.clone(), text(value)));
-    let hidden_names = caches::hidden_variable_names(resource);
+    let assumed_names = caches::assumed_variable_names(resource);
     let has_unknown_variables = resource.is_known_after_apply("environment/0/variables");
     if has_unknown_variables {
         resource.note_unknown("the variables");
     }
-    let environment = match has_unknown_variables && hidden_names.is_empty() {
+    let environment = match has_unknown_variables && assumed_names.is_empty() {
         true => Environment::default(),
         false => {
-            Environment::new(variables.chain(hidden_names.into_iter().map(|name| (name, None))))
+            Environment::new(variables.chain(assumed_names.into_iter().map(|name| (name, None))))
         }
     };
     let reserved_key = "reserved_concurrent_executions";
