@@ -1,5 +1,6 @@
 //! Chooses the TLS mode. Without verification, the password would be sent to any server that
-//! responds, so `verify-full` is the default and a weaker mode must be requested explicitly.
+//! responds, so `verify-full` is the default for a remote server, and a weaker mode must be
+//! requested explicitly.
 
 use crate::ca::Ca;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};

@@ -1,5 +1,5 @@
-//! Lets the prune function send outbox messages too, because a single-consumer deployment has no
-//! operate function to do so.
+//! Lets the prune function send outbox messages too, because a single-consumer deployment does not
+//! run an operate function on a schedule.
 
 use crate::error::FunctionError;
 use crate::metrics::{OUTBOX_OLDEST, OUTBOX_PARKED, OUTBOX_SENT};

@@ -266,7 +266,7 @@ async fn a_prune_that_cannot_keep_partitions_is_found_with_the_statements_to_pas
     sql(&prune, drop).await;
 }
 
-/// Responds to every Lambda request with `lambda`. The account has no alarms, and SQS denies access.
+/// Answers every Lambda request with `lambda`. The account has no alarms, and SQS denies access.
 async fn mount_account(aws: &MockServer, lambda: serde_json::Value) {
     let denied = serde_json::json!({"__type": "AccessDenied"});
     let good = || ResponseTemplate::new(200);

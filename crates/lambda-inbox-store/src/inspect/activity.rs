@@ -74,7 +74,8 @@ struct BarCount {
     count: i64,
 }
 
-/// Counts the keys and failures in each bar. `timeout` applies to each statement.
+/// Counts the keys and failures in each bar, up to a limit. `timeout` applies to each counting
+/// query.
 pub async fn activity(
     connection: &mut PgConnection,
     schema: &Schema,

@@ -23,7 +23,8 @@ pub struct BookedKey {
     pub consumer: String,
     /// The scope in which the id is unique.
     pub source: String,
-    /// The key's id, which is the SQS MessageId unless the consumer uses another key strategy.
+    /// The key's id. With the default key strategy, this is the SQS MessageId, the outbox id if the
+    /// message came from an outbox, or the id of a stream or broker record.
     pub message_id: String,
     /// The SQS MessageId of the delivery that committed the key.
     pub transport_message_id: String,
@@ -63,7 +64,7 @@ struct KeyPrefix {
 }
 
 impl Inspector<'_> {
-    /// Returns the keys with these ids, newest first.
+    /// Returns the keys with these ids in the keyed table, newest first.
     pub(super) async fn find_keys(&mut self, ids: &[String]) -> sqlx::Result<Vec<BookedKey>> {
         if ids.is_empty() {
             return Ok(Vec::new());

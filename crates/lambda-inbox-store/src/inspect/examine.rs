@@ -47,8 +47,8 @@ pub struct DatabaseFacts {
     /// The collation versions, if the system's collation library has changed since the database was
     /// created.
     pub collation_change: Option<CollationChange>,
-    /// How many consecutive days the time-ordered table has partitions for, starting with today.
-    /// This is `None` if there is no such table.
+    /// How many consecutive days the time-ordered table has partitions for, starting with today and
+    /// looking at most a week ahead. This is `None` if there is no such table.
     pub partition_days: Option<i64>,
     /// The oldest open transaction that can hold back vacuum.
     pub oldest_transaction: Option<OpenTransaction>,

@@ -122,8 +122,7 @@ where
     S::Error: Display,
     E: DeserializeOwned,
 {
-    // The event is parsed from bytes instead of with `from_value`, because raw JSON values can only
-    // be deserialized from text.
+    // Parse the event from bytes, as the Lambda runtime does.
     let payload = serde_json::from_slice(event.to_string().as_bytes()).map_err(error_text)?;
     let ready = service.ready().await.map_err(error_text)?;
     let response = ready.call(LambdaEvent::new(payload, context(time_left)));

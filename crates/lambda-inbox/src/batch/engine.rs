@@ -44,8 +44,9 @@ pub(crate) trait Engine: Send + Sync {
         Box::pin(async {})
     }
 
-    /// Returns whether the key of `record` has committed, without claiming it. `inboxctl verify`
-    /// uses this to check whether its probe (a test message) has been processed.
+    /// Returns whether the key of `record` has committed, without claiming it. On Postgres, the
+    /// result is also `false` if there is no time to find out. `inboxctl verify` uses this to check
+    /// whether its probe (a test message) has been processed.
     fn has_key<'a>(
         &'a self,
         _batch: &'a Batch,

@@ -126,7 +126,8 @@ impl<T: Send + Sync + 'static, H: Handler<T>> DynamoDbEngine<T, H> {
         seen
     }
 
-    /// Processes a record that appeared to be new in the lookup, and adds the key's item to `seen`.
+    /// Processes a record that appeared to be new in the lookup, and adds the key's item to `seen`
+    /// if it was written or found.
     async fn run_message(&self, batch: &Batch, record: &Record, seen: &mut ItemsById) -> Verdict {
         let message = match record.decode_message(self.decode, &batch.settings, &batch.deadline) {
             Ok(message) => message,

@@ -126,7 +126,7 @@ impl Inbox {
     ///
     /// | column of `fresh` | type | value |
     /// |---|---|---|
-    /// | `position` | `bigint` | the message's position in the inbox table's index order; duplicates leave gaps |
+    /// | `position` | `bigint` | the position in index order, from 1; duplicates leave gaps |
     /// | `message_id` | `text` | the SQS MessageId |
     /// | `source`, `key` | `text` | the inbox key |
     /// | `body` | `jsonb` | the body without its envelopes; if it is not valid `jsonb`, only that message is poison |

@@ -32,8 +32,8 @@ impl Attribute {
     }
 
     /// Sets the scope, which is the namespace in which the attribute's values are unique. If two
-    /// producers can send the same value, they need separate scopes. A consumer has only one scope,
-    /// so each producer then needs its own consumer.
+    /// producers can send the same value, they need separate scopes. This strategy has only one
+    /// scope, so each producer then needs its own consumer.
     #[must_use]
     pub fn scope(mut self, scope: impl Into<String>) -> Self {
         self.scope = scope.into();

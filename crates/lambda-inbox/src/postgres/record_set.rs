@@ -25,7 +25,7 @@ pub(crate) struct RecordSet {
 /// The time limit of a set that shares its connection with other sets.
 #[derive(Clone, Copy)]
 pub(crate) struct TimeLimit {
-    /// The handler is stopped at this time if it is still running.
+    /// The handler is stopped at this time at the latest.
     pub(crate) latest: Instant,
     /// How many other sets are waiting for the connection.
     pub(crate) waiting: usize,

@@ -13,7 +13,8 @@ use super::topic::Topic;
 /// The resources of one stack, one Terraform plan or one region of an account.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deployment {
-    /// The event source mappings for SQS queues.
+    /// The event source mappings for SQS queues. A queue that the user passed by its ARN has a
+    /// placeholder mapping.
     pub(crate) sqs_mappings: Vec<Mapping>,
     /// The event source mappings for streams and brokers.
     pub(crate) streams: Vec<StreamMapping>,

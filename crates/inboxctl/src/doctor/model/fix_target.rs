@@ -3,8 +3,8 @@
 /// Identifies where a fix for a resource must be applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FixTarget {
-    /// A deployed resource. Holds the start of the AWS CLI command that updates it, and each fix
-    /// appends its own arguments.
+    /// A deployed resource. Holds the start of the AWS CLI command that updates it, and most fixes
+    /// append their own arguments.
     Account(String),
     /// A resource in a SAM or CloudFormation template. Holds the key path to its properties.
     Template(Vec<String>),

@@ -30,8 +30,8 @@ const RETENTION_NOT_CHECKED: &str = "whether old keys are pruned: pass the lambd
 /// messages, runs every minute, so this allows for about ten runs.
 const UNSENT_SECONDS_MAX: f64 = 600.0;
 /// A table is reported only if its dead rows exceed both this number and half of its live rows.
-/// Smaller counts are harmless in a table of any size. Autovacuum starts when a fifth of the rows
-/// are dead, so reaching half means that it is falling behind.
+/// Smaller counts are harmless in a table of any size. The inbox's tables are configured to start
+/// autovacuum when about 2% of the rows are dead, so reaching half means that it is falling behind.
 const DEAD_ROWS_MAX: i64 = 100_000;
 
 /// Runs all checks on the database.

@@ -223,8 +223,7 @@ fn record_from_row(row: &ParkedRow, position: usize) -> (Record, ParkingState) {
 
 /// Returns the id of the row that counts a record's failures. The id is derived from values that
 /// stay the same across deliveries. It includes the inbox key in place of the source's own id if
-/// that id is unreliable. Returns `None` for a record that has neither a source-assigned id nor a
-/// key.
+/// that id is unreliable. Returns `None` if the record lacks whichever of the two is needed.
 pub(crate) fn row_id(record: &Record, settings: &Settings) -> Option<Uuid> {
     let stream = record.raw.stream()?;
     let key = record.entry.as_ref().map(|entry| &entry.key);
