@@ -86,7 +86,7 @@ fn too_many_connections(
     let total = invocations * per_invocation + others;
     let suggested_invocations = limit * 4 / 5 * invocations / total;
     let others = if others > 0 {
-        format!(" Other consumers open {others}.")
+        format!(" Other consumers open {others}, and need the same proportional reduction.")
     } else {
         String::new()
     };
