@@ -53,7 +53,8 @@ pub(crate) struct Common {
     pub(crate) json: bool,
 }
 
-/// The deployed function that runs a command. The functions have different database privileges.
+/// The deployed function that runs a command. Migrations have their own function, because they need
+/// more database privileges.
 pub(crate) enum FunctionKind {
     /// The operate function, which runs `inboxctl` commands inside the user's VPC. It handles
     /// several commands, so both request and response are nested under the command name given here.

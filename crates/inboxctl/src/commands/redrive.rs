@@ -211,6 +211,7 @@ fn warn_about_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
 }
 
 /// Returns a function that looks up keys in DynamoDB or Redis, or `None` if neither is configured.
+/// DynamoDB is ignored if `--function` is set.
 ///
 /// Fails if the keys are in Redis, but Postgres or `--function` is configured too. It also makes
 /// one test lookup, so that a connection or permission problem fails early.

@@ -234,7 +234,8 @@ impl KeyCommand {
     }
 
     /// Returns whether the key strategy probably fell back to the MessageId. A strategy does that
-    /// if the id that it reads from the record is an all-zero UUID.
+    /// if the id that it reads from the record is an all-zero UUID, and the message has no outbox
+    /// id or envelope id to use instead.
     fn is_zero_id_fallback(&self, key: &Key, record: &str) -> bool {
         !matches!(self.by, KeyStrategy::MessageId(_))
             && key.source() == "sqs"

@@ -2,8 +2,8 @@
 //! Terraform plans and live accounts share this model, so one set of rules checks them all.
 //!
 //! `Setting::Unknown`, and usually also `None`, means that a value could not be determined. The
-//! rules skip such a value, and the code in `input/` adds a line to [`Deployment::not_checked`]
-//! instead.
+//! rules skip such a value, and the report lists it as not checked. Either `input/` adds that line
+//! to [`Deployment::not_checked`], or the rule adds it to the report.
 
 use super::declaration::Declaration;
 use super::parts::{Alarm, Database, Function, Mapping, Queue, UnknownEvent};
@@ -23,7 +23,7 @@ pub(crate) struct Deployment {
     /// doctor.
     pub(crate) sibling_mappings: Vec<Mapping>,
     pub(crate) unknown_events: Vec<UnknownEvent>,
-    /// Every function that is known to exist, including those without a mapping.
+    /// Every function that is known or assumed to exist, including those without a mapping.
     pub(crate) functions: Vec<Function>,
     /// Every queue in a template or plan, including those that no function reads.
     pub(crate) queues: Vec<Queue>,

@@ -91,7 +91,8 @@ fn deployment(silent: Template<'_>) -> Deployment {
         unknown_events: silent.unknown_events(),
         alarms: template.alarms(),
         databases: template.databases(),
-        // Unknown values in these resources do not matter, so keep them out of the report.
+        // Most unknown values in these resources do not matter, so read them silently. The rules
+        // report those that they need, such as a topic's policy or a prune function's retention.
         alarm_topics: silent.alarm_topics(),
         functions: silent.functions(),
         queues: silent.queues(),

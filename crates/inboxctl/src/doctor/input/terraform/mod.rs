@@ -50,7 +50,7 @@ pub(super) fn deployment(file: &Arc<File>) -> Deployment {
     let databases = databases.filter_map(database).collect();
     topics::note_missing_topics(&plan);
     // Take `not_checked` now, to exclude the notes that are added when all functions and queues are
-    // read below. Their unknown values matter only if a mapping uses them.
+    // read below. Most of their unknown values matter only if a mapping uses them.
     let mut not_checked = plan.not_checked.take();
     for resource in of_type("aws_pipes_pipe").chain(of_type("awscc_lambda_event_source_mapping")) {
         not_checked.push(format!(
