@@ -81,10 +81,10 @@ pub use aws_lambda_events;
 pub use lambda_inbox_edi as edi;
 pub use lambda_runtime;
 /// Use this re-export instead of your own dependency on sqlx. You need a direct dependency only for
-/// sqlx's macros, and its version must match this one.
+/// sqlx's macros or its optional features, such as `uuid`. Its version must match this one.
 pub use sqlx;
 
-/// Compiles the examples in the READMEs and the guide.
+/// Compiles the examples in the READMEs and the guide's DynamoDB page.
 #[cfg(doctest)]
 mod documentation {
     #[doc = include_str!("../../../README.md")]

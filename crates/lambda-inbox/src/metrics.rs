@@ -9,8 +9,9 @@ use lambda_inbox_store::Consumer;
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// Histogram, seconds: the time from a message's first statement to its outcome. It is not recorded
-/// for bulk calls. The name follows OpenTelemetry's conventions.
+/// Histogram, seconds: the time from a message's first statement to its outcome. On Redis, it
+/// excludes the commands that claim and mark the key. It is not recorded for bulk calls. The name
+/// follows OpenTelemetry's conventions.
 pub const PROCESS_DURATION: &str = "messaging.process.duration";
 
 /// Histogram, seconds: the time to claim (insert) the key of a message, or the keys of a bulk call,
@@ -37,7 +38,7 @@ pub const FAILED: &str = "lambda_inbox.inbox.failed";
 /// Counter, `{message}`: can never be processed.
 pub const POISON: &str = "lambda_inbox.inbox.poison";
 /// Counter, `{message}`: the result of the COMMIT was lost, or the commit could not be confirmed on
-/// disk.
+/// disk. On Redis, the key could not be marked as done.
 pub const UNKNOWN: &str = "lambda_inbox.inbox.unknown";
 /// Counter, `{message}`: the handler ended the transaction or ignored an SQL error, which is a bug.
 /// Also incremented when the deployment check finds that a Citus database lacks

@@ -82,7 +82,7 @@ pub struct Report {
     pub consumer: Consumer,
     /// The record's zero-based index in the event.
     pub position: usize,
-    /// The SQS MessageId, or `None` if it is missing or blank.
+    /// The SQS MessageId or a stream record's id, or `None` if it is missing or blank.
     pub message_id: Option<String>,
     /// The key, or `None` if the record could not be decoded or has no key.
     pub key: Option<Key>,

@@ -95,7 +95,7 @@ pub async fn relay_to(
 }
 
 /// Sends all messages that `search` finds. This takes two round trips to the database for each page
-/// of up to 100 messages.
+/// of up to 100 groups and 100 unordered messages.
 pub(crate) async fn send_all(
     connection: &mut PgConnection,
     table: &Table,

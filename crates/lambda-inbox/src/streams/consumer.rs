@@ -125,7 +125,7 @@ impl StreamConsumer {
     /// `is_repeated_batch` means that Lambda redelivered a batch that was already complete, so the
     /// earlier invocation may have crashed while retrying a waiting record. An invocation reserves
     /// the records that it retries. To avoid repeating the crash, a repeated batch triggers no
-    /// retries while any such reservation is active.
+    /// retries while any such reservation remains, even if it has expired.
     async fn process_waiting_records(
         &self,
         source: Option<&str>,

@@ -21,8 +21,8 @@ pub(super) const WAITS_BEHIND_GROUP_REASON: &str =
     "the record is queued behind an earlier record of its group";
 
 /// A record older than this is considered about to expire. Kinesis and DynamoDB may discard a
-/// record after 24 hours, and the event source mapping in our deployment template discards it after
-/// 23 hours.
+/// record after 24 hours, and the event source mapping in our deployment template discards a
+/// DynamoDB record after 23 hours.
 const EXPIRING_AGE: Duration = Duration::from_secs(20 * 60 * 60);
 
 /// A record that must be written to the table, and why.
@@ -78,8 +78,8 @@ pub(super) fn failure_cause(tracked: TrackedRecord<'_>, deadline: &Deadline) -> 
         } => {
             return (!state.is_from_table).then_some(Cause::NotRun);
         }
-        // For a record from the table, a timeout counts as a full failure only if the handler ran
-        // for most of the available time.
+        // For a record from the table, an early timeout is not counted. The database counts
+        // `CutShort` as a failure for a `due` record, but retries a `stored` record on its own.
         VerdictDetail::Stopped { running_time, .. } if state.is_from_table => {
             if running_time < deadline.handler_time() / 3 {
                 return None;

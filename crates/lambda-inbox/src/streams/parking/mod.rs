@@ -177,9 +177,9 @@ pub(super) async fn reserve_waiting_records(
     deadline: &Deadline,
 ) -> (Vec<Record>, Vec<ParkingState>) {
     let mut time_left = query_deadline(deadline).saturating_duration_since(Instant::now());
-    // If the remaining time exceeds Lambda's maximum timeout, the local clock must be behind.
-    // Shorten the reservation, because after a crash the records would stay reserved for all of
-    // that time.
+    // If the remaining time exceeds even the maximum timeout on Lambda Managed Instances, the local
+    // clock must be behind. Shorten the reservation, because after a crash the records would stay
+    // reserved for all of that time.
     if time_left > MANAGED_TIMEOUT_MAX + CLOCK_TOLERANCE {
         time_left = TIMEOUT_MAX;
     }
