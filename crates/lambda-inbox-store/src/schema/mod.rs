@@ -120,8 +120,8 @@ impl Table {
             ),
             Profile::Pooled => String::new(),
         };
-        // Every new session runs this query, so it avoids joins and aggregates, which would make
-        // the session load much more of the catalog.
+        // Every new direct connection runs this query, so it avoids joins and aggregates, which
+        // would make the session load much more of the catalog.
         let table_oid = format!("'{inbox}'::regclass::oid");
         format!(
             "SELECT 1 / (EXISTS (SELECT FROM pg_constraint WHERE conrelid = {table_oid} AND contype = 'p') \

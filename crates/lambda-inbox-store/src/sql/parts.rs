@@ -2,9 +2,9 @@
 
 use crate::schema::{Layout, Table};
 
-/// The handler's `lock_timeout` if the database role does not set one. A message that waits for a
-/// locked row then fails early with a lock timeout error, instead of using up the other messages'
-/// time.
+/// The handler's `lock_timeout` on a direct connection, if the database role does not set one. A
+/// message that waits for a locked row then fails early with a lock timeout error, instead of using
+/// up the other messages' time.
 pub(super) const HANDLER_LOCK_TIMEOUT: &str = "5s";
 
 /// An SQL condition that is true if the server has synchronous standbys. In that case a visible row

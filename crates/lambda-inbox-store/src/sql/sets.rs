@@ -12,7 +12,7 @@ use crate::schema::{Profile, Table};
 pub(crate) enum Insert {
     /// A plain INSERT, which fails if any key exists. It is faster than `OnConflict`, because
     /// success means that every key was won, so no keys have to be returned and matched with their
-    /// messages. `tests/benches/README.md` has the measurements.
+    /// messages. `tests/benches/README.md` describes the drawback.
     Plain,
     /// An INSERT with ON CONFLICT DO NOTHING, which skips existing keys and reports them.
     OnConflict,
@@ -192,7 +192,7 @@ pub(super) fn claim_many(table: &Table, insert: Insert) -> PreparedStatement {
 pub(crate) const NOTHING_FRESH: &str = "2201G";
 
 /// Returns one statement that claims a set and runs the user's `statement` on the messages that
-/// were won. The claim's `lock_timeout` does not apply to the user's statement.
+/// were won. The claim's `lock_timeout` applies to the user's statement only behind a pooler.
 ///
 /// The user's statement becomes a data-modifying CTE, which Postgres runs to completion even if
 /// nothing reads it.

@@ -26,7 +26,8 @@ pub enum Duty {
 }
 
 impl Duty {
-    /// Returns the default role name, as used in the SAM template and the `roles/` scripts.
+    /// Returns the default role name, as used in the `roles/` scripts. The SAM template derives its
+    /// role names from the schema's name, so they match only for the default schema.
     pub const fn default_role(self) -> &'static str {
         match self {
             Self::Consumer | Self::PooledConsumer(_) => "lambda_inbox_consumer",
