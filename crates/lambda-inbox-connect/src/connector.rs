@@ -117,7 +117,8 @@ impl Connector {
     }
 
     /// Returns the configured TLS mode if it would let another server impersonate the database.
-    /// Returns `None` if the server's identity is verified, or if the server is on this machine.
+    /// Returns `None` if the server's identity is verified, or if the URL or connection options
+    /// name a server on this machine.
     pub fn weak_tls(&self) -> Option<&'static str> {
         self.tls.weak_mode(self.login.fixed_options())
     }
@@ -296,7 +297,8 @@ pub async fn is_behind_pooler(connection: &mut PgConnection) -> Result<bool, sql
 }
 
 /// Returns whether the server rejected the credentials. SQLSTATE 28P01 means a wrong password. RDS
-/// returns 28000 for a rejected IAM token, and Postgres returns it for an unknown user.
+/// returns 28000 for a rejected IAM token, and Postgres returns it for other refusals, such as a
+/// missing `pg_hba.conf` entry.
 fn is_login_refused(error: &sqlx::Error) -> bool {
     matches!(sqlstate(error).as_deref(), Some("28P01" | "28000"))
 }

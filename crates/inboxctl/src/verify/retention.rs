@@ -106,8 +106,8 @@ struct PruneFunction<'a> {
     variables: &'a Variables,
     consumer: &'a str,
     /// Whether this function lists the consumer explicitly. If so, it saves the consumer's
-    /// retention in the database, and any function that prunes all consumers uses that value
-    /// instead of its own.
+    /// retention in the database, and any function that prunes all consumers keeps this consumer's
+    /// keys for at least that long.
     has_consumer_list: bool,
 }
 

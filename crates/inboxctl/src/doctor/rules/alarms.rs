@@ -25,7 +25,8 @@ pub(crate) fn watched_function(alarm: &Alarm) -> Option<&str> {
 /// Returns whether the [`never_firing`] rule may apply to an alarm with this namespace and metric.
 /// Pass `None` for a namespace or metric that is unknown.
 ///
-/// An alarm with unknown values is listed as "not checked" only if this returns `true`.
+/// An alarm with an unknown namespace or metric is listed as "not checked" only if this returns
+/// `true`.
 pub(crate) fn may_never_fire(namespace: Option<&str>, metric: Option<&str>) -> bool {
     match namespace {
         Some(INBOX_NAMESPACE) => true,

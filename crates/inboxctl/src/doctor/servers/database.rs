@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The oldest schema version that this release supports, according to the changelog.
 const SUPPORTED_VERSION_MIN: i64 = 18;
 /// How long a key may outlive its retention period without a warning. The prune function runs
-/// daily, so this allows for one missed run.
+/// hourly by default and must run at least daily, so this allows for one missed daily run.
 const PRUNE_DELAY_SECONDS_MAX: f64 = 2.0 * 86_400.0;
 /// Partitions must exist for at least this many days, including today. The prune creates them a
 /// week ahead, so fewer days suggest that it has stopped running.
