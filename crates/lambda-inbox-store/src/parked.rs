@@ -108,7 +108,8 @@ pub enum Cause {
     /// The record can never succeed, because it is a poison message, or its key is already stored
     /// with a different body (a mismatch).
     Hopeless,
-    /// The record could not run, because time ran out, a lock was held, or there was an outage.
+    /// The record may not be at fault. Either it could not run, for example during an outage, or it
+    /// failed as part of a set, or it timed out after other handlers had used part of the time.
     NotRun,
     /// The record must wait in the table, for example because its group has stored or due records.
     Behind,
@@ -131,7 +132,8 @@ pub enum Neighbours {
 pub struct Patience {
     /// How long a record must keep failing before it can be parked, unless it can never succeed.
     pub park_after: Duration,
-    /// Whether the later records of a group may be processed while an earlier record is parked.
+    /// Whether a failing record may be parked, which lets the later records of its group overtake
+    /// it. If not, a record that has a group is stored instead, and the group waits behind it.
     pub may_overtake: bool,
 }
 

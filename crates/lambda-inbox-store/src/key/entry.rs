@@ -29,8 +29,9 @@ pub struct Entry {
     pub consumer: Consumer,
     /// The message's identity.
     pub key: Key,
-    /// When SQS received the message (`SentTimestamp`). A time outside the years 1970 to 9999 is
-    /// stored as null.
+    /// When the message was first sent. This is its `SentTimestamp` or a stream record's timestamp,
+    /// unless the key comes from an outbox id or a redrive stamp that contains the original time. A
+    /// time outside the years 1970 to 9999 is stored as null.
     pub sent_at: Option<SystemTime>,
     /// The status to store.
     pub status: Status,

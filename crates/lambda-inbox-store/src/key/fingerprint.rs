@@ -16,9 +16,11 @@ use std::fmt;
 /// body must never change, because it is compared with fingerprints that other releases have
 /// computed.
 ///
-/// The first hash is the SHA-256 of the [canonical form](Fingerprint::of_body) of a JSON body, or
-/// of the bytes of any other body. If a JSON body starts with a byte order mark, the first hash is
-/// of its raw bytes, and the second is of its canonical form.
+/// By default, the first hash is the SHA-256 of the [canonical form](Fingerprint::of_body) of a
+/// JSON body, or of the bytes of any other body. If a JSON body starts with a byte order mark, the
+/// first hash is of its raw bytes, and the second is of its canonical form. A key strategy may hash
+/// something else, such as an EDI interchange with normalized line endings, or the id of a DynamoDB
+/// Streams record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Fingerprint(Vec<u8>);
 

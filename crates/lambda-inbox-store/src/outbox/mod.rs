@@ -30,7 +30,8 @@ const RESET_TO_WAITING: &str =
 /// An outgoing message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutboxRow {
-    /// The message's id, which is a UUID.
+    /// The row's id, which is a UUID. It is also the id that the receiver sees, unless `attributes`
+    /// contains an `inbox-id`.
     pub id: String,
     /// The ARN of a queue or a topic.
     pub destination: String,

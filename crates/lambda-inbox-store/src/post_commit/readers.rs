@@ -15,9 +15,9 @@ use tokio::time::Instant;
 pub struct Reader<'a> {
     /// The consumer name of the inbox that received the batch.
     pub consumer: &'a Consumer,
-    /// The Lambda function's name.
+    /// The Lambda function's name. A poller uses the names of its executable and its queue.
     pub function: &'a str,
-    /// The ARN of the batch's queue or stream.
+    /// The ARN of the batch's queue or stream, or the source's name if it has no ARN.
     pub queue: &'a str,
     /// The consumer names of all inboxes in the function's process.
     pub own_names: &'a [Consumer],

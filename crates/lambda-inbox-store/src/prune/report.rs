@@ -50,8 +50,9 @@ pub struct PruneReport {
     /// The result for the outbox's sent and skipped messages, if the outbox exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outbox: Option<TablePruned>,
-    /// The pruned consumers' backlog in `inbox_parked`. This is `None` if it could not be read, or
-    /// if the schema is older than version 16.
+    /// The pruned consumers' backlog in `inbox_parked`. If `wrong_name` is set, it also includes
+    /// the consumers that the warning is about. This is `None` if it could not be read, or if the
+    /// schema is older than version 16.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<ParkedBacklog>,
     /// The age of the oldest open transaction that holds back vacuum in this database. Transactions
@@ -121,8 +122,8 @@ pub struct TimeOrderedPruned {
     /// The partitions that were dropped.
     pub dropped: Vec<PartitionPruned>,
     /// The expired partitions that still contain a key that must be kept, because the message was
-    /// processed late, the consumer has a longer retention, or a row of `inbox_parked` refers to
-    /// the key.
+    /// processed late, the consumer has a longer retention or is not covered by this prune, or a
+    /// row of `inbox_parked` refers to the key.
     pub kept: Vec<String>,
     /// The expired partitions that were left for the next run, because another transaction was
     /// using them or a statement timed out.

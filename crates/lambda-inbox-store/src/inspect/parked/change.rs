@@ -22,9 +22,9 @@ pub struct Changed {
     /// The number of parked or due records that were not dropped, because they have never failed.
     /// They are counted only when dropping all records (the filter has no ids) with `after` set.
     pub never_failed: i64,
-    /// The number of failed records that stopped blocking their group because of this change. A
-    /// record that fails its retry blocks the later records in its group, until an operator retries
-    /// those later records by id.
+    /// The number of failed records that stopped blocking retries because of this change. A record
+    /// that fails its retry blocks the retries of the later parked records in its group, until an
+    /// operator retries those later records by id.
     pub overtaken: i64,
     /// The `after` argument for the next chunk, or `None` if this was the last.
     pub next: Option<i64>,
