@@ -112,7 +112,8 @@ pub const POSTGRES_14_SUPPORT_END: &str = "28 February 2027";
 pub const ZONES_WITHOUT_PROXY: &str = "use1-az3 usw1-az2";
 
 // AWS CloudFormation User Guide, "cloudformation-limits".
-/// The maximum number of resources in a stack together with all its nested stacks.
+/// The maximum number of resources that one operation on nested stacks can create, update or
+/// delete.
 pub const NESTED_RESOURCES_MAX: usize = 2_500;
 
 /// Returns whether a character is allowed in message bodies and attributes, which accept the same

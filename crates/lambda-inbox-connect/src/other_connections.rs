@@ -128,8 +128,8 @@ impl<S: Subscriber> Layer<S> for WriteDetector {
 struct WriteVisitor<'a>(&'a Cell<Option<&'static str>>);
 
 impl Visit for WriteVisitor<'_> {
-    /// Checks the fields that contain SQL. sqlx puts a short statement into `summary`, and a longer
-    /// one also into `db.statement`.
+    /// Checks the fields that contain SQL. sqlx puts a statement's first four words into `summary`,
+    /// and the whole of a longer statement into `db.statement`.
     fn record_str(&mut self, field: &Field, sql: &str) {
         if matches!(field.name(), "summary" | "db.statement") && self.0.get().is_none() {
             self.0.set(write_command(sql));

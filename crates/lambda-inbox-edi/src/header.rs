@@ -54,8 +54,9 @@ impl Header {
 
 /// Reads a header from `window`, which must be long enough for the whole header. If that fails, the
 /// header may be wrapped, so this tries again with the line ends removed. If the segment terminator
-/// is itself a line end, the retry removes the terminator too, so it fails instead of misreading
-/// the header.
+/// is itself a line end, the retry removes the terminator too. An EDIFACT header then fails to
+/// parse. In X12, the retry may mistake ISA16 for the terminator, so `x12::read` checks for that
+/// case and rejects it.
 pub(crate) fn read_header(window: &[u8], parse: ParseFn) -> Result<Header, HeaderFault> {
     decode_and_parse(window, parse).or_else(|fault| read_unwrapped(window, parse).ok_or(fault))
 }

@@ -1,4 +1,4 @@
-//! Opens the single database connection that an invocation uses.
+//! Opens the single database connection that a command uses.
 
 use lambda_inbox_connect::table::{AWS_LAMBDA_FUNCTION_NAME, DB_POOLED, DB_SECRET_ARN};
 use lambda_inbox_connect::{

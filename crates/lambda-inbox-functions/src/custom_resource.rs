@@ -1,9 +1,9 @@
 //! Responds to the requests of a CloudFormation custom resource.
 //!
 //! Before the function times out, it must send a response to the request's presigned URL. Otherwise
-//! CloudFormation waits for an hour, and then fails the stack. This module defines its own request
-//! type, because the one in `aws_lambda_events` fails to parse if any field is missing, and even an
-//! incomplete request needs a response.
+//! CloudFormation waits for the resource's `ServiceTimeout` (an hour by default), and then fails
+//! the stack. This module defines its own request type, because the one in `aws_lambda_events`
+//! fails to parse if any field is missing, and even an incomplete request needs a response.
 //!
 //! Source: AWS CloudFormation User Guide, "Custom resource request and response reference".
 

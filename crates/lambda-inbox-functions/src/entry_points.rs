@@ -18,7 +18,7 @@ use serde_json::Value;
 /// Runs a Lambda function that calls [`migrate`](crate::migrate()), and then runs `sql` in one
 /// transaction.
 ///
-/// Use `sql` to create your own tables. It runs at every deployment, so write
+/// Use `sql` to create your own tables. It runs on every migration, so write
 /// `CREATE TABLE IF NOT EXISTS`. Concurrent runs wait for each other. For numbered migrations, use
 /// [`migrate_with`]. If `sql` fails, the error normally includes the line number. SQL in the event
 /// is never run.

@@ -45,7 +45,7 @@ pub struct Facts {
 /// settings, which may differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Way {
-    /// Whether `LAMBDA_INBOX_DB_POOLED` declares a pooler.
+    /// Whether `LAMBDA_INBOX_DB_POOLED`, or `pgbouncer=true` in the URL, declares a pooler.
     pub is_pooler_declared: bool,
     /// Whether the connection goes through a pooler that the settings do not declare.
     pub has_undeclared_pooler: bool,

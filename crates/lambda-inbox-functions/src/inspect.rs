@@ -17,7 +17,8 @@ pub use lambda_inbox_store::inspect::{
     Failures, Forgotten, OutboxFate, OutboxStatus, Status,
 };
 
-/// The timeout for each statement. Every statement reads a bounded number of rows.
+/// The timeout for each statement. It also limits how long `forget` searches the time-ordered
+/// table.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of failed messages to list, unless the command sets a limit.

@@ -10,8 +10,8 @@ pub const ROWS: &str = "lambda_inbox.prune.rows";
 /// Counter, `{partition}`: partitions dropped.
 pub const PARTITIONS_DROPPED: &str = "lambda_inbox.prune.partitions_dropped";
 /// Gauge, seconds: the age of the oldest remaining key, in either the keyed or the time-ordered
-/// table. Only the consumers being pruned count. An alarm on this metric detects a prune that does
-/// not run or falls behind.
+/// table. Only the consumers being pruned count. The value grows if the prune falls behind, and is
+/// missing if the prune fails or does not run.
 pub const OLDEST_KEY: &str = "lambda_inbox.prune.oldest_key";
 /// Gauge, `{row}`: the server's estimate of the number of remaining keys.
 pub const ROWS_LEFT: &str = "lambda_inbox.prune.rows_left";
@@ -19,6 +19,8 @@ pub const ROWS_LEFT: &str = "lambda_inbox.prune.rows_left";
 /// prune is configured with a wrong consumer name.
 pub const FINISHED: &str = "lambda_inbox.prune.finished";
 /// Gauge, seconds: the age of the oldest transaction that prevents VACUUM from removing dead rows.
+/// Other roles' sessions count only if the prune's role can see them, for example as a member of
+/// `pg_read_all_stats`.
 pub const OLDEST_TRANSACTION: &str = "lambda_inbox.prune.oldest_transaction";
 /// Gauge, `{record}`: the number of parked records, capped at 1,000 per consumer. Only the
 /// consumers being pruned count.

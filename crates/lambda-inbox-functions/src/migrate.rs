@@ -102,12 +102,13 @@ pub async fn migrate(event: LambdaEvent<Value>) -> Result<Value, FunctionError> 
     migrate_with(event, |_| Box::pin(std::future::ready(Ok(())))).await
 }
 
-/// Like [`migrate`], but then runs `own_migration` as the owner of the tables. Use `own_migration`
-/// to create the consumer's own tables, and to grant its role access to them.
+/// Like [`migrate`], but then runs `own_migration` on the same connection. Use `own_migration` to
+/// create the consumer's own tables, and to grant its role access to them.
 ///
 /// `own_migration` runs on every migration, so it must be idempotent, as sqlx's `Migrator` is. If
 /// it fails, the deployment fails too, but the inbox's tables and roles remain. It is cancelled
-/// shortly before the function times out, so that CloudFormation still receives a response.
+/// shortly before the function times out. For a CloudFormation request, it is cancelled after about
+/// two thirds of that time, so that CloudFormation still receives a response.
 ///
 /// `own_migration` may take session-level locks, because the connection is either direct or goes
 /// through a pooler in session mode. sqlx's `Migrator` takes such a lock, so concurrent runs wait
