@@ -1,9 +1,9 @@
 //! Runs a single SQL statement as the handler, so that a batch needs only one round trip to insert
 //! its keys and apply its effects.
 //!
-//! The statement runs as its own transaction, so no separate COMMIT or ROLLBACK is needed. If the
-//! response is lost, it is safe to send the statement again, because it skips the messages whose
-//! keys have already committed.
+//! Without a pooler, the statement runs as its own transaction, so no separate COMMIT or ROLLBACK
+//! is needed. If the response is lost, it is safe to send the statement again, because it skips the
+//! messages whose keys have already committed.
 
 use super::jsonb::body_as_jsonb;
 use crate::outcome::Verdict;

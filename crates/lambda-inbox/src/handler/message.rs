@@ -102,8 +102,9 @@ impl<T> Message<T> {
     }
 
     /// Returns the SQS MessageId of this delivery, which changes if the message is redriven from a
-    /// dead-letter queue. For other event sources, it returns the id that the default key strategy,
-    /// [`MessageId`](crate::key::MessageId), uses for the record.
+    /// dead-letter queue. For other event sources, it returns the record's own id, which is
+    /// normally also its [default key](crate::key::MessageId). A RabbitMQ message without an id
+    /// gets a placeholder that is unique only within its batch.
     pub fn message_id(&self) -> &str {
         self.record.message_id.as_deref().unwrap_or_default()
     }

@@ -46,10 +46,10 @@ task_local! {
 ///
 /// # Cancellation
 /// If a `timeout` or `select!` drops the future before `work` has returned `Ok`, its writes are
-/// rolled back. If the future is dropped after that point, all of those writes are kept. No other
-/// write is affected. A running statement is not stopped, so your next statement waits for it. If
-/// the running statement then fails, your next statement returns that error, unless it is also
-/// inside a `nested` call.
+/// rolled back. If the future is dropped after that point, those writes are either all kept or all
+/// rolled back. No other write is affected. A running statement is not stopped, so your next
+/// statement waits for it. If the running statement then fails, your next statement returns that
+/// error, unless it is also inside a `nested` call.
 ///
 /// To limit how long a statement runs, send `SET LOCAL statement_timeout = '2s'` before it. The
 /// timeout stays in effect for the rest of the message's transaction, unless the `nested` call that

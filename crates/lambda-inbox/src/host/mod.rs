@@ -22,8 +22,8 @@ use tower::Service;
 /// [`InboxService`](crate::InboxService), which you can wrap in your own tower layers. On Lambda,
 /// it returns only if the Runtime API becomes unavailable.
 ///
-/// If `LAMBDA_INBOX_EVENT_FILE` is set, it processes only the event in that file and prints each
-/// outcome. You can also run the function locally with `cargo lambda watch`.
+/// If `LAMBDA_INBOX_EVENT_FILE` is set outside of Lambda, it processes only the event in that file
+/// and prints each outcome. You can also run the function locally with `cargo lambda watch`.
 ///
 /// With SnapStart, every inbox's connections are closed before the snapshot, and reopened when they
 /// are next needed.

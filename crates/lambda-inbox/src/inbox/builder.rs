@@ -202,8 +202,8 @@ impl InboxBuilder {
         /// messages with different ids, so the receiver processes them twice.
         outbox_ids(ids: OutboxIds) => outbox_ids;
         /// Sets whether [published](crate::outbox::publish) messages are sent before the function
-        /// responds, which takes at most two seconds. Otherwise, or if sending fails, they wait for
-        /// the outbox relay. Defaults to `false` on Lambda.
+        /// responds, which takes at most 2.3 s. Otherwise, or if sending fails, they wait for the
+        /// outbox relay. Defaults to `false` on Lambda.
         ///
         /// In an application that polls its queue, it defaults to `true`, and the application also
         /// acts as the relay: every 10 to 20 s, it uses an extra connection to send all other
@@ -446,7 +446,7 @@ fn field_names(pointer: String) -> Result<Vec<String>, BuildError> {
 }
 
 impl fmt::Debug for InboxBuilder {
-    // This is not derived, because the connector may contain the password.
+    // This is not derived, because the clock and the outcome hook do not implement `Debug`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("InboxBuilder")
             .field("consumer", &self.consumer)

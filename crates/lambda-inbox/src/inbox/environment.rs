@@ -143,7 +143,8 @@ pub(crate) fn invalid(setting: Setting, value: String) -> EnvError {
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum EnvError {
-    /// The database connection variables are missing or not valid.
+    /// The database connection variables are missing or not valid. Also returned if any variable's
+    /// name looks misspelled, or a variable needs a Cargo feature that is not enabled.
     #[error(transparent)]
     Database(#[from] DatabaseEnvError),
     /// A variable has an invalid value.

@@ -17,12 +17,12 @@ use uuid::Uuid;
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Reading {
-    /// The record's row for the inbox table, or `None` if the record is poison (it can never be
-    /// processed).
+    /// The record's row for the inbox table, or `None` if the record is rejected, for example
+    /// because it has no key.
     pub entry: Option<Arc<Entry>>,
-    /// The reason why the record is poison.
+    /// The reason why the record is rejected.
     pub reason: Option<String>,
-    /// The message that the handler would receive, or `None` if the record is poison or ignored.
+    /// The message that the handler would receive, or `None` if the record is rejected or ignored.
     pub message: Option<Message<()>>,
     /// The message group. The records of a group run in order.
     pub group: Option<Arc<str>>,

@@ -63,7 +63,8 @@ pub(super) fn replace_if_weak(
     let mut candidates = candidates.into_iter().flatten();
     let first_strong = candidates.find(|candidate| candidate.weak.is_none());
     let Some(replacement) = first_strong.or_else(|| key_from_message_id(record).ok()) else {
-        // This happens only if a tool asks for the key of a bare body, which has no MessageId.
+        // This happens if a RabbitMQ message has no id, or if a tool asks for the key of a bare
+        // body, which has no MessageId.
         return Err(KeyProblem::NotAnIdentity {
             field: "the id".to_owned(),
             problem: "is all zeros or a hash of the body; have the producer set a new id for each \
