@@ -44,7 +44,8 @@ pub(super) fn is_from_outbox(message: &Message) -> bool {
     string_attribute(message, OUTBOX_ID_ATTRIBUTE).is_some()
 }
 
-/// Returns the time since the message was first sent.
+/// Returns the time since the send time in the stamp, or else since the `SentTimestamp`. A message
+/// from an outbox gets no stamp, so its age restarts with each redrive.
 fn age(message: &Message) -> Option<Duration> {
     let stamp =
         string_attribute(message, STAMP_ATTRIBUTE).and_then(|stamp| stamp.split(';').nth(2));

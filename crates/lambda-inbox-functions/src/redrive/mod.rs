@@ -143,9 +143,9 @@ pub struct Redriven {
     /// In a dry run, the MessageIds of up to 100 messages that would be sent back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would_go_back: Vec<String>,
-    /// Why each message was left in the dead-letter queue, by MessageId, for up to 100 messages. If
-    /// the scan ran to its end and `sent` is not zero, this also lists any id in `skip` that
-    /// matched no message.
+    /// Why selected messages were left in the dead-letter queue, by MessageId, for up to 100
+    /// messages. If the scan ran to its end and `sent` is not zero, this also lists any id in
+    /// `skip` that matched no message.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reasons: BTreeMap<String, String>,
     /// Whether this was a dry run, in which nothing was sent or deleted.

@@ -1,9 +1,9 @@
 //! Opens a message's transaction as READ COMMITTED and READ WRITE. On a direct connection (one
 //! without a pooler), it first resets whatever an earlier handler has changed in the session.
 //!
-//! Each BEGIN states the isolation level, because any level other than READ COMMITTED would
-//! silently break the inbox's guarantees. Startup options cannot replace this, because a pooler may
-//! drop them.
+//! Each BEGIN states the isolation level, because a claim must see a key that another delivery
+//! commits while the claim waits. At a stricter level, that claim would fail with a serialization
+//! error. Startup options cannot set the level instead, because a pooler may drop them.
 
 use crate::connection::Connection;
 use crate::connection::depth::release_savepoints_sql;
@@ -25,9 +25,9 @@ use tokio::time::{Instant, timeout_at};
 /// [`crate::connection`].
 pub(crate) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
 
-/// How long to wait for the first response on a reused connection, on top of the statement's
-/// expected duration. A firewall may have dropped the connection while the execution environment
-/// was frozen, and then no response ever arrives.
+/// How long to wait for the first response on a reused connection. A firewall may have dropped the
+/// connection while the execution environment was frozen, and then no response ever arrives. A
+/// claim gets extra time only if the connection was used recently.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A statement counts as quick if it is expected to take at most this long. After a connection has

@@ -154,7 +154,8 @@ impl Store {
     /// before accepting work.
     ///
     /// # Errors
-    /// The same as for [`Slot::fresh_connection`].
+    /// The same as for [`Slot::fresh_connection`], or an error at `Stage::Begin` if the check
+    /// fails.
     pub async fn connect(&self, until: Instant) -> Result<(), StoreError> {
         if !self.shared.lock_idle().is_empty() {
             return Ok(());
@@ -184,7 +185,7 @@ impl Store {
     /// reused. Use it for work that must not delay messages.
     ///
     /// # Errors
-    /// The same as for [`Slot::fresh_connection`].
+    /// `StoreError` at `Stage::Connect` if no connection is made within five seconds.
     pub async fn extra_connection(&self) -> Result<PgConnection, StoreError> {
         let until = Instant::now() + CONNECT_TIMEOUT;
         let (pg, _) = self.shared.route.open(until).await?;

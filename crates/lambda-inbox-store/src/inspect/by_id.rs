@@ -28,7 +28,8 @@ pub struct BookedKey {
     pub message_id: String,
     /// The SQS MessageId of the delivery that committed the key.
     pub transport_message_id: String,
-    /// When SQS received the message.
+    /// When the message was sent, according to its source. With the default key strategy, the time
+    /// in an outbox id or a redrive stamp is normally used instead.
     pub sent_at: Option<String>,
     /// The start time of the transaction that committed the key.
     pub processed_at: String,

@@ -58,8 +58,9 @@ pub struct DatabaseFacts {
     pub unsent_seconds: Option<f64>,
     /// The privileges that database roles lack.
     pub lacking: Vec<Lacking>,
-    /// The consumer names that more than one function uses, each with a description of those
-    /// functions and their queues. This is `None` if the check did not run or is not available.
+    /// The consumer names that several functions appear to use for different work, each with a
+    /// description of those functions and their queues. This is `None` if the check did not run or
+    /// is not available.
     pub shared_names: Option<BTreeMap<String, String>>,
     /// The current activity of the database's sessions, or `None` if it was not sampled.
     pub load: Option<Load>,
