@@ -129,7 +129,7 @@ async fn function_exists(connection: &mut PgConnection, function: &str) -> sqlx:
 /// unchanged.
 ///
 /// Returns whether a row with this id exists and has the same group, body and attributes. If not,
-/// nothing changes.
+/// nothing changes. The attribute `traceparent` is ignored, because it differs on each run.
 pub async fn publish_again(
     connection: &mut PgConnection,
     schema: &Schema,
@@ -139,7 +139,8 @@ pub async fn publish_again(
     let sql = format!(
         "WITH same AS (\
            SELECT id, status FROM {outbox} WHERE id = $1::text::uuid \
-           AND (group_id, body, attributes) IS NOT DISTINCT FROM ($2::text, $3::text, $4::text::jsonb)), \
+           AND (group_id, body, attributes - 'traceparent') \
+             IS NOT DISTINCT FROM ($2::text, $3::text, $4::text::jsonb - 'traceparent')), \
          again AS (UPDATE {outbox} SET {RESET_TO_WAITING} WHERE id = (SELECT id FROM same WHERE status = 'sent')) \
          SELECT EXISTS (SELECT FROM same)",
         outbox = format_args!("{}.outbox", schema.quoted())

@@ -71,6 +71,33 @@ async fn after_a_restore_or_a_forgotten_key_the_ids_are_the_same() {
 }
 
 #[tokio::test]
+async fn a_skipped_message_stays_skipped_if_only_its_traceparent_differs() {
+    async fn traced(_: &Message<String>, tx: &mut PgConnection) -> Result<(), HandlerError> {
+        let random = sqlx::query_scalar("SELECT md5(random()::text)");
+        let trace_id: String = random.fetch_one(&mut *tx).await?;
+        let traceparent = format!("00-{trace_id}-0123456789abcdef-01");
+        let invoice = Outgoing::text(INVOICES, "invoice").attribute("traceparent", traceparent);
+        outbox::publish(tx, invoice).await?;
+        Ok(())
+    }
+    let world = World::new().await;
+    let service = world.inbox().build().unwrap().text_handler(traced);
+    let event = many(["7"]);
+    let orders = || event.clone();
+    assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
+    let (ids, _) = outbox(&world).await;
+
+    run(
+        &world,
+        "UPDATE lambda_inbox.outbox SET status = 'skipped', done_at = now(); \
+         DELETE FROM lambda_inbox.inbox",
+    )
+    .await;
+    assert_eq!(world.deliver(&service, MINUTE, orders()).await, Ok(vec![]));
+    assert_eq!(outbox(&world).await, (ids, 0));
+}
+
+#[tokio::test]
 async fn a_handler_for_many_messages_says_which_one_is_the_cause() {
     async fn ship_all(
         orders: &[Message<u32>],
