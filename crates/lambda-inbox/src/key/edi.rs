@@ -79,8 +79,8 @@ impl Edi {
         if let Some(unpadded) = without_padding(&bytes) {
             fingerprint = fingerprint.or(&without_line_ends(&unpadded));
             if str::from_utf8(&bytes).is_err() {
-                // The body is Latin-1, but `unpadded` is UTF-8. If the same interchange arrives
-                // with standard padding, it is hashed as Latin-1, so add the Latin-1 hash too.
+                // The body is Latin-1, but `unpadded` is UTF-8. A copy with standard padding would
+                // arrive in Latin-1 too, so also add the fingerprint of that encoding.
                 let text = String::from_utf8_lossy(&unpadded);
                 let latin1: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
                 fingerprint =
