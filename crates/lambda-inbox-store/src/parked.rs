@@ -2,9 +2,9 @@
 //! and brokers. The rules are in `migrations/0017_blame.sql`, which the Rust, Node and Python
 //! libraries share.
 //!
-//! A record is `failing` while its source still delivers it. After that, the table holds it as
-//! `stored` (retried automatically), `parked` (waiting for an operator) or `due` (queued for a
-//! retry by an operator).
+//! A record is `failing` while its source still delivers it. Once the source no longer needs to
+//! deliver it, its status is `stored` (retried automatically), `parked` (waiting for an operator)
+//! or `due` (queued for a retry by an operator).
 //!
 //! Each request runs in its own transaction. It takes one round trip, or two if it has to fall back
 //! to the SQL for an older schema.
@@ -47,9 +47,9 @@ pub enum Parking<'a> {
         /// How long the records' groups are reserved. The reservation ends earlier once every
         /// record has failed or been released.
         time: Duration,
-        /// Whether this batch was redelivered although an earlier invocation completed all of its
-        /// records. That invocation may have crashed while retrying a stored record, before it
-        /// could respond. To avoid repeating the crash, the request then returns no records while a
+        /// Whether Lambda redelivered a batch that was already complete. If so, the earlier
+        /// invocation may have crashed while retrying a stored record, before it could respond. To
+        /// avoid repeating the crash, this request returns no records for such a batch while a
         /// reservation is outstanding.
         is_repeat: bool,
         /// The consumer's parking settings.
@@ -73,7 +73,7 @@ pub enum Parking<'a> {
 pub struct FailedRecord<'a> {
     /// The id of the record's row, or `None` if nothing distinguishes the record from others.
     pub id: Option<Uuid>,
-    /// The scope of the record's default key, such as `kinesis:orders`.
+    /// The record's source, such as `kinesis:orders`, as it appears in the record's default key.
     pub source: &'a str,
     /// The record's id within that source.
     pub message_id: Option<&'a str>,

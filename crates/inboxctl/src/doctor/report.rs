@@ -54,8 +54,9 @@ impl Report {
     /// Separates the accepted findings, sorts the others by severity, and removes duplicates.
     ///
     /// A finding is accepted if its code is in `accepted_codes` or in its template's metadata. An
-    /// accepted code that matches no finding is listed in `not_checked`. Metadata is read through
-    /// the findings, so an unused code there goes unnoticed if its resources have no findings.
+    /// accepted code that matches no finding is listed in `not_checked`. However, this method sees
+    /// only the metadata of resources that have a finding, so it misses unused codes on other
+    /// resources.
     pub(crate) fn finalize(&mut self, accepted_codes: &HashMap<String, String>) {
         let template_codes = self
             .findings

@@ -191,7 +191,8 @@ fn empty_event() -> Value {
 }
 
 /// Invokes a function, and searches for the inbox's answer in the response, in the ids of its
-/// `batchItemFailures`, and finally in the log.
+/// `batchItemFailures`, and finally in the log. A Rust inbox returns its answer as an extra
+/// `itemIdentifier`, because its response type is fixed.
 async fn invoke_inbox(
     function: &str,
     event: Value,

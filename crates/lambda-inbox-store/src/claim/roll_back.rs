@@ -85,8 +85,8 @@ impl Connection {
     }
 
     /// Returns the SQL that rolls back. On a direct connection it also releases the session's
-    /// advisory locks. The session may still hold locks from the previous message's handler,
-    /// because a single-message claim releases advisory locks only if it inserts its key.
+    /// advisory locks. Locks that the previous message's handler left are normally released by the
+    /// claim, but a single-message claim skips that step if it inserts no key, as for a duplicate.
     pub(super) fn roll_back_sql(&self) -> &'static str {
         match self.table().profile {
             Profile::Direct => "ROLLBACK; SELECT pg_advisory_unlock_all()",

@@ -82,7 +82,8 @@ pub(crate) async fn process_in_sets(
 
 /// The sets in the current wave that are waiting to run.
 ///
-/// - Both halves of a split are tried before any smaller set, because one half often succeeds.
+/// - After a split, both halves are tried before their own halves, because one of the two often
+///   succeeds.
 /// - Otherwise, the most recent split runs first, so that some sets become small enough to commit
 ///   before time runs out.
 /// - If the handler reported specific messages as failed, the rest of their set runs immediately,

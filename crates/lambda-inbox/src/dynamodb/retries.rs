@@ -16,7 +16,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// after each timeout, in case DynamoDB is merely slow.
 const TIMEOUT_INITIAL: Duration = Duration::from_secs(2);
 
-/// The retry state of one request, or of the handler's runs for one message.
+/// The state of a retry loop that either resends a request or reruns a message's handler.
 pub(super) struct Retries {
     attempts_left: u32,
     backoff: Duration,

@@ -55,8 +55,9 @@ impl WithMetadata<'_> {
         let text = |name| self.system_metadata[name].as_str().map(str::to_owned);
         let id = text("aws:EventId").filter(|id| !id.is_empty());
         // `Data` is a classic event if it was sent with `PutEvents`, or if someone forwarded a
-        // classic event as a raw one. The inner event's id is used, so that the key stays the same
-        // if the subscriber's transformer changes. Otherwise an event could be processed twice.
+        // classic event with `PutRawEvents`. The inner event's id is used, so that the key stays
+        // the same if the subscriber's transformer changes. Otherwise an event could be processed
+        // twice.
         let is_from_put_events = text("aws:Source").is_some();
         let inner = parse_classic(self.data.get(), id.clone().filter(|_| is_from_put_events));
         if is_from_put_events || inner.is_ok() {

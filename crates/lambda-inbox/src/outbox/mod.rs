@@ -177,10 +177,10 @@ impl Outgoing {
         self
     }
 
-    /// Gives the message a random id that contains the current time, as required by a receiver with
-    /// the time-ordered layout. The receiver still detects a message that is sent twice. However,
-    /// if this handler runs again after a database restore, the message gets a new id and is
-    /// processed twice.
+    /// Gives the message a new UUIDv7 (the current time plus random bits) as its id, as required by
+    /// a receiver with the time-ordered layout. The receiver still detects a message that is sent
+    /// twice. However, if this handler runs again after a database restore, the message gets a new
+    /// id and is processed twice.
     pub fn fresh_id(mut self) -> Self {
         self.needs_fresh_id = true;
         self
@@ -277,8 +277,9 @@ fn estimated_size(body: &str, attributes: &str) -> usize {
 /// destination, including any that a nested transaction has rolled back.
 ///
 /// The id is random if you publish outside of a handler, on another connection, with
-/// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`]. With
-/// `OutboxIds::Dated`, a bulk call with only one message still gets derived ids.
+/// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`]. However, with
+/// `OutboxIds::Dated`, if a bulk handler receives only one message, the id is derived from that
+/// message even without `caused_by`.
 ///
 /// # Errors
 /// Returns a [`PublishError`] if the message was not stored. In a handler, propagate it with `?`.

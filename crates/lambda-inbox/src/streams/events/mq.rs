@@ -111,8 +111,8 @@ fn format_float_like_javascript(json: &str) -> Option<String> {
         0.0 | 1e-6..1e21 => (value.to_string(), false),
         _ => (format!("{value:e}"), true),
     };
-    // If two final digits are equally close, JavaScript chooses the even one. Rust does so only
-    // when it formats with an explicit precision.
+    // JavaScript rounds ties in the last digit to even. Rust does so only when it formats with an
+    // explicit precision.
     let fraction = shortest.split(['.', 'e']).nth(1);
     let decimals = fraction.filter(|_| shortest.contains('.')).map(str::len);
     let rounded_to_even = decimals.map(|decimals| {
