@@ -278,8 +278,8 @@ fn estimated_size(body: &str, attributes: &str) -> usize {
 ///
 /// The id is random if you publish outside of a handler, on another connection, with
 /// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`]. However, with
-/// `OutboxIds::Dated`, if a bulk handler receives only one message, the id is derived from that
-/// message even without `caused_by`.
+/// `OutboxIds::Dated`, if a bulk transaction covers only one incoming message (counting
+/// duplicates), the id is derived from that message even without `caused_by`.
 ///
 /// # Errors
 /// Returns a [`PublishError`] if the message was not stored. In a handler, propagate it with `?`.
