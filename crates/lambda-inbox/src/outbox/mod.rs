@@ -278,7 +278,7 @@ fn estimated_size(body: &str, attributes: &str) -> usize {
 ///
 /// The id is random if you publish outside of a handler, on another connection, with
 /// [`Outgoing::fresh_id`], or in a bulk handler without [`Outgoing::caused_by`]. However, with
-/// `OutboxIds::Dated`, if a bulk transaction covers only one incoming message (counting
+/// `OutboxIds::Dated`, if a bulk transaction covers only one incoming message (not counting
 /// duplicates), the id is derived from that message even without `caused_by`.
 ///
 /// # Errors
