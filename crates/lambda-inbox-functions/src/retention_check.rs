@@ -43,7 +43,7 @@ impl Lifetime {
 pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), TooShort> {
     let candidates = lifetimes
         .iter()
-        .flat_map(|lifetime| shortfall_candidates(retention, lifetime, lifetimes));
+        .flat_map(|lifetime| retentions_to_check(retention, lifetime, lifetimes));
     let worst = candidates
         .filter(|candidate| candidate.kept < candidate.needed)
         .max_by_key(|candidate| candidate.needed.saturating_sub(candidate.kept));
@@ -52,7 +52,7 @@ pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), TooSho
 
 /// Builds a [`TooShort`] for each key retention that must cover `lifetime`, without comparing the
 /// durations. The caller discards those whose retention is long enough.
-fn shortfall_candidates(
+fn retentions_to_check(
     retention: &Retention,
     lifetime: &Lifetime,
     all_lifetimes: &[Lifetime],

@@ -357,7 +357,7 @@ const SECRET_PLACEHOLDER_PREFIX: &str = "secret:";
 
 /// Returns whether two results of [`configured_database`] could be the same database. A database
 /// name that is stored in a secret matches any name, because we cannot tell whether two secrets for
-/// one server point to the same database.
+/// one server point to the same database. Returns `false` if either result is `None`.
 fn may_be_same_database(left: Option<&[String; 4]>, right: Option<&[String; 4]>) -> bool {
     let (Some(left), Some(right)) = (left, right) else {
         return false;

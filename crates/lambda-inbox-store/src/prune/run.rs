@@ -62,7 +62,7 @@ impl<'a> Run<'a> {
     }
 
     /// Runs all steps and returns the report, which describes what remains even if the run stopped
-    /// early.
+    /// early, unless collecting those statistics times out.
     pub(super) async fn run(mut self) -> Result<PruneReport, PruneError> {
         match self.run_steps().await {
             Ok(()) => {}

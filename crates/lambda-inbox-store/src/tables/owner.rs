@@ -25,7 +25,7 @@ pub(crate) fn wrong_owners_sql(schema: &Schema) -> String {
 }
 
 /// Returns a statement that runs `sql`, and then transfers the inbox's objects to their correct
-/// owner.
+/// owner where that is safe.
 pub(super) fn with_owner_fix(schema: &Schema, sql: &str) -> String {
     let quote = dollar_quote("file");
     block_with_owner_fix(schema, &format!("EXECUTE {quote}\n{sql}\n{quote};"))

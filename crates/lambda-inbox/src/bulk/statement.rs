@@ -48,7 +48,7 @@ async fn claim_and_execute(
         until: worker.stop_time(set, turn),
         ..batch.deadline.limits()
     };
-    let rows: Vec<FreshRow<'_>> = set.records(batch).map(fresh_row).collect();
+    let rows: Vec<FreshRow<'_>> = set.records(batch).map(input_row).collect();
     let execution = async {
         let result = connection?.run_statement(statement, &rows, &limits).await;
         result.map_err(|failure| worker.recover_connection(*failure))
@@ -130,7 +130,7 @@ fn poison_verdict(record: &Record) -> Option<Verdict> {
 }
 
 /// Returns the record's input row for the statement.
-fn fresh_row(record: &Record) -> FreshRow<'_> {
+fn input_row(record: &Record) -> FreshRow<'_> {
     let body = match record.entry().status {
         // An ignored record, such as an S3 test event, is claimed like the others, but is left out
         // of `fresh`, the relation that the user's SQL reads.

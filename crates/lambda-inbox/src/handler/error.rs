@@ -133,8 +133,8 @@ impl HandlerError {
         has_sqlstate(self.error(), &["25006"])
     }
 
-    /// Returns whether the handler sent its own COMMIT, which the inbox's deferred trigger rejects.
-    /// The server's error message explains the fix.
+    /// Returns whether the handler sent its own COMMIT or `SET CONSTRAINTS ALL IMMEDIATE`, both of
+    /// which the inbox's deferred trigger rejects. The server's error message explains the fix.
     pub(crate) fn is_rejected_commit(&self) -> bool {
         let constraint = Some("only_the_inbox_commits");
         database_errors(self.error()).any(|error| error.constraint() == constraint)

@@ -92,7 +92,7 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
         report.add_unchecked(deployment);
         report.assumed.extend(deployment.assumed.clone());
         findings.extend(batches::reserved_concurrency(deployment, deployments));
-        findings.extend(duplicate_key(deployment));
+        findings.extend(duplicate_template_key(deployment));
         findings.extend(deployment.unknown_events.iter().map(unknown_event));
         findings.extend(alarms::never_firing(deployment, &dead_letter_queues));
         findings.extend(
@@ -141,8 +141,8 @@ fn unknown_variables(mapping: &Mapping) -> Vec<String> {
 }
 
 /// Reports the first YAML or JSON key that appears twice in the same object of a template.
-fn duplicate_key(deployment: &Deployment) -> Option<Finding> {
-    let (declaration, line) = deployment.duplicate_key.as_ref()?;
+fn duplicate_template_key(deployment: &Deployment) -> Option<Finding> {
+    let (declaration, line) = deployment.duplicate_template_key.as_ref()?;
     let mut location = declaration.locate("");
     location.line = location.line.and(Some(*line));
     Some(Finding {

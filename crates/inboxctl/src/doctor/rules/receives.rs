@@ -70,7 +70,8 @@ pub(super) fn short_visibility_timeout(mapping: &Mapping) -> Option<Finding> {
     })
 }
 
-/// Returns the visibility timeout that AWS recommends for the mapping's queue.
+/// Returns the visibility timeout that AWS recommends for the mapping's queue, capped at SQS's
+/// maximum of 12 hours.
 fn advised_visibility_timeout(mapping: &Mapping) -> Option<Duration> {
     let window = mapping.batching_window.unwrap_or_default();
     Some((TIMEOUTS_ADVISED * mapping.function.timeout? + window).min(VISIBILITY_MAX))

@@ -36,8 +36,8 @@ pub(crate) async fn check(common: &Common) -> Report {
 }
 
 /// Reports records that are parked or have waited too long. `records` covers one consumer and one
-/// status. The table does not store when a status changed, so the wait is measured from the first
-/// failure.
+/// status. The table does not store when a status changed, so the wait is measured from when the
+/// row was inserted, which is usually the record's first failure.
 fn waiting_records(records: &ParkedCount, now: &str) -> Option<Finding> {
     let parse_time = |text| humantime::parse_rfc3339(text).ok();
     let (code, why, fix) = match records.status.as_str() {

@@ -14,7 +14,8 @@ pub enum BuildError {
     /// The key strategy is not valid.
     #[error("the key strategy is invalid")]
     Key(#[source] StrategyError),
-    /// A `may_differ` entry is not a valid JSON pointer, is empty, or contains an array index.
+    /// A `may_differ` entry is not a valid JSON pointer, is empty, or contains a numeric segment,
+    /// which is assumed to be an array index.
     #[error(
         "may_differ has {pointer:?}, which names no field; use a JSON pointer such as /sentAt, or \
          /items/checkedAt for a field in each array item"

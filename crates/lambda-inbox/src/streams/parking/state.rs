@@ -60,8 +60,8 @@ impl ParkingState {
 pub(crate) struct CrashState {
     /// The number of unfinished starts before this batch, or `None` if there was no start row.
     pub(super) unfinished_starts: Option<u32>,
-    /// Whether the record was already in the parking table before this batch, because of repeated
-    /// crashes.
+    /// Whether the start row was already stored, due or parked before this batch, normally because
+    /// of repeated crashes.
     pub(super) was_parked_or_stored: bool,
     /// Whether the batch runs one record at a time, because an earlier delivery never finished.
     pub(crate) is_isolated: bool,

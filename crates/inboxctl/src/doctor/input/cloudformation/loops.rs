@@ -52,7 +52,7 @@ fn expand_node(template: Template<'_>, node: &Value, iterations: &mut usize) -> 
 
 /// Returns a copy of `node` in which the loop variable `name` is replaced by `item`.
 fn substitute_variable(node: &Value, name: &str, item: &str) -> Value {
-    let fill = |text: &str| {
+    let substitute = |text: &str| {
         let alphanumeric: String = item.chars().filter(char::is_ascii_alphanumeric).collect();
         let text = text.replace(&format!("${{{name}}}"), item);
         text.replace(&format!("&{{{name}}}"), &alphanumeric)
@@ -60,11 +60,11 @@ fn substitute_variable(node: &Value, name: &str, item: &str) -> Value {
     let recurse = |node| substitute_variable(node, name, item);
     match node {
         _ if node["Ref"] == name => json!(item),
-        Value::String(text) => json!(fill(text)),
+        Value::String(text) => json!(substitute(text)),
         Value::Array(items) => items.iter().map(recurse).collect(),
         Value::Object(entries) => entries
             .iter()
-            .map(|(key, value)| (fill(key), recurse(value)))
+            .map(|(key, value)| (substitute(key), recurse(value)))
             .collect(),
         _ => node.clone(),
     }

@@ -85,7 +85,8 @@ fn deployment(silent: Template<'_>) -> Deployment {
     template.note_missing_topics();
     let duplicate_key_line = silent.stack().file.marked().duplicate_key_line;
     Deployment {
-        duplicate_key: duplicate_key_line.map(|line| (silent.properties("").declaration, line)),
+        duplicate_template_key: duplicate_key_line
+            .map(|line| (silent.properties("").declaration, line)),
         sqs_mappings: template.sqs_mappings(),
         streams: template.stream_mappings(),
         unknown_events: silent.unknown_events(),
