@@ -14,7 +14,7 @@ SOURCES = {
     "SQL": ["crates/lambda-inbox-store/schema.sql"],
 }
 # The troubleshooting page also quotes these, whose source is not in this repository.
-THIRD_PARTIES = {"Postgres", "driver"}
+THIRD_PARTIES = {"Postgres", "driver", "runtime"}
 
 
 def read(*patterns: str) -> list[str]:
