@@ -146,6 +146,8 @@ class Case(unittest.TestCase):
         )
         self.invoke(prune_function, {})
         self.wait_for(prune_function, "A figure above the threshold of OutboxAlarm", breaches)
+        # With an operate function, a later `verify` would report this message.
+        project.database.query("DELETE FROM lambda_inbox.outbox WHERE destination = 'arn:aws:sqs:eu-central-1:000000000000:next'")
 
     def invoke(self, function: str, event: dict):
         answer = aws("lambda").invoke(FunctionName=function, Payload=json.dumps(event))
