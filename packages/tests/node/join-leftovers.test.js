@@ -303,3 +303,53 @@ for (const [what, wait] of Object.entries({
     assert.deepEqual([response.batchItemFailures.length, await shop.booked()], [1, []]);
   });
 }
+
+/** Starts `work` in the context of a committed message while the next one runs, which ends with `end(job)`. Returns that one's outcome. */
+async function runInEarlierContext(db, work, end = (job) => Promise.all([job, refuse()])) {
+  let stale;
+  let job;
+  const handler = joined(db).handler(({ body }) => {
+    if (body.id === 'a') return void (stale = inThisContext());
+    job = stale(() => work().catch(ignore));
+    return end(job);
+  });
+  const results = await deliver(handler, orders('a', 'b'));
+  await job;
+  return outcomes(results)[1];
+}
+
+// With a pool of one connection, the job gets that connection only after the message has ended.
+for (const name of JOINING) {
+  test(`${name}: a late write is refused if the message that waits for it fails before it has a connection`, async (t) => {
+    const { joinable, run } = await service(t, name, 1);
+    assert.equal(await runInEarlierContext(joinable, () => run(insert('job'))), FAILED);
+    assert.deepEqual(await shop.booked(), []);
+    assert.match(shop.logged, /it was refused/);
+  });
+}
+
+test('a late write is refused if the message that waits for it fails during its locking read', async (t) => {
+  const { db, run, transaction } = await service(t, 'pg');
+  const work = () => transaction((own) => run('SELECT * FROM booking FOR UPDATE', own).then(() => run(insert('job'), own)));
+  assert.equal(await runInEarlierContext(db, work), FAILED);
+  assert.deepEqual(await shop.booked(), []);
+  assert.match(shop.logged, /it was refused/);
+});
+
+for (const [outcome, end] of Object.entries({ processed: ignore, [FAILED]: refuse })) {
+  test(`a late write that waits for a connection is stored if an unrelated message is ${outcome}`, async (t) => {
+    const { db, run } = await service(t, 'pg', 1);
+    assert.equal(await runInEarlierContext(db, () => run(insert('job')), end), outcome);
+    assert.deepEqual(await shop.booked(), ['job']);
+  });
+}
+
+test('background work that keeps its connection can write again after a refusal', async (t) => {
+  const { db } = await service(t, 'pg', 1);
+  await runInEarlierContext(db, async () => {
+    const client = await db.connect();
+    await client.query(insert('first')).catch(ignore);
+    await client.query(insert('second')).finally(() => client.release());
+  });
+  assert.deepEqual(await shop.booked(), ['second']);
+});

@@ -23,6 +23,13 @@ const { writeIn } = require('./statement');
  */
 
 /**
+ * How a write that is sent after its handler has ended relates to later joined messages.
+ * @typedef {object} LateWrite
+ * @property {boolean} [mayWait] Whether it may wait for the open message.
+ * @property {Run} [possibleOwner] The handler that was running when the write's connection was requested. It may have ended since.
+ */
+
+/**
  * It is null in our own work and in `inbox.outside`.
  * @type {import('node:async_hooks').AsyncLocalStorage<Run | null>}
  */
@@ -76,6 +83,11 @@ class Run {
     if (rules.joins) lastJoined = this;
   }
 
+  /** Whether its message failed while the handler was still waiting for something. */
+  get failedWhileWaiting() {
+    return this.wasStopped || this.hasPendingPromises;
+  }
+
   /** Only the first call counts. @param {boolean} hasCommitted */
   decide(hasCommitted) {
     this.hasEnded = true;
@@ -113,9 +125,9 @@ class Run {
 
   /**
    * Sends a write that is outside of `tx`, if the rules allow it. With only a warning it is sent at once, so it keeps its order.
-   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string, mayWait?: boolean }) => Promise<unknown>}
+   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string } & LateWrite) => Promise<unknown>}
    */
-  async guard(write, send, { origin, fix = USE_TX, mayWait = true } = {}) {
+  async guard(write, send, { origin, fix = USE_TX, ...lateWrite } = {}) {
     if (this.#isInHook) return send();
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
     const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
@@ -128,7 +140,7 @@ class Run {
     // The stack of a lazy query shows its caller only once that awaits it.
     const place = caller(origin) ?? (await nextTurn().then(() => caller()));
     violation.message = `${withPlace(text, place)}. Nothing was stored`;
-    if (!isAllowed) return isLate ? this.#checkLate(write, place, mayWait).then(send) : Promise.reject(new Error(text));
+    if (!isAllowed) return isLate ? this.#checkLate(write, place, lateWrite).then(send) : Promise.reject(new Error(text));
     this.warn(text, place);
     return answer;
   }
@@ -142,16 +154,16 @@ class Run {
     const later = this.rules.joins && openJoinedRun();
     if (!later) return true;
     later.waits.add({ cause: withPlace(STALE, place) });
-    return (await later.committed) || !(later.wasStopped || later.hasPendingPromises);
+    return (await later.committed) || !later.failedWhileWaiting;
   }
 
   /**
    * After the COMMIT, a write cannot happen twice, and refusing it would lose it.
-   * @type {(write: string, place: string | undefined, mayWait: boolean) => Promise<void>}
+   * @type {(write: string, place: string | undefined, lateWrite: LateWrite) => Promise<void>}
    */
-  async #checkLate(write, place, mayWait) {
+  async #checkLate(write, place, { mayWait = true, possibleOwner }) {
     const hasCommitted = await this.committed;
-    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place)));
+    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place))) && !possibleOwner?.failedWhileWaiting;
     const refusal = hasCommitted ? REFUSED_AFTER_COMMIT : REFUSED_AFTER_FAILURE;
     const text = `the handler writes outside of tx (${write}) after its end, ${isSafe ? 'so a crash can lose it' : refusal}: ${AWAIT_IT}`;
     this.warn(text, place);
