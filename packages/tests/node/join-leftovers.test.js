@@ -304,7 +304,7 @@ for (const [what, wait] of Object.entries({
   });
 }
 
-/** Starts `work` in the context of a committed message while the next one runs, which ends with `end(job)`. Returns that one's outcome. */
+/** Delivers two messages, and returns the second one's outcome. Its handler starts `work` in the first one's context, and calls `end`. */
 async function runInEarlierContext(db, work, end = (job) => Promise.all([job, refuse()])) {
   let stale;
   let job;
@@ -326,6 +326,17 @@ for (const name of JOINING) {
     assert.deepEqual(await shop.booked(), []);
     assert.match(shop.logged, /it was refused/);
   });
+
+  test(`${name}: a late transaction stores nothing if it catches the refusal of its first write`, async (t) => {
+    const { joinable, run, transaction } = await service(t, name, 1);
+    const writeTwice = async (own) => {
+      await run(insert('first'), own).catch(ignore);
+      await run(insert('second'), own);
+    };
+    await runInEarlierContext(joinable, () => transaction(writeTwice));
+    assert.deepEqual(await shop.booked(), []);
+    assert.match(shop.logged, /it was refused/);
+  });
 }
 
 test('a late write is refused if the message that waits for it fails during its locking read', async (t) => {
@@ -344,12 +355,14 @@ for (const [outcome, end] of Object.entries({ processed: ignore, [FAILED]: refus
   });
 }
 
-test('background work that keeps its connection can write again after a refusal', async (t) => {
-  const { db } = await service(t, 'pg', 1);
-  await runInEarlierContext(db, async () => {
-    const client = await db.connect();
-    await client.query(insert('first')).catch(ignore);
-    await client.query(insert('second')).finally(() => client.release());
+for (const [how, statements] of Object.entries({ alone: [insert('second')], 'in a transaction': ['BEGIN', insert('second'), 'COMMIT'] })) {
+  test(`background work that keeps a new connection can send a write ${how} after a refusal`, async (t) => {
+    const { db } = await service(t, 'pg');
+    await runInEarlierContext(db, async () => {
+      const client = await db.connect();
+      for (const sql of [insert('first'), ...statements]) await client.query(sql).catch(ignore);
+      client.release();
+    });
+    assert.deepEqual(await shop.booked(), ['second']);
   });
-  assert.deepEqual(await shop.booked(), ['second']);
-});
+}

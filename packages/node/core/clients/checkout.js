@@ -20,7 +20,8 @@ const { hasCodeBelow } = require('./wrap');
  * @typedef {object} Holder
  * @property {HandlerRun | null | undefined} context Null in our own work and in `inbox.outside`.
  * @property {HandlerRun} [openRun] The joined handler that was running at that time.
- * @property {boolean} [hasCheckedWrite] Whether a write on this connection has already finished or been refused.
+ * @property {boolean} [isPastFirstWrite] Whether a write on this connection has finished or been refused.
+ * @property {boolean} [isPastFirstTransaction] Whether the transaction of that write has ended too.
  * @property {Error} [origin]
  * @property {(send: (...args: any[]) => any, args: any[]) => Promise<unknown>} [sendReadOnly] Set for the work of a failed message.
  */
@@ -163,6 +164,8 @@ function watchQuery(owner, client, send, args) {
     if (!joined.hasFailed) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
     return withCallback(args, client, (rest) => joined.pendingWork.track(joined.endTransaction().then(() => client.query(...rest))));
   }
+  // `isIdle` would not do here, because it is false until a new connection has answered a query.
+  if (joined && holder && !sessionOf(client).isUsable) holder.isPastFirstTransaction = holder.isPastFirstWrite;
   // A transaction that began before the open message must not wait: it is not that message's work, and may hold a lock that it needs.
   const mayWait = !joined || !holder?.context || holder.openRun === openJoinedRun() || sessionOf(client).isIdle;
   const write = writeIn(sqlIn(args));
@@ -176,16 +179,16 @@ function watchQuery(owner, client, send, args) {
 }
 
 /**
- * A message can fail while its job is still waiting for the connection, so the first write is also checked against that message. Later
- * writes are not, because background work may keep the connection for the life of the process.
+ * A message can fail while its job is still waiting for the connection, so the first transaction that writes is also checked against that
+ * message. Later transactions are not, because background work may keep the connection for the life of the process.
  * @type {(run: HandlerRun, write: string, send: () => unknown, options: { holder?: Holder, mayWait: boolean }) => Promise<unknown>}
  */
 async function guardWrite(run, write, send, { holder, mayWait }) {
-  const possibleOwner = run.joined && holder?.context === run && !holder.hasCheckedWrite ? holder.openRun : undefined;
+  const runAtCheckout = run.joined && holder?.context === run && !holder.isPastFirstTransaction ? holder.openRun : undefined;
   try {
-    return await run.guard(write, send, { origin: holder?.origin, mayWait, possibleOwner });
+    return await run.guard(write, send, { origin: holder?.origin, mayWait, runAtCheckout });
   } finally {
-    if (holder) holder.hasCheckedWrite = true;
+    if (holder) holder.isPastFirstWrite = true;
   }
 }
 

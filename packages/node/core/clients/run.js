@@ -24,9 +24,9 @@ const { writeIn } = require('./statement');
 
 /**
  * How a write that is sent after its handler has ended relates to later joined messages.
- * @typedef {object} LateWrite
+ * @typedef {object} LateWriteOptions
  * @property {boolean} [mayWait] Whether it may wait for the open message.
- * @property {Run} [possibleOwner] The handler that was running when the write's connection was requested. It may have ended since.
+ * @property {Run} [runAtCheckout] The handler that was running when the write's connection was requested. It may have ended since.
  */
 
 /**
@@ -125,9 +125,9 @@ class Run {
 
   /**
    * Sends a write that is outside of `tx`, if the rules allow it. With only a warning it is sent at once, so it keeps its order.
-   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string } & LateWrite) => Promise<unknown>}
+   * @type {(write: string, send: () => unknown, more?: { origin?: Error, fix?: string } & LateWriteOptions) => Promise<unknown>}
    */
-  async guard(write, send, { origin, fix = USE_TX, ...lateWrite } = {}) {
+  async guard(write, send, { origin, fix = USE_TX, ...options } = {}) {
     if (this.#isInHook) return send();
     const text = `the handler writes outside of tx (${write}), so that write can happen twice: ${fix}. ${OUTSIDE}`;
     const [isAllowed, isLate] = [!this.rules.isStrict && !this.rules.joins, this.hasEnded];
@@ -140,7 +140,7 @@ class Run {
     // The stack of a lazy query shows its caller only once that awaits it.
     const place = caller(origin) ?? (await nextTurn().then(() => caller()));
     violation.message = `${withPlace(text, place)}. Nothing was stored`;
-    if (!isAllowed) return isLate ? this.#checkLate(write, place, lateWrite).then(send) : Promise.reject(new Error(text));
+    if (!isAllowed) return isLate ? this.#checkLate(write, place, options).then(send) : Promise.reject(new Error(text));
     this.warn(text, place);
     return answer;
   }
@@ -159,11 +159,11 @@ class Run {
 
   /**
    * After the COMMIT, a write cannot happen twice, and refusing it would lose it.
-   * @type {(write: string, place: string | undefined, lateWrite: LateWrite) => Promise<void>}
+   * @type {(write: string, place: string | undefined, options: LateWriteOptions) => Promise<void>}
    */
-  async #checkLate(write, place, { mayWait = true, possibleOwner }) {
+  async #checkLate(write, place, { mayWait = true, runAtCheckout }) {
     const hasCommitted = await this.committed;
-    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place))) && !possibleOwner?.failedWhileWaiting;
+    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place))) && !runAtCheckout?.failedWhileWaiting;
     const refusal = hasCommitted ? REFUSED_AFTER_COMMIT : REFUSED_AFTER_FAILURE;
     const text = `the handler writes outside of tx (${write}) after its end, ${isSafe ? 'so a crash can lose it' : refusal}: ${AWAIT_IT}`;
     this.warn(text, place);
