@@ -355,14 +355,13 @@ for (const [outcome, end] of Object.entries({ processed: ignore, [FAILED]: refus
   });
 }
 
-for (const [how, statements] of Object.entries({ alone: [insert('second')], 'in a transaction': ['BEGIN', insert('second'), 'COMMIT'] })) {
-  test(`background work that keeps a new connection can send a write ${how} after a refusal`, async (t) => {
-    const { db } = await service(t, 'pg');
-    await runInEarlierContext(db, async () => {
-      const client = await db.connect();
-      for (const sql of [insert('first'), ...statements]) await client.query(sql).catch(ignore);
-      client.release();
-    });
-    assert.deepEqual(await shop.booked(), ['second']);
+test('after a refusal, background work can write again once it has released its connection', async (t) => {
+  const { db, run } = await service(t, 'pg', 1);
+  await runInEarlierContext(db, async () => {
+    const client = await db.connect();
+    for (const id of ['first', 'second']) await client.query(insert(id)).catch(ignore);
+    client.release();
+    await run(insert('after release'));
   });
-}
+  assert.deepEqual(await shop.booked(), ['after release']);
+});

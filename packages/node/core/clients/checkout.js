@@ -20,8 +20,6 @@ const { hasCodeBelow } = require('./wrap');
  * @typedef {object} Holder
  * @property {HandlerRun | null | undefined} context Null in our own work and in `inbox.outside`.
  * @property {HandlerRun} [openRun] The joined handler that was running at that time.
- * @property {boolean} [isPastFirstWrite] Whether a write on this connection has finished or been refused.
- * @property {boolean} [isPastFirstTransaction] Whether the transaction of that write has ended too.
  * @property {Error} [origin]
  * @property {(send: (...args: any[]) => any, args: any[]) => Promise<unknown>} [sendReadOnly] Set for the work of a failed message.
  */
@@ -164,32 +162,20 @@ function watchQuery(owner, client, send, args) {
     if (!joined.hasFailed) return withCallback(args, client, () => Promise.reject(run.fail(KEPT)));
     return withCallback(args, client, (rest) => joined.pendingWork.track(joined.endTransaction().then(() => client.query(...rest))));
   }
-  // `isIdle` would not do here, because it is false until a new connection has answered a query.
-  if (joined && holder && !sessionOf(client).isUsable) holder.isPastFirstTransaction = holder.isPastFirstWrite;
   // A transaction that began before the open message must not wait: it is not that message's work, and may hold a lock that it needs.
   const mayWait = !joined || !holder?.context || holder.openRun === openJoinedRun() || sessionOf(client).isIdle;
   const write = writeIn(sqlIn(args));
-  if (write) return withCallback(args, client, (rest) => guardWrite(run, write, () => send(...rest), { holder, mayWait }));
+  if (write) {
+    // A message can fail while its job is still waiting for this connection, so that message is checked even if it has ended.
+    const openRun = joined && holder?.context === run ? holder.openRun : undefined;
+    return withCallback(args, client, (rest) => run.guard(write, () => send(...rest), { origin: holder?.origin, mayWait, openRun }));
+  }
   // Delay a locking read too. Otherwise its lock would be held while the write that follows waits for the open message.
   if (joined && mayWait && openJoinedRun() && LOCKING_READ.test(withoutQuotedText(sqlIn(args)))) {
     return withCallback(args, client, (rest) => run.outlastsOpenMessage(caller(holder?.origin)).then(() => send(...rest)));
   }
   // A callback would otherwise lose the handler's context.
   return send(...args.map((argument) => (typeof argument === 'function' ? AsyncResource.bind(argument) : argument)));
-}
-
-/**
- * A message can fail while its job is still waiting for the connection, so the first transaction that writes is also checked against that
- * message. Later transactions are not, because background work may keep the connection for the life of the process.
- * @type {(run: HandlerRun, write: string, send: () => unknown, options: { holder?: Holder, mayWait: boolean }) => Promise<unknown>}
- */
-async function guardWrite(run, write, send, { holder, mayWait }) {
-  const runAtCheckout = run.joined && holder?.context === run && !holder.isPastFirstTransaction ? holder.openRun : undefined;
-  try {
-    return await run.guard(write, send, { origin: holder?.origin, mayWait, runAtCheckout });
-  } finally {
-    if (holder) holder.isPastFirstWrite = true;
-  }
 }
 
 /** We cannot tell whether such a write is the handler's or another caller's, so it is not refused. @type {(pool: unknown, args: any[]) => void} */

@@ -26,7 +26,7 @@ const { writeIn } = require('./statement');
  * How a write that is sent after its handler has ended relates to later joined messages.
  * @typedef {object} LateWriteOptions
  * @property {boolean} [mayWait] Whether it may wait for the open message.
- * @property {Run} [runAtCheckout] The handler that was running when the write's connection was requested. It may have ended since.
+ * @property {Run} [openRun] The handler that was running when the write's connection was requested. It may have ended since.
  */
 
 /**
@@ -161,9 +161,9 @@ class Run {
    * After the COMMIT, a write cannot happen twice, and refusing it would lose it.
    * @type {(write: string, place: string | undefined, options: LateWriteOptions) => Promise<void>}
    */
-  async #checkLate(write, place, { mayWait = true, runAtCheckout }) {
+  async #checkLate(write, place, { mayWait = true, openRun }) {
     const hasCommitted = await this.committed;
-    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place))) && !runAtCheckout?.failedWhileWaiting;
+    const isSafe = hasCommitted && (!mayWait || (await this.outlastsOpenMessage(place))) && !openRun?.failedWhileWaiting;
     const refusal = hasCommitted ? REFUSED_AFTER_COMMIT : REFUSED_AFTER_FAILURE;
     const text = `the handler writes outside of tx (${write}) after its end, ${isSafe ? 'so a crash can lose it' : refusal}: ${AWAIT_IT}`;
     this.warn(text, place);
