@@ -60,6 +60,7 @@ const { RESERVE_MS } = require('../record/messages');
  * @property {() => boolean} [hasCommitted] Whether a COMMIT in that query has succeeded, also if a later statement has failed.
  * @property {() => Promise<void>} [afterRollback] Call it between a ROLLBACK and the release.
  * @property {(loan: Loan) => Promise<void>} lend Makes a `tx` for the open transaction, and calls `handle` and then `commit`.
+ * @property {() => boolean} [isStale] Whether a migration may have outdated its prepared statements. `release` then closes it.
  * @property {() => void} release Gives it back to the pool. No transaction is open.
  * @property {() => void} discard Closes it.
  */
@@ -116,4 +117,16 @@ const isOurs = (name) => () => {
   throw new TypeError(`a handler must not call tx.${name}(): the inbox ends the transaction when the handler returns or throws`);
 };
 
-module.exports = { FIRST_SAVEPOINT, NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, renew, rollBack };
+/**
+ * Whether a prepared statement may have failed because it still has the types from before a migration, which only a new connection
+ * fixes. This is Rust's rule, plus 22003: Node's drivers let the server infer a parameter's type, so it stays `integer` after its column
+ * has become `bigint`.
+ * @type {(error: any) => boolean}
+ */
+function mayBeStaleStatement(error) {
+  // Unsupported features have the same SQLSTATE.
+  if (error?.code === '0A000') return error.routine === 'RevalidateCachedQuery';
+  return ['26000', '42P05', 'XX000', '42704', '42804', '42846', '42883', '22003'].includes(error?.code);
+}
+
+module.exports = { FIRST_SAVEPOINT, NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, mayBeStaleStatement, renew, rollBack };

@@ -2,12 +2,12 @@
 
 // Keeps the queries of a node-postgres client within their message's transaction.
 
-const { hasEnded, isCancelledWait } = require('./driver');
+const { hasEnded, isCancelledWait, mayBeStaleStatement } = require('./driver');
 const { listenToServer } = require('./patches');
 const { Queries } = require('./queries');
 const { sqlIn } = require('./statement');
 
-/** @typedef {{ isIdle: boolean, isUsable: boolean, hasCommitted: boolean, lacksStandby: boolean }} Session */
+/** @typedef {{ isIdle: boolean, isUsable: boolean, hasCommitted: boolean, lacksStandby: boolean, isStale?: boolean }} Session */
 
 /** @type {WeakMap<object, Session>} */
 const sessions = new WeakMap();
@@ -112,6 +112,7 @@ class Fence {
     } catch (error) {
       this.#knowsStatus = false;
       this.#hasFailed = true;
+      if (args[0]?.name && mayBeStaleStatement(error)) this.session.isStale = true;
       throw error;
     } finally {
       this.#running -= 1;

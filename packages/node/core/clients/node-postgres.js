@@ -49,7 +49,8 @@ function hold(client, giveBack, lend) {
     afterRollback: async () => fence?.afterRollback?.(send),
     hasCommitted: () => session.hasCommitted && !session.lacksStandby,
     lend: (loan) => lend((fence = new Fence(client, loan.hasSavepoint)), loan),
-    release: () => void giveBack(false),
+    isStale: () => Boolean(session.isStale),
+    release: () => void giveBack(Boolean(session.isStale)),
     discard() {
       if (fence) fence.isClosed = true;
       (async () => giveBack(true))().catch(() => {});

@@ -2,7 +2,7 @@
 
 // postgres.js. Its own `begin` sends BEGIN and COMMIT as queries of their own, so we reserve a connection instead.
 
-const { hasEnded, isCancelledWait, isOurs, lacksStandby } = require('./driver');
+const { hasEnded, isCancelledWait, isOurs, lacksStandby, mayBeStaleStatement } = require('./driver');
 const { both, watching } = require('./nested');
 const { listenToPostgresJsNotices, patchPostgresJsQueries } = require('./patches');
 const { Queries } = require('./queries');
@@ -67,6 +67,7 @@ function hold(reserved, wrap) {
   /** Only a query that was sent shows us the connection. @type {any} */
   let last;
   let closeLoan = () => {};
+  let isStale = false;
   /** @type {Connection['run']} */
   const run = async (text) => {
     const before = cancelledWaits;
@@ -74,24 +75,26 @@ function hold(reserved, wrap) {
     if (cancelledWaits !== before) throw lacksStandby();
     return [results].flat(2);
   };
+  const discard = () => {
+    closeLoan();
+    if (!last) run('').catch(() => {});
+    // By itself, the driver closes only a connection that is in a transaction, and waits for its queries.
+    setImmediate(() => {
+      last.connection?.destroy?.();
+      reserved.release();
+    });
+  };
   return {
     run,
     async lend(loan) {
-      const { tx, queries, close } = lend(reserved, last.connection);
+      const { tx, queries, close } = lend(reserved, last.connection, (error) => (isStale ||= mayBeStaleStatement(error)));
       closeLoan = close;
       await wrap(tx, (given) => loan.handle(given, queries)).finally(close);
       await loan.commit();
     },
-    release: reserved.release,
-    discard() {
-      closeLoan();
-      if (!last) run('').catch(() => {});
-      // By itself, the driver closes only a connection that is in a transaction, and waits for its queries.
-      setImmediate(() => {
-        last.connection?.destroy?.();
-        reserved.release();
-      });
-    },
+    isStale: () => isStale,
+    release: () => (isStale ? discard() : reserved.release()),
+    discard,
   };
 }
 
@@ -107,9 +110,10 @@ function checkVersion(sql) {
 /**
  * Makes the `sql` that `sql.begin` would give.
  * @param {any} reserved
- * @param {{ status: string }} [connection]
+ * @param {{ status: string } | undefined} connection
+ * @param {(error: unknown) => void} onError Receives the error of each failed query.
  */
-function lend(reserved, connection) {
+function lend(reserved, connection, onError) {
   let [isClosed, savepoints] = [false, 0];
   // The handler may have sent COMMIT or ROLLBACK.
   const isOver = () => isClosed || connection?.status === 'I';
@@ -122,7 +126,7 @@ function lend(reserved, connection) {
   const inTime = (send) => (query) => {
     if (isOver()) return query.reject(refusal());
     // The promise of a cursor may never end.
-    if (!query.cursorFn) queries.note(sqlOf(query), Promise.prototype.then.call(query)).catch(() => {});
+    if (!query.cursorFn) queries.note(sqlOf(query), Promise.prototype.then.call(query)).catch(onError);
     send(query);
   };
   /** @type {(call: Function) => (...args: any[]) => any} */

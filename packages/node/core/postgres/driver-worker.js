@@ -136,7 +136,7 @@ class Transaction {
     const [steps, connection] = [this.steps, this.#connection];
     if (!connection) throw hasEnded();
     const proof = steps.beginCommit();
-    const following = chainable(next());
+    const following = connection.isStale?.() ? undefined : chainable(next());
     const claim = following ? `; ${this.#beginSql(following.message, following.limit, NEXT_WAIT_MS)}` : '';
     const rows = await connection.run(`${proof}; COMMIT${claim}`).catch((error) => {
       if (!connection.hasCommitted?.()) throw error;
