@@ -152,6 +152,18 @@ class Programs(unittest.TestCase):
         self.assertIn("unable to verify", run_code("pg", CONNECT_IN_NODE, DATABASE_URL=read_by_pg).stderr)
         self.succeeds(run_code("pg", CONNECT_IN_NODE, DATABASE_URL=f"{read_by_pg}&sslrootcert={authority}"))
 
+    def test_with_pg_migrate_logs_in_only_to_a_verified_server_if_the_url_asks_for_proof(self):
+        url, authority = self.behind()
+        for proof in "channel_binding=require", "sslaccept=strict":
+            for variables in {}, {"LAMBDA_INBOX_DB_TLS": "verify-full"}:
+                with self.subTest(proof, **variables):
+                    self.fails(command("pg", "migrate", DATABASE_URL=f"{self.database.url}?{proof}", **variables), "no connection")
+                    self.succeeds(command("pg", "migrate", DATABASE_URL=f"{url}?{proof}", LAMBDA_INBOX_DB_CA=authority, **variables))
+        self.fails(command("pg", "migrate", DATABASE_URL=f"{url}?sslmode=no-verify&sslaccept=strict"), "LAMBDA_INBOX_DB_CA")
+        without_tls = f"{self.database.url}?channel_binding=require"
+        self.succeeds(command("pg", "migrate", DATABASE_URL=f"{without_tls}&sslmode=disable"))
+        self.succeeds(command("pg", "migrate", DATABASE_URL=without_tls, LAMBDA_INBOX_DB_TLS="disable"))
+
     def test_with_pg_an_explicit_choice_overrides_the_request_for_proof(self):
         url, authority = self.behind()
         for variables in (
