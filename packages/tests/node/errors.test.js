@@ -4,6 +4,7 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
+const { withoutStack } = require('../../node/core/batch/report');
 const { reason } = require('../../node/core/ground/errors');
 const { actionOf } = require('../../node/core/outcome/actions');
 
@@ -41,3 +42,10 @@ for (const [error, text] of [
 ]) {
   test(`the reason is "${text}"`, () => assert.equal(reason(error, 0), text));
 }
+
+test('removing the stack looks at no more lines than a reason has frames', () => {
+  const frame = '\n  at Ledger.post(Ledger.kt:7)';
+  const error = new Error(`the upstream job crashed${frame.repeat(300)}`);
+  error.stack = `${error}${'\n    at handler (index.js:1:1)'.repeat(50)}`;
+  assert.equal(withoutStack({ reason: reason(error) }), String(error));
+});
