@@ -1,0 +1,17 @@
+//! What release 0.1.6 added, used as its users do. If a test fails, fix the product: see `released/README.md`.
+
+// This code is never edited, so it cannot follow deprecations and new lints.
+#![allow(warnings, clippy::all)]
+
+mod command_line;
+#[path = "../../../../0.1.4/rust/tests/released/emulator.rs"]
+mod emulator;
+mod handlers;
+#[path = "../../../../0.1/rust/tests/released/json.rs"]
+mod json;
+mod queues;
+#[path = "../../../../0.1/rust/tests/released/shop.rs"]
+mod shop;
+mod templates;
+
+const PROGRAM: &str = "examples/released-0-1-6";
