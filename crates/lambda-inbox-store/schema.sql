@@ -1,4 +1,4 @@
--- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 24.
+-- The sequences, tables, functions and triggers of lambda-inbox, as they are in version 25.
 --
 -- This file is for reading. To create the tables, run `inboxctl migrate`. The files in migrations/ explain each
 -- column and function. Only the time-ordered layout has inbox_by_time, with a partition for each day.
@@ -591,10 +591,13 @@ CREATE OR REPLACE FUNCTION lambda_inbox.has_committed(consumer text, message_id 
  RETURNS boolean
  LANGUAGE plpgsql
  STABLE
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
 AS $function$
 #variable_conflict use_column
 DECLARE
     has_flushed boolean := coalesce(current_setting('inbox.has_flushed', true) = 'yes', false);
+    wanted_id text;
     needs_flush boolean;
 BEGIN
     -- The flush for an earlier key has given the transaction an id, too. Only the trigger sets inbox.has_rows, and it may be off.
@@ -610,12 +613,11 @@ BEGIN
     THEN
         RETURN false;
     END IF;
+    wanted_id := "lambda_inbox".stored_id($2);
     SELECT octet_length(i.fingerprint) % 32 = 2 OR current_setting('synchronous_standby_names') <> ''
     INTO needs_flush FROM "lambda_inbox".inbox AS i
-    WHERE i.message_id = "lambda_inbox".stored_id(has_committed.message_id)
-        AND i.source = has_committed.source
-        -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
-        AND i.consumer = (SELECT has_committed.consumer);
+    WHERE i.message_id BETWEEN (SELECT wanted_id) AND (SELECT wanted_id) AND i.source = $3 AND i.consumer = (SELECT $1)
+    ORDER BY i.message_id;
     IF needs_flush AND NOT has_flushed THEN
         PERFORM "lambda_inbox".flush(), set_config('inbox.has_flushed', 'yes', true);
     END IF;
@@ -859,17 +861,21 @@ CREATE OR REPLACE FUNCTION lambda_inbox.look_up(consumer text, message_id text, 
  RETURNS text
  LANGUAGE plpgsql
  STABLE
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
 AS $function$
 #variable_conflict use_column
 DECLARE
+    wanted_id text;
     stored bytea;
 BEGIN
     IF NOT "lambda_inbox".has_committed($1, $2, $3) THEN
         RETURN 'new';
     END IF;
-    -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
+    wanted_id := "lambda_inbox".stored_id($2);
     SELECT i.fingerprint INTO stored FROM "lambda_inbox".inbox AS i
-    WHERE i.message_id = "lambda_inbox".stored_id($2) AND i.source = $3 AND i.consumer = (SELECT $1);
+    WHERE i.message_id BETWEEN (SELECT wanted_id) AND (SELECT wanted_id) AND i.source = $3 AND i.consumer = (SELECT $1)
+    ORDER BY i.message_id;
     IF octet_length($4) > 32 AND substring(stored FOR 1) = substring($4 FOR 1) AND NOT EXISTS (
         SELECT FROM generate_series(2, octet_length($4) - 31, 32) AS ours, generate_series(2, octet_length(stored) - 31, 32) AS theirs
         WHERE substring($4 FROM ours FOR 32) = substring(stored FROM theirs FOR 32)
@@ -884,6 +890,7 @@ CREATE OR REPLACE FUNCTION lambda_inbox.look_up_set(consumer text, messages json
  LANGUAGE plpgsql
  STABLE
  SET enable_seqscan TO 'off'
+ SET enable_sort TO 'off'
  SET jit TO 'off'
 AS $function$
 #variable_conflict use_column
@@ -897,8 +904,7 @@ BEGIN
         SELECT CASE WHEN i.fingerprint = m.fingerprint THEN 'd'
             ELSE left("lambda_inbox".look_up($1, m.message_id, m.source, m.fingerprint), 1) END
         FROM "lambda_inbox".inbox AS i
-        -- The sub-select hides the name. If the planner's statistics lack it, it would read all keys of the consumer.
-        WHERE i.message_id = m.message_id AND i.source = m.source AND i.consumer = (SELECT $1)
+        WHERE i.message_id BETWEEN m.message_id AND m.message_id AND i.source = m.source AND i.consumer = (SELECT $1) ORDER BY i.message_id
     ), 'n'), '' ORDER BY m.place)
     INTO letters FROM "lambda_inbox".members_of(messages) AS m;
     IF current_setting('synchronous_standby_names') <> '' AND strpos(letters, 'd') > 0 THEN

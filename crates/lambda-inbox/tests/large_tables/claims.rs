@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use tower::ServiceExt;
 
 /// After five runs of a prepared statement, the server may change to one plan for all values.
-const RUNS: usize = 8;
+pub(crate) const RUNS: usize = 8;
 
 pub(crate) async fn of_handlers(tables: &mut Tables) {
     // Not today: just after midnight, its partition is so small that the server rightly reads all of it.
@@ -43,7 +43,7 @@ pub(crate) async fn of_handlers(tables: &mut Tables) {
     }
 }
 
-async fn deliver(service: &InboxService, records: &[Value]) {
+pub(crate) async fn deliver(service: &InboxService, records: &[Value]) {
     let deadline = SystemTime::UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(60);
     let mut context = Context::default();
     context.deadline = deadline.as_millis().try_into().unwrap();

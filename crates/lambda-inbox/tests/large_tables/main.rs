@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod cached_plans;
 mod claims;
 #[path = "../behaviour/support/handler_kinds.rs"]
 mod handler_kinds;
