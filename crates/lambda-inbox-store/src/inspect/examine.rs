@@ -2,6 +2,7 @@
 
 use super::privileges::{Lacking, missing_privileges};
 use super::{Inspector, Load, owners, query_one};
+use crate::outbox::oldest_published_at_sql;
 use crate::prune::GRACE;
 use crate::prune::retention::{Retention, RetentionParams};
 use crate::prune::sql::oldest_key_per_consumer_sql;
@@ -38,7 +39,7 @@ pub struct DatabaseFacts {
     /// counts as one table.
     pub tables: Vec<TableFacts>,
     /// The tables that differ from what the migrations create. If the schema version is unknown or
-    /// differs from this build's, only ownership problems are listed.
+    /// differs from this build's, only problems with owners and row-level security are listed.
     #[serde(default)]
     pub differences: Vec<Difference>,
     /// The columns of `inbox` and `inbox_by_time` whose collation is not `C` or `POSIX`, each
@@ -188,6 +189,7 @@ pub async fn examine(
     facts
         .differences
         .extend(owner_difference.into_iter().chain(partition_difference));
+    facts.differences.extend(inspector.row_security().await?);
     if major_version(&facts.server_version) >= 15 {
         facts.collation_change = inspector
             .fetch_all_rows(COLLATION_CHANGE_SQL.to_owned())
@@ -217,15 +219,10 @@ pub async fn examine(
     Ok(facts)
 }
 
-/// Returns a query for the age of the oldest unsent outbox message. In a large backlog, it reads
-/// only the 10,000 messages that have been due the longest.
+/// Returns a query for the age of the oldest unsent outbox message.
 fn unsent_age_sql(schema: &Schema) -> String {
-    format!(
-        "SELECT extract(epoch FROM clock_timestamp() - min(published_at)) AS seconds FROM (\
-           SELECT published_at FROM {}.outbox WHERE done_at IS NULL ORDER BY due_at LIMIT 10000) AS due \
-         HAVING count(*) > 0",
-        schema.quoted()
-    )
+    let oldest = oldest_published_at_sql(&schema.table("outbox"));
+    format!("SELECT extract(epoch FROM clock_timestamp() - {oldest})")
 }
 
 impl Inspector<'_> {

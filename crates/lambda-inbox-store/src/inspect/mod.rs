@@ -20,6 +20,7 @@ mod outbox;
 mod owners;
 mod parked;
 mod privileges;
+mod row_security;
 mod search;
 mod sequences;
 mod status;
@@ -40,6 +41,7 @@ pub use parked::list::{
     last_commit, parked,
 };
 pub use privileges::Lacking;
+pub use row_security::{ROWS_FILTERED, ROWS_HIDDEN};
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
 // These exist for `inboxctl ui`, and are not stable.
 #[doc(hidden)]

@@ -3,6 +3,7 @@
 
 use super::failures::is_log_used_sql;
 use super::{Inspector, format_utc_sql, query_one};
+use crate::outbox::oldest_published_at_sql;
 use crate::prune::sql::oldest_key_per_consumer_sql;
 use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::literal::Arguments;
@@ -175,10 +176,10 @@ fn summary_sql(schema: &Schema, version_query: &str, outbox: &str) -> String {
            outbox.* \
          FROM (SELECT count(*) FILTER (WHERE status = 'waiting') AS waiting, \
              count(*) FILTER (WHERE status = 'parked') AS parked, {} AS oldest_at \
-           FROM (SELECT status, published_at FROM {outbox} WHERE done_at IS NULL \
+           FROM (SELECT status FROM {outbox} WHERE done_at IS NULL \
              ORDER BY due_at LIMIT {row_limit}) AS due) AS outbox",
         format_utc_sql("now()"),
-        format_utc_sql("min(published_at)")
+        format_utc_sql(&oldest_published_at_sql(outbox))
     )
 }
 

@@ -11,8 +11,8 @@ pub use decide::{Decision, decide};
 pub use due::{Due, Group, Search, due};
 pub use note::{Fate, Noted, note};
 pub use publish::{publish, publish_again, publish_lasting};
-pub(crate) use waiting::unsent_with_limits;
 pub use waiting::{Backlog, Found, Unsent, backlog, find_unsent, unsent};
+pub(crate) use waiting::{oldest_published_at_sql, unsent_with_limits};
 
 /// Planner settings that make a query read the index that matches its ORDER BY.
 ///

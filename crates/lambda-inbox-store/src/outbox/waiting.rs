@@ -21,9 +21,9 @@ pub async fn backlog(connection: &mut PgConnection, schema: &Schema) -> sqlx::Re
     let outbox = schema.table("outbox");
     let sql = format!(
         "{FORCE_INDEX_SCAN}; SELECT (SELECT count(*) FROM {parked}), \
-           (SELECT coalesce(extract(epoch FROM now() - min(published_at)), 0)::float8 FROM {oldest})",
+           coalesce(extract(epoch FROM now() - {oldest}), 0)::float8",
         parked = oldest_unsent_sql(&outbox, "parked", "true, false", i64::MAX),
-        oldest = oldest_unsent_sql(&outbox, "waiting, parked", "true, false", 1),
+        oldest = oldest_published_at_sql(&outbox),
     );
     let (parked, oldest_seconds) = fetch(connection, &sql).await?;
     Ok(Backlog {
@@ -57,6 +57,13 @@ pub async fn find_unsent(
         .fetch_one(connection)
         .await?;
     serde_json::from_str(&json).map_err(|error| sqlx::Error::Decode(error.into()))
+}
+
+/// Returns an expression for the time at which the oldest unsent message was published, which is
+/// null if there is none. It takes four index look-ups, however large the backlog is.
+pub(crate) fn oldest_published_at_sql(outbox: &str) -> String {
+    let oldest = oldest_unsent_sql(outbox, "waiting, parked", "true, false", 1);
+    format!("(SELECT min(published_at) FROM {oldest})")
 }
 
 /// Returns a FROM clause that selects the oldest unsent rows as `o`.

@@ -2,7 +2,7 @@
 
 use crate::doctor::finding::{Finding, Location, Severity};
 use lambda_inbox_functions::examine::{DatabaseFacts, Difference};
-use lambda_inbox_store::inspect::{PARTITION_OWNERS, WRONG_OWNERS};
+use lambda_inbox_store::inspect::{PARTITION_OWNERS, ROWS_FILTERED, ROWS_HIDDEN, WRONG_OWNERS};
 
 /// The primary key of an inbox table created by schema version 2. No migration replaces it, because
 /// building the new index would block all inserts, and therefore all consumers.
@@ -24,6 +24,10 @@ pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
         }
         if table == WRONG_OWNERS {
             findings.push(wrong_owner(unexpected, missing, &database.schema));
+            continue;
+        }
+        if *unexpected == [ROWS_HIDDEN] || *unexpected == [ROWS_FILTERED] {
+            findings.push(row_security(&difference, &database.schema));
             continue;
         }
         if table == "inbox"
@@ -112,6 +116,31 @@ fn table_differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
               queries can get slow."
             .to_owned(),
         fix: fixes.join("\n"),
+    }
+}
+
+fn row_security(difference: &Difference, schema: &str) -> Finding {
+    let (severity, policies) = match difference.unexpected == [ROWS_HIDDEN] {
+        true => (
+            Severity::Warning,
+            "lacks a policy for SELECT, UPDATE or DELETE",
+        ),
+        false => (
+            Severity::Note,
+            "has policies with conditions, which must allow every row",
+        ),
+    };
+    Finding {
+        severity,
+        code: "row-security",
+        subject: format!("{schema}.{}", difference.table),
+        location: Location::default(),
+        seen: format!("The table has row-level security, and the prune's role {policies}."),
+        why: "The prune and the outbox relay report success, but never delete or send the rows that are hidden from them.".to_owned(),
+        fix: format!(
+            "-- Exempt the role from any restrictive policy, and run this as the table's owner:\n{}",
+            difference.missing.join("\n")
+        ),
     }
 }
 
