@@ -47,6 +47,21 @@ const TRANSACTION_ID_SQL: &str = "coalesce(pg_current_xact_id_if_assigned()::tex
 const DELIVERY_COLUMNS: &str = ", unnest(?10::text[]) AS body, unnest(?11::int4[]) AS receive_count, \
      unnest(?12::text[]) AS group_id";
 
+/// An SQL expression for the size of a set (`?3`) that makes Postgres plan each execution.
+///
+/// An ON CONFLICT claim looks up existing keys. If Postgres cached its plan while a table or a
+/// future partition was empty, that plan would later scan all rows for every key. Setting
+/// `plan_cache_mode` is not an option, because it would also affect the user's triggers and foreign
+/// keys.
+///
+/// The ELSE branch never runs. Only a generic plan includes its cost, so a custom plan always looks
+/// cheaper. The second branch limits the estimate to the planner's default of 1,000 rows, and the
+/// inner CASE removes the cost if generic plans are forced. Both avoid JIT compilation.
+const SIZE_WITH_CUSTOM_PLAN_SQL: &str = "CASE WHEN ?3::int8 < 1000 THEN ?3::int8 \
+     WHEN ?3::int8 >= 1000 THEN (SELECT ?3::int8) \
+     ELSE (SELECT count(*) FROM generate_series(1, \
+       CASE current_setting('plan_cache_mode') WHEN 'auto' THEN 2000000000 END)) END";
+
 /// Returns the CTEs that claim a set, ending with [`restore_timeout_cte`]. Their names have the
 /// prefix `lambda_inbox_`, because a CTE hides a table of the same name from the user's statement.
 ///
@@ -89,12 +104,16 @@ fn claim_ctes(table: &Table, insert: Insert, extra_columns: &str) -> String {
             "RETURNING 1".to_owned(),
         ),
     };
+    let size = match insert {
+        Insert::Plain => "?3::int8",
+        Insert::OnConflict => SIZE_WITH_CUSTOM_PLAN_SQL,
+    };
     format!(
         "WITH {ctes}{primary_key_check}lambda_inbox_message AS (\
            SELECT unnest(?4::text[]) AS source, unnest(?5::text[]) AS message_id, \
              unnest(?6::int8[]) AS sent_at, unnest(?7::text[]) AS status, \
              unnest(?8::bytea[]) AS fingerprint, unnest(?9::text[]) AS transport{extra_columns}, \
-             generate_series(1, ?3::int8) AS position), \
+             generate_series(1, {size}) AS position), \
          lambda_inbox_won AS (\
            INSERT INTO {inbox} (consumer, source, message_id, sent_at, status, fingerprint, \
              transport_message_id) \

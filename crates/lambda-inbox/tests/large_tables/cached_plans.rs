@@ -112,3 +112,48 @@ async fn each_kind_of_handler_keeps_to_the_primary_key() {
         assert!(tables.too_much.is_empty(), "{:#?}", tables.too_much);
     }
 }
+
+/// Postgres prefers a generic plan for sets of a thousand or more.
+#[tokio::test]
+async fn large_sets_keep_to_the_primary_key_after_an_empty_table_was_analyzed() {
+    let sent_at = SystemTime::now();
+    let set = |name: &str, size: usize| {
+        let record = |n| {
+            Record::new("{}")
+                .message_id(format!("{name}-{n}"))
+                .receive_count(2)
+                .sent_at(sent_at)
+                .to_value()
+        };
+        Vec::from_iter((0..size).map(record))
+    };
+    for (layout, table) in [
+        (Layout::Keyed, "inbox"),
+        (Layout::TimeOrdered, "inbox_by_time"),
+    ] {
+        let mut tables = Tables::new().await;
+        for (kind, serve) in &KINDS[1..] {
+            let service = serve(
+                Inbox::builder("payments", tables.database.options())
+                    .layout(layout)
+                    .connections(1),
+            );
+            tables
+                .measure(kind, &[(table, 10 * GROWTH)], async move |connection| {
+                    for number in 0..6 {
+                        deliver(&service, &set(&format!("{kind}-{number}"), 1_000)).await;
+                    }
+                    run(
+                        connection,
+                        &format!("TRUNCATE lambda_inbox.{table}; ANALYZE lambda_inbox.{table}"),
+                    )
+                    .await;
+                    deliver(&service, &set("later", 2)).await;
+                    run(connection, &add_keys_sql(table, GROWTH / 4)).await;
+                    deliver(&service, &set("later", 100)).await;
+                })
+                .await;
+        }
+        assert!(tables.too_much.is_empty(), "{:#?}", tables.too_much);
+    }
+}
