@@ -41,7 +41,7 @@ pub use parked::list::{
     last_commit, parked,
 };
 pub use privileges::Lacking;
-pub use row_security::{ROWS_FILTERED, ROWS_HIDDEN};
+pub use row_security::{CONDITIONAL_PRUNE_POLICY, NO_PRUNE_POLICY};
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
 // These exist for `inboxctl ui`, and are not stable.
 #[doc(hidden)]

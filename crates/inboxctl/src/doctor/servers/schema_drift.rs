@@ -2,7 +2,9 @@
 
 use crate::doctor::finding::{Finding, Location, Severity};
 use lambda_inbox_functions::examine::{DatabaseFacts, Difference};
-use lambda_inbox_store::inspect::{PARTITION_OWNERS, ROWS_FILTERED, ROWS_HIDDEN, WRONG_OWNERS};
+use lambda_inbox_store::inspect::{
+    CONDITIONAL_PRUNE_POLICY, NO_PRUNE_POLICY, PARTITION_OWNERS, WRONG_OWNERS,
+};
 
 /// The primary key of an inbox table created by schema version 2. No migration replaces it, because
 /// building the new index would block all inserts, and therefore all consumers.
@@ -26,7 +28,7 @@ pub(super) fn check(database: &DatabaseFacts) -> Vec<Finding> {
             findings.push(wrong_owner(unexpected, missing, &database.schema));
             continue;
         }
-        if *unexpected == [ROWS_HIDDEN] || *unexpected == [ROWS_FILTERED] {
+        if *unexpected == [NO_PRUNE_POLICY] || *unexpected == [CONDITIONAL_PRUNE_POLICY] {
             findings.push(row_security(&difference, &database.schema));
             continue;
         }
@@ -120,14 +122,14 @@ fn table_differs(difference: &Difference, database: &DatabaseFacts) -> Finding {
 }
 
 fn row_security(difference: &Difference, schema: &str) -> Finding {
-    let (severity, policies) = match difference.unexpected == [ROWS_HIDDEN] {
+    let (severity, policies) = match difference.unexpected == [NO_PRUNE_POLICY] {
         true => (
             Severity::Warning,
             "lacks a policy for SELECT, UPDATE or DELETE",
         ),
         false => (
             Severity::Note,
-            "has policies with conditions, which must allow every row",
+            "has conditional policies. Check that they match every row",
         ),
     };
     Finding {
@@ -138,7 +140,7 @@ fn row_security(difference: &Difference, schema: &str) -> Finding {
         seen: format!("The table has row-level security, and the prune's role {policies}."),
         why: "The prune and the outbox relay report success, but never delete or send the rows that are hidden from them.".to_owned(),
         fix: format!(
-            "-- Exempt the role from any restrictive policy, and run this as the table's owner:\n{}",
+            "-- Exempt the role from any restrictive policy. Unless it has this policy, run as the table's owner:\n{}",
             difference.missing.join("\n")
         ),
     }
