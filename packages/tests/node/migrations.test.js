@@ -1,6 +1,6 @@
 'use strict';
 
-// A warm function recovers after a migration has outdated its prepared statements. test_transactions.py runs this file.
+// A warm function recovers after a migration has made its prepared statements stale. test_transactions.py runs this file.
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
@@ -93,6 +93,7 @@ test('other errors keep the connection', async (t) => {
   const queries = [
     { name: 'unsupported', text: 'SELECT count(*) FROM parcel FOR UPDATE' },
     { name: 'malformed', text: 'SELECT $1::int', values: ['many'] },
+    { name: 'overflow', text: 'SELECT $1::numeric(2)', values: [500] },
     { text: 'SELECT no_such_function()' },
   ];
   const backends = new Set();
@@ -100,6 +101,6 @@ test('other errors keep the connection', async (t) => {
     backends.add(tx.processID);
     await tx.query(queries[body.id]);
   });
-  assert.equal((await failures(handler, orders(0, 1, 2, 0))).length, 4);
+  assert.equal((await failures(handler, orders(0, 1, 2, 3, 0))).length, 5);
   assert.equal(backends.size, 1);
 });

@@ -1,4 +1,4 @@
-"""A warm function recovers after a migration has outdated its prepared statements. psycopg2 and Django prepare none."""
+"""A warm function recovers after a migration has made its prepared statements stale. psycopg2 and Django prepare none."""
 
 import json
 from functools import partial
@@ -80,6 +80,14 @@ class Migrations(Existing):
 
     def test_asyncpg(self):
         self.assert_recovers(lambda: self.on_tx(partial(asyncpg.connect, self.database.url), awaiting(with_asyncpg)))
+
+    def test_asyncpg_with_a_function_that_always_returns_the_same_connection(self):
+        async def connect(kept):
+            if not kept:
+                kept.append(await asyncpg.connect(self.database.url))
+            return kept[0]
+
+        self.assert_recovers(lambda: self.on_tx(partial(connect, []), awaiting(with_asyncpg)))
 
     def test_a_pool_of_asyncpg(self):
         new_pool = partial(asyncpg.create_pool, self.database.url, min_size=1, max_size=1)

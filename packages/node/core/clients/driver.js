@@ -60,7 +60,7 @@ const { RESERVE_MS } = require('../record/messages');
  * @property {() => boolean} [hasCommitted] Whether a COMMIT in that query has succeeded, also if a later statement has failed.
  * @property {() => Promise<void>} [afterRollback] Call it between a ROLLBACK and the release.
  * @property {(loan: Loan) => Promise<void>} lend Makes a `tx` for the open transaction, and calls `handle` and then `commit`.
- * @property {() => boolean} [isStale] Whether a migration may have outdated its prepared statements. `release` then closes it.
+ * @property {() => boolean} [isStale] Whether a migration may have made its prepared statements stale. `release` then closes it.
  * @property {() => void} release Gives it back to the pool. No transaction is open.
  * @property {() => void} discard Closes it.
  */
@@ -119,14 +119,15 @@ const isOurs = (name) => () => {
 
 /**
  * Whether a prepared statement may have failed because it still has the types from before a migration, which only a new connection
- * fixes. This is Rust's rule, plus 22003: Node's drivers let the server infer a parameter's type, so it stays `integer` after its column
- * has become `bigint`.
+ * fixes. Rust has this rule in `is_caused_by_session` and `may_be_caused_by_stale_type`.
  * @type {(error: any) => boolean}
  */
 function mayBeStaleStatement(error) {
   // Unsupported features have the same SQLSTATE.
   if (error?.code === '0A000') return error.routine === 'RevalidateCachedQuery';
-  return ['26000', '42P05', 'XX000', '42704', '42804', '42846', '42883', '22003'].includes(error?.code);
+  // Unlike sqlx, Node's drivers let the server infer a parameter's type, so it stays `integer` after its column has become `bigint`.
+  if (error?.code === '22003') return /^pg_strtoint(16|32)/.test(error.routine);
+  return ['26000', '42P05', 'XX000', '42704', '42804', '42846', '42883'].includes(error?.code);
 }
 
 module.exports = { FIRST_SAVEPOINT, NotLent, hasEnded, isCancelledWait, isOurs, lacksStandby, mayBeStaleStatement, renew, rollBack };

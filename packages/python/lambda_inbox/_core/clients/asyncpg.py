@@ -91,6 +91,10 @@ class AsyncpgLink(PlainLink):
     def restore(self) -> None:
         self._connection._top_xact = None
 
+    async def clear_statements(self) -> bool:
+        await self._connection.reload_schema_state()
+        return True
+
     async def discard(self) -> None:
         try:
             # Unlike terminate(), this cancels a query that still runs. That query would keep its locks.

@@ -77,6 +77,10 @@ class Link:
         """Whether a thread that has outlived its handler is still at work on the connection."""
         return False
 
+    async def clear_statements(self) -> bool:
+        """Clears the cache of prepared statements, or returns False if that needs a new connection. psycopg clears it at each ROLLBACK."""
+        return True
+
     async def _set_level(self, level: str) -> None:
         try:
             await self.run(f"SET TRANSACTION ISOLATION LEVEL {level}")

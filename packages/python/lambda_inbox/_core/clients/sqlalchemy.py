@@ -181,6 +181,10 @@ class SqlAlchemyLink(Link):
     def driver(self) -> Any:
         return self._driver
 
+    async def clear_statements(self) -> bool:
+        # With asyncpg, SQLAlchemy has its own cache, and no public method to clear it.
+        return not is_a(self._driver, "asyncpg", "Connection")
+
     async def _commit_hook_writes(self) -> None:
         """A hook's write on this connection has begun another transaction, which the pool would roll back."""
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Literal
 
-from ..ground.driver import is_a
 from ..ground.errors import sqlstate
 
 Stage = Literal["claim", "handler", "commit"]
@@ -16,7 +15,7 @@ UNFIT = ("08", "28", "53", "57", "3D000", "25000", "25001", "25006", "25P02", "2
 # After these the connection stays open, so no pool replaces it by itself.
 STAYS_OPEN = ("25006", "26000", "42P05", "55000")
 
-# A prepared statement may still have a type that a migration has replaced. Rust has the same list.
+# A prepared statement may still have a type that a migration has replaced. See Rust's `may_be_caused_by_stale_type`.
 STALE_TYPE = ("XX000", "42704", "42804", "42846", "42883")
 
 # No such schema, table, column or function; no right; no primary key.
@@ -32,8 +31,3 @@ def action_of(stage: Stage, error: BaseException) -> Action:
     if not state or state.startswith(UNFIT):
         return "reconnect"
     return "outage" if state in NOT_SET_UP else "busy" if state == "55P03" else "fail"
-
-
-def may_have_stale_type(connection: object, error: BaseException | None) -> bool:
-    """asyncpg keeps its prepared statements after such an error, whereas psycopg discards them with each ROLLBACK."""
-    return is_a(connection, "asyncpg", "Connection") and sqlstate(error) in STALE_TYPE
