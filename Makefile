@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
 
 # Builds the programs that the packages' tests start, and runs the script that has the target's name.
 define run-package-tests
@@ -105,6 +105,10 @@ services: ## Run a randomized test of the `join` option (ARGS="--language node")
 torture: ## Run the real binaries under random faults (ARGS=long: 100,000 messages)
 	@scripts/with-postgres --redis true
 	@scripts/dev/torture $(ARGS)
+
+soak: ## Check that warm functions don't grow through 3,000 batches with faults (ARGS=python)
+	@cargo build --quiet --workspace --all-features --example with_postgres --bin torture-consumer
+	@scripts/with-postgres "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/soak $(ARGS)
 
 bench: ## Compare all three languages with hand-written code (about nine minutes)
 	@scripts/with-postgres cargo run --quiet --profile release-bench -p lambda-inbox-benches -- $(ARGS)

@@ -1,6 +1,6 @@
 """The twin of consumer.rs for Python, with psycopg. SETUP names the form of the handler and its connections.
 
-With ORM, create_inbox gets SQLAlchemy.
+With ORM, create_inbox gets SQLAlchemy. With JOIN, the handler writes through a pool. `make soak` runs this file too.
 """
 
 import asyncio
@@ -133,6 +133,14 @@ def with_inbox():
             await inbox.publish(tx, NEXT_QUEUE, payment.body, group=message.group)
         await book_async(tx, payment)
 
+    def handle_joined(message):
+        with pool.connection() as connection:
+            handle(message, connection)
+
+    if os.environ.get("JOIN"):
+        pool = ConnectionPool(URL, min_size=0, max_size=2, open=True)
+        inbox = create_inbox(SERVICE, pool, join=True, **options)
+        return inbox.handler(handle_joined)
     if ORM:
         from sqlalchemy import create_engine
         from sqlalchemy.orm import sessionmaker
