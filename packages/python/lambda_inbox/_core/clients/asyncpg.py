@@ -92,6 +92,9 @@ class AsyncpgLink(PlainLink):
         self._connection._top_xact = None
 
     async def clear_statements(self) -> bool:
+        # SQLAlchemy has its own cache, and no public method to clear it.
+        if self.orm or self._connection.is_closed():
+            return False
         await self._connection.reload_schema_state()
         return True
 

@@ -182,7 +182,6 @@ class SqlAlchemyLink(Link):
         return self._driver
 
     async def clear_statements(self) -> bool:
-        # With asyncpg, SQLAlchemy has its own cache, and no public method to clear it.
         return not is_a(self._driver, "asyncpg", "Connection")
 
     async def _commit_hook_writes(self) -> None:
