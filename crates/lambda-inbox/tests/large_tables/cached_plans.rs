@@ -121,7 +121,6 @@ async fn large_sets_keep_to_the_primary_key_after_an_empty_table_was_analyzed() 
         let record = |n| {
             Record::new("{}")
                 .message_id(format!("{name}-{n}"))
-                .receive_count(2)
                 .sent_at(sent_at)
                 .to_value()
         };
@@ -140,8 +139,9 @@ async fn large_sets_keep_to_the_primary_key_after_an_empty_table_was_analyzed() 
             );
             tables
                 .measure(kind, &[(table, 10 * GROWTH)], async move |connection| {
-                    for number in 0..6 {
-                        deliver(&service, &set(&format!("{kind}-{number}"), 1_000)).await;
+                    // After the first duplicate, the sets are claimed with ON CONFLICT.
+                    for number in [0, 0, 1, 2, 3, 4, 5] {
+                        deliver(&service, &set(&format!("{kind}-{number}"), 1_500)).await;
                     }
                     run(
                         connection,
