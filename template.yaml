@@ -940,6 +940,9 @@ Resources:
   # To delete the tables, run DROP SCHEMA lambda_inbox CASCADE, or what InboxSchema says.
   Tables:
     Type: Custom::LambdaInboxTables
+    Metadata:
+      # LocalStack rejects !Ref for the function's version, and cfn-lint doesn't know that SAM also resolves it in !Sub.
+      cfn-lint: { config: { ignore_checks: [E1019] } }
     # The function does nothing on a deletion. If it cannot start, it could not say that either.
     DeletionPolicy: Retain
     UpdateReplacePolicy: Retain
@@ -947,7 +950,7 @@ Resources:
       ServiceToken: !GetAtt MigrateFunction.Arn
       ServiceTimeout: 600
       # A new build of the function makes CloudFormation call it again.
-      Build: !Ref MigrateFunction.Version
+      Build: !Sub "${MigrateFunction.Version}"
       # Another database has no tables yet: a change here has them made before the consumer goes there. Not DatabaseUrl, whose
       # password everybody would see who may see the stack.
       Database: [!Ref Database, !Ref InboxSchema]

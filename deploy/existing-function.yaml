@@ -93,12 +93,15 @@ Resources:
 
   Tables:
     Type: Custom::LambdaInboxTables
+    Metadata:
+      # LocalStack rejects !Ref for the function's version, and cfn-lint doesn't know that SAM also resolves it in !Sub.
+      cfn-lint: { config: { ignore_checks: [E1019] } }
     DeletionPolicy: Retain
     UpdateReplacePolicy: Retain
     Properties:
       ServiceToken: !GetAtt Migrate.Arn
       ServiceTimeout: 600
-      RunsAgainIfChanged: [!Ref Migrate.Version, !Ref DatabaseHost, !Ref DatabaseName]
+      RunsAgainIfChanged: [!Sub "${Migrate.Version}", !Ref DatabaseHost, !Ref DatabaseName]
 
   Prune:
     Type: AWS::Serverless::Function

@@ -27,10 +27,7 @@ fn sam(arguments: &[&str]) -> String {
 /// The consumer's stack as it was built.
 fn consumer() -> String {
     let template = std::env::var("LAMBDA_INBOX_TEMPLATE").unwrap();
-    let text = std::fs::read_to_string(&template).unwrap();
-    // This emulator looks for the function's version before SAM has made it.
-    assert!(text.contains("MigrateFunction.Version"));
-    text.replace("MigrateFunction.Version", "MigrateFunction")
+    std::fs::read_to_string(template).unwrap()
 }
 
 /// The consumer's stack with another program in the place of `payments`.
