@@ -115,14 +115,14 @@ class Install(unittest.TestCase):
 
     def test_each_crate_and_package_has_both_licenses(self):
         archives = [file for file in self.dist.iterdir() if file.suffix in (".crate", ".gz", ".tgz", ".whl")]
-        self.assertEqual(len(archives), 12)
+        self.assertEqual(len(archives), 13)
         for file in archives:
             names = subprocess.check_output(["unzip", "-Z1", file] if file.suffix == ".whl" else ["tar", "-tzf", file], text=True)
             self.assertLessEqual({"LICENSE-APACHE", "LICENSE-MIT"}, {Path(name).name for name in names.splitlines()}, file.name)
 
     def test_each_program_of_the_release_runs(self):
         said = subprocess.check_output([ROOT / "scripts/dev/try-dist", self.dist], text=True)
-        self.assertEqual(said.count("works: "), 8, said)
+        self.assertEqual(said.count("works: "), 9, said)
         self.assertEqual(re.findall(r"not tried: (?!.*\.crate$|lambda-inbox-terraform-).*", said, re.MULTILINE), [])
 
 

@@ -53,7 +53,7 @@ class Release(unittest.TestCase):
         built = self.build("packages", env=os.environ | {"PATH": path})
         self.assertEqual(built.returncode, 0, built.stderr)
         checked = run("shasum", "--check", "SHA256SUMS", cwd=self.dist)
-        self.assertEqual((checked.returncode, checked.stdout.count(": OK")), (0, 4))
+        self.assertEqual((checked.returncode, checked.stdout.count(": OK")), (0, 5))
         with tarfile.open(self.dist / f"lambda-inbox-{VERSION}.tgz") as package:
             self.assertIn("package/LICENSE-MIT", package.getnames())
         with zipfile.ZipFile(self.dist / f"lambda_inbox-{VERSION}-py3-none-any.whl") as wheel:

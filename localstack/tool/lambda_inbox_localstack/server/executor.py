@@ -10,11 +10,13 @@ from localstack.services.lambda_.invocation.executor_endpoint import StatusError
 from localstack.services.lambda_.invocation.lambda_models import FunctionVersion, InvocationResult
 from localstack.services.lambda_.invocation.runtime_executor import RuntimeExecutor
 
-from lambda_process_executor.environment import Environment
-from lambda_process_executor.exchange import Answer, Gone, Invocation
+from .. import START_ONLY, runtimes
+from . import stack
+from .environment import Environment
+from .exchange import Answer, Gone, Invocation
 
 # All that a function sees of this machine; the rest is what LocalStack gives it.
-PASSED_ON = ("PATH", "HOME", "TMPDIR")
+PASSED_ON = ("PATH", "HOME", "TMPDIR", "AWS_EC2_METADATA_DISABLED")
 
 
 class ProcessExecutor(RuntimeExecutor):
@@ -25,8 +27,8 @@ class ProcessExecutor(RuntimeExecutor):
 
     def start(self, env_vars: dict[str, str]):
         self._variables = {name: os.environ[name] for name in PASSED_ON if name in os.environ}
-        self._variables |= {name: str(value) for name, value in env_vars.items()}
-        self._variables["LAMBDA_TASK_ROOT"] = str(_bootstrap(self.function_version).parent)
+        self._variables |= stack.with_database({name: str(value) for name, value in env_vars.items()})
+        self._variables["LAMBDA_TASK_ROOT"] = str(self.function_version.config.code.get_unzipped_code_location())
         self._begin()
 
     def stop(self):
@@ -38,6 +40,8 @@ class ProcessExecutor(RuntimeExecutor):
         if not self._environment or not self._environment.is_alive():
             self._begin()
         assert self._environment is not None
+        if payload["payload"] == START_ONLY:
+            return InvocationResult(payload["invoke-id"], b"null", is_error=False, logs="")
         began = time.time()
         timeout = self.function_version.config.timeout
         invocation = Invocation(
@@ -58,6 +62,8 @@ class ProcessExecutor(RuntimeExecutor):
         except Gone as gone:
             remark = f"{request} Error: Runtime exited with error: {gone}"
             answer = _error("Runtime.ExitError", remark)
+        if remark:
+            stack.log(self.function_version.id.function_name, [remark])
         lines = [
             f"START {request} Version: {self.function_version.id.qualifier}",
             *self._environment.new_lines(),
@@ -85,44 +91,33 @@ class ProcessExecutor(RuntimeExecutor):
     @classmethod
     def prepare_version(cls, function_version: FunctionVersion):
         code = function_version.config.code
-        runtime = function_version.config.runtime or ""
-        if code is None or not runtime.startswith("provided"):
-            raise ValueError("only zip packages with a provided.* runtime can run as processes")
+        if code is None:
+            raise ValueError("a container image can't run as a process")
         code.prepare_for_execution()
-        if not os.access(_bootstrap(function_version), os.X_OK):
-            raise ValueError("the zip package has no executable named bootstrap")
 
     @classmethod
     def cleanup_version(cls, function_version: FunctionVersion):
         pass
 
     def _begin(self):
-        function = self.function_version.id.function_name
+        runtime = self.function_version.config.runtime
+        code = pathlib.Path(self._variables["LAMBDA_TASK_ROOT"])
         try:
-            self._environment = Environment(
-                function, _bootstrap(self.function_version), self._variables
-            )
-        except OSError as error:
-            # Built for another processor, above all.
-            raise _not_started(_error("Runtime.InvalidEntrypoint", f"bootstrap: {error}")) from error
-        try:
+            self._environment = Environment(self.function_version.id.function_name, runtimes.command(runtime, code), self._variables)
             # LocalStack bounds the wait: it calls stop() where it takes too long.
             reported = self._environment.exchange.wait_until_ready()
+            if not reported:
+                return
+            kind, message = "Runtime.InitError", reported.body.decode(errors="replace")
+        except OSError as error:
+            kind, message = "Runtime.InvalidEntrypoint", str(error)
         except Gone as gone:
-            reported = _error("Runtime.ExitError", f"Error: Runtime exited with error: {gone}")
-        if reported:
-            self._environment.end()
-            raise _not_started(reported)
-
-
-def _bootstrap(function_version: FunctionVersion) -> pathlib.Path:
-    return function_version.config.code.get_unzipped_code_location() / "bootstrap"
+            kind, message = "Runtime.ExitError", f"Runtime exited with error: {gone}"
+        self.stop()
+        answer = _error(kind, f"{message}\n{runtimes.advice(runtime, code, message)}")
+        raise StatusErrorException("the function did not start", payload=answer.body)
 
 
 def _error(kind: str, message: str) -> Answer:
     body = json.dumps({"errorType": kind, "errorMessage": message}).encode()
     return Answer(body, is_error=True)
-
-
-def _not_started(answer: Answer) -> StatusErrorException:
-    return StatusErrorException("the function did not start", payload=answer.body)

@@ -8,6 +8,6 @@ class ProcessExecutorPlugin(RuntimeExecutorPlugin):
 
     def load(self, *args, **kwargs):
         # Not at the top: plugins are listed by every command of LocalStack's.
-        from lambda_process_executor.executor import ProcessExecutor
+        from .executor import ProcessExecutor
 
         return ProcessExecutor

@@ -9,8 +9,9 @@ import signal
 import subprocess
 import threading
 
-from lambda_process_executor.exchange import Exchange
-from lambda_process_executor.runtime_api import RuntimeApi
+from . import stack
+from .exchange import Exchange
+from .runtime_api import RuntimeApi
 
 # What a function gets between being told to end and being ended. Lambda's is as long, where there is an
 # extension.
@@ -23,9 +24,10 @@ PROCESSES = os.environ.get("LAMBDA_PROCESS_FOLDER")
 
 
 class Environment:
-    def __init__(self, function: str, bootstrap: pathlib.Path, variables: dict[str, str]):
+    def __init__(self, function: str, command: list[str], variables: dict[str, str]):
         """Raises OSError where the file cannot be run."""
         self.exchange = Exchange()
+        self._function = function
         self._lines: collections.deque[str] = collections.deque(maxlen=LOG_LINES_MAX)
         self._new: collections.deque[str] = collections.deque(maxlen=LOG_LINES_MAX)
         self._unfinished = b""
@@ -33,8 +35,8 @@ class Environment:
         self._api = RuntimeApi(self.exchange)
         try:
             self._process = subprocess.Popen(
-                [str(bootstrap)],
-                cwd=bootstrap.parent,
+                command,
+                cwd=variables["LAMBDA_TASK_ROOT"],
                 env={**variables, "AWS_LAMBDA_RUNTIME_API": self._api.address},
                 stdin=subprocess.DEVNULL,
                 bufsize=0,
@@ -104,6 +106,7 @@ class Environment:
                 text = [line.decode("utf-8", "replace") for line in lines]
                 self._lines.extend(text)
                 self._new.extend(text)
+                stack.log(self._function, text)
                 if not chunk:
                     return False
 

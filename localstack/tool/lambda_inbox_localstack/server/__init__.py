@@ -1,0 +1,1 @@
+"""The code that runs inside LocalStack. Most of it runs functions as processes instead of containers."""

@@ -1,0 +1,73 @@
+"""Adapts LocalStack for a stack test: it redelivers on request, retries without delay, and records each message's history.
+
+Each message gets a file in `deliveries`, with a line `received` for each delivery, and then `deleted` or `dead-lettered`.
+We observe the poller and not the function's response, because the mapping's settings decide what is deleted.
+"""
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from botocore.exceptions import ClientError
+from localstack.services.lambda_.event_source_mapping.pollers.sqs_poller import SqsPoller
+from localstack.services.lambda_.provider import LambdaProvider
+from localstack.services.sqs.models import FifoQueue, StandardQueue
+from localstack.utils.patch import patch
+
+from .. import REDELIVER
+
+DELIVERIES = Path(os.environ["INBOX_STACK"], "deliveries")
+DELIVERIES.mkdir()
+_redelivered: set[str] = set()
+_deleted_receipts: set[str] = set()
+
+
+@patch(SqsPoller.handle_messages)
+def handle_messages(original: Callable, poller: Any, messages: list[dict]) -> None:
+    for message in messages:
+        _record(message, "received")
+    # The function's log has the error. Raising it would leave the other FIFO groups of this poll in flight.
+    with suppress(Exception):
+        original(poller, messages)
+    # Unlike a short visibility timeout, this waits for the invocation, so a slow machine doesn't use up a message's receives.
+    for receipt in (message["ReceiptHandle"] for message in messages):
+        if receipt not in _deleted_receipts:
+            with suppress(ClientError):  # The handler or the test may have deleted the message.
+                poller.source_client.change_message_visibility(QueueUrl=poller.queue_url, ReceiptHandle=receipt, VisibilityTimeout=0)
+
+
+@patch(SqsPoller.delete_messages)
+def delete_messages(original: Callable, poller: Any, messages: list[dict], succeeded: set[str]) -> None:
+    # We skip the first deletion and not the first receive, so that the redelivery always follows the commit.
+    marked = {message["MessageId"] for message in messages if REDELIVER in (message.get("MessageAttributes") or {})}
+    deleted = succeeded - (marked - _redelivered)
+    _redelivered.update(marked & succeeded)
+    original(poller, messages, deleted)
+    for message in messages:
+        if message["MessageId"] in deleted:
+            _deleted_receipts.add(message["ReceiptHandle"])
+            _record(message, "deleted")
+
+
+def put(original: Callable, queue: Any, message: dict, **options: Any) -> Any:
+    stored = original(queue, message, **options)
+    if "DeadLetterQueueSourceArn" in message.get("Attributes", {}):
+        _record(message, "dead-lettered")
+    return stored
+
+
+patch(StandardQueue.put)(put)
+patch(FifoQueue.put)(put)
+
+
+@patch(LambdaProvider._resolve_vpc_id)
+def resolve_vpc_id(*_: object) -> str:
+    """Accepts any subnet, because a template may name those of the user's account."""
+    return "vpc-00000000"
+
+
+def _record(message: dict, event: str) -> None:
+    with open(DELIVERIES / message["MessageId"], "a") as history:
+        history.write(f"{event}\n")
