@@ -70,7 +70,8 @@ function problemWith(choices) {
     return `the inbox on DynamoDB reads only SQS, not --source ${choices.source}: give --source sqs or fifo, or --store postgres`;
   }
   if (BROKERS.includes(choices.source) && choices.tool !== 'sam') return `only the SAM template supports ${choices.source}: give --tool sam`;
-  if (choices.name === 'operate' && choices.language === 'rust') {
+  const hasOperateBinary = choices.language === 'rust' && choices.store === 'postgres' && choices.tool !== 'cdk';
+  if (choices.name === 'operate' && hasOperateBinary) {
     return 'a Rust project reserves the name "operate" for its operate function: give --name another value';
   }
   if (NAME.test(choices.name)) return undefined;

@@ -2,7 +2,7 @@
 
 // Turns the templates into a project's texts. scripts/dev/bundle-init explains the templates.
 
-const { readFileSync } = require('node:fs');
+const { existsSync, readFileSync } = require('node:fs');
 
 /** @import { Origin } from './origin.js' */
 /** @typedef {{ name: string, language: string, tool: string, source: string, store: string }} Choices */
@@ -18,7 +18,7 @@ function render({ name, language, tool, source, store }, { dist, url = '', commi
   const values = { name, Name: name.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase()), url, commit };
   const vendor = [];
   for (const [, key, value] of fill(templates.values, words, values).matchAll(/^(\w+)=(.*)/gm)) {
-    if (key === 'vendor') vendor.push(value);
+    if (key === 'vendor' || (key === 'vendor_if_present' && existsSync(`${dist}/${value}`))) vendor.push(value);
     else values[key] = value;
   }
 

@@ -108,7 +108,9 @@ impl Init {
             );
             return Ok(Some(problem));
         }
-        if name == "operate" && self.language == "rust" {
+        let has_operate_binary =
+            self.language == "rust" && self.store == "postgres" && self.tool != "cdk";
+        if name == "operate" && has_operate_binary {
             let problem = "a Rust project reserves the name \"operate\" for its operate function: give --name another value";
             return Ok(Some(problem.to_owned()));
         }

@@ -5,6 +5,7 @@ use super::origin::Origin;
 use crate::call::Error;
 use regex_lite::{Captures, Regex};
 use std::collections::BTreeMap;
+use std::path::Path;
 
 const TEMPLATES: &str = include_str!("../../../init/templates.json");
 
@@ -47,7 +48,8 @@ pub(super) fn render(
     let mut vendor = Vec::new();
     let settings = render_template(&templates["values"], &tags, &values)?;
     for setting in Regex::new(r"(?m)^(\w+)=(.*)")?.captures_iter(&settings) {
-        if &setting[1] == "vendor" {
+        let is_present = || Path::new(&origin.dist).join(&setting[2]).exists();
+        if &setting[1] == "vendor" || (&setting[1] == "vendor_if_present" && is_present()) {
             vendor.push(setting[2].to_owned());
         } else {
             values.insert(setting[1].to_owned(), setting[2].to_owned());

@@ -45,7 +45,8 @@ def init(arguments: argparse.Namespace) -> int:
         )
     if arguments.source in BROKERS and arguments.tool != "sam":
         arguments.refuse(f"only the SAM template supports {arguments.source}: give --tool sam")
-    if name == "operate" and arguments.language == "rust":
+    has_operate_binary = arguments.language == "rust" and arguments.store == "postgres" and arguments.tool != "cdk"
+    if name == "operate" and has_operate_binary:
         arguments.refuse('a Rust project reserves the name "operate" for its operate function: give --name another value')
     if not re.fullmatch(NAME, name):
         arguments.refuse(

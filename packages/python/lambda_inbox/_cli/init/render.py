@@ -32,7 +32,8 @@ def render(name: str, language: str, tool: str, source: str, store: str, origin:
             if its_folder == folder and (text := _fill(template, words, values)).strip():
                 files[path] = files.get(path, "") + text
     commands = files.pop("NEXT")
-    return Project(files, [value for key, value in settings if key == "vendor"], commands)
+    vendor = [value for key, value in settings if key == "vendor" or (key == "vendor_if_present" and Path(origin.dist, value).exists())]
+    return Project(files, vendor, commands)
 
 
 def _fill(template: str, words: set[str], values: dict[str, str]) -> str:
