@@ -114,6 +114,10 @@ pub async fn migrate(event: LambdaEvent<Value>) -> Result<Value, FunctionError> 
 /// through a pooler in session mode. sqlx's `Migrator` takes such a lock, so concurrent runs wait
 /// for each other. Other code must take its own lock, or tolerate concurrent runs.
 ///
+/// To use sqlx's `Migrator`, call `sqlx::migrate!().run_direct(None, owner, false)`, because `run`
+/// doesn't compile in a `Send` future that borrows the connection. "Growing a Rust project" in the
+/// manual has a complete example, and the build script that it needs.
+///
 /// # Errors
 /// Returns the same errors as [`migrate`], and [`FunctionError::Own`] if `own_migration` fails.
 pub async fn migrate_with<F>(

@@ -1,6 +1,6 @@
 //! The migration function, which a deployment runs before the consumer. It creates the inbox's
-//! tables and roles, and then the example's own tables. Run your own migrations here, with
-//! `sqlx::migrate!` or any other tool.
+//! tables and roles, and then the example's own tables. Run your own migrations here. For
+//! `sqlx::migrate!`, see `examples/recipes/examples/sqlx_migrate.rs`.
 
 use lambda_inbox::install_log;
 use lambda_inbox::sqlx::{self, AssertSqlSafe, PgConnection};

@@ -52,9 +52,7 @@ class Exchange:
         with self._changed:
             self._waiting = invocation
             self._changed.notify_all()
-            answered = self._changed.wait_for(
-                lambda: invocation.request_id in self._answers or self._gone, timeout
-            )
+            answered = self._changed.wait_for(lambda: invocation.request_id in self._answers or self._gone, timeout)
             self._waiting = None
             self._running = None
             if not answered:

@@ -72,9 +72,7 @@ class ProcessExecutor(RuntimeExecutor):
             f"REPORT {request}\tDuration: {(time.time() - began) * 1000:.2f} ms",
         ]
         logs = "".join(f"{line}\n" for line in lines)
-        return InvocationResult(
-            invocation.request_id, answer.body, is_error=answer.is_error, logs=logs
-        )
+        return InvocationResult(invocation.request_id, answer.body, is_error=answer.is_error, logs=logs)
 
     def get_address(self) -> str:
         return "127.0.0.1"
