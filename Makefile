@@ -5,7 +5,7 @@ SHELL := /bin/bash
 ARGS ?=
 .DEFAULT_GOAL := help
 
-.PHONY: help demo test test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
+.PHONY: help demo test test-core test-rust test-postgres test-valkey test-pgbouncer hostile services test-brokers test-localstack test-stacks test-packages test-last-release test-runtimes test-ui test-install test-deploy test-aws torture soak dist localstack deploy package bench docs lint format generate audit
 
 # Builds the programs that the packages' tests start, and runs the script that has the target's name.
 define run-package-tests
@@ -65,6 +65,9 @@ test-ui: ## Test `inboxctl ui` in Chromium
 
 test-localstack: ## Test the binaries and the SAM template on AWS emulators
 	@scripts/with-postgres scripts/dev/localstack test $(ARGS)
+
+test-stacks: ## Test generated projects and their tool on LocalStack (ARGS="-k python")
+	@scripts/with-postgres scripts/dev/localstack stacks $(ARGS)
 
 test-brokers: ## Test with Kafka, RabbitMQ and ActiveMQ (ARGS=kafka)
 	@scripts/with-postgres scripts/dev/test-brokers $(ARGS)

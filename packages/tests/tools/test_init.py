@@ -134,6 +134,28 @@ class EachProgram(Case):
                     self.assertIn(fix, self.init(program, folder, *arguments, code=code).stderr)
                     self.assertEqual(contents(folder), {"README.md": b"mine"})
 
+    def test_the_name_operate_is_refused_only_if_the_project_has_such_a_binary(self):
+        for tool in "sam", "cdk", "terraform":
+            for store in "postgres", "dynamodb":
+                options = ["--language", "rust", "--tool", tool, "--store", store, "--from", URL]
+                self.init("node", folder := self.folder(), *options)
+                code = 2 if (folder / "src/bin/operate.rs").exists() else 0
+                for program in PROGRAMS:
+                    self.init(program, self.folder(), "--name", "operate", *options, code=code)
+
+    def test_a_project_with_a_stack_test_gets_the_localstack_wheel(self):
+        dist, wheel = self.dist(), f"lambda_inbox_localstack-{VERSION}-py3-none-any.whl"
+        (dist / wheel).write_text("wheel")
+        for program in PROGRAMS:
+            for option in "--source=fifo", "--source=kafka", "--tool=cdk", "--store=dynamodb":
+                printed = self.init(program, folder := self.folder(), option, "--from", dist).stdout
+                found = [(folder / "vendor" / wheel).exists(), (folder / "localstack.sh").exists(), "LocalStack" in printed]
+                self.assertEqual(found, 3 * [option == "--source=fifo"], (program, option))
+
+    def test_the_localstack_wheel_is_optional(self):
+        for program in PROGRAMS:
+            self.init(program, self.folder(), "--from", self.dist())
+
     def test_the_packages_refuse_a_file_as_the_folder(self):
         folder = self.folder()
         (folder / "notes").write_text("mine")

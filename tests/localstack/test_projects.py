@@ -1,0 +1,108 @@
+"""Runs the stack test of generated projects, with the command that `init` prints."""
+
+import re
+import subprocess
+import unittest
+
+from project import ROOT, TARGET, Project, temporary_folder
+
+# Each mistake is a file, a text in it, its replacement, and a pattern for the failed test's output.
+NO_PARTIAL_RESPONSES = (
+    "template.yaml",
+    "FunctionResponseTypes: [ReportBatchItemFailures]",
+    "",
+    "Add FunctionResponseTypes.*dead-lettered",
+)
+WRONG_CONSUMER = ("template.yaml", 'CONSUMERS: "web-shop"', 'CONSUMERS: "other"', "without repetitions.*local-Prune")
+ROW_OF_A_FAILURE = r"p-2.,\s+(\+\s+)?.p-3"
+SECOND_ROW = r"p-1.,\s+(\+\s+)?.p-1"
+
+
+class Case(unittest.TestCase):
+    def folder(self):
+        return temporary_folder(self.addCleanup)
+
+    def assert_finds(self, project, *mistakes):
+        for path, old, new, expected in mistakes:
+            with self.subTest(mistake=old), project.edited(path, old, new):
+                self.assertRegex(project.run(project.command, code=None), f"(?s){expected}")
+
+
+class Quick(Case):
+    def test_rust_with_the_dependencies_that_the_workspace_has_compiled(self):
+        # As a member of a clone's workspace, the project gets the same versions and features of each dependency.
+        clone = self.folder()
+        subprocess.run(["git", "clone", "--quiet", ROOT, clone], check=True)
+        project = Project(clone / "examples/web-shop", "rust")
+        project.use_installed_tool()
+        project.variables["CARGO_TARGET_DIR"] = str(TARGET)
+        self.addCleanup(project.run, "cargo clean --package web-shop")
+        self.assertIn("1 passed", project.run(f"{project.command} --workspace --all-features"))
+
+
+class Generated(Case):
+    def rust_project(self):
+        project = Project(self.folder(), "rust")
+        project.use_installed_tool()
+        project.variables["CARGO_TARGET_DIR"] = str(TARGET / "stack-rust")
+        return project
+
+    def test_rust(self):
+        project = self.rust_project()
+        self.assertIn("1 passed", project.run(project.command))
+        other_connection = '&mut <PgConnection as sqlx::Connection>::connect(&std::env::var("OTHER_URL")?).await?'
+        self.enterContext(project.edited("template.yaml", "\nParameters:\n", "\nParameters:\n  DatabaseUrl: { Type: String }\n"))
+        self.enterContext(project.edited("template.yaml", 'LAMBDA_INBOX_PROBES: "on"', "OTHER_URL: !Ref DatabaseUrl"))
+        self.assert_finds(
+            project,
+            NO_PARTIAL_RESPONSES,
+            WRONG_CONSUMER,
+            ("src/main.rs", '.key(JsonPointer::new("/id"))', "", SECOND_ROW),
+            ("src/main.rs", "&mut *tx", other_connection, ROW_OF_A_FAILURE),
+        )
+
+    def test_typescript_on_a_fifo_queue_installs_the_tool_from_its_wheel(self):
+        dist = self.folder()
+        subprocess.run([ROOT / "scripts/dev/dist", "--output", dist, "packages"], check=True, stdout=subprocess.DEVNULL)
+        project = Project(self.folder() / "my shop", "typescript", "fifo", dist)
+        self.assertIn("1 passed", project.run(project.command))
+        self.assertFalse((project.folder / "dist").exists())
+        project.run("npx tsc")
+        self.enterContext(project.edited("src/handler.ts", ", strict: true", ""))
+        self.assert_finds(
+            project,
+            NO_PARTIAL_RESPONSES,
+            WRONG_CONSUMER,
+            ("src/handler.ts", "key: '/id', ", "", SECOND_ROW),
+            ("src/handler.ts", "tx.query", "new Pool({ ...databaseConfig(), maxUses: 1 }).query", ROW_OF_A_FAILURE),
+            ("package.json", "--bundle", "--bundle --external:zod", "cannot start.*Cannot find module 'zod'"),
+        )
+
+    def test_python_installs_the_tool_from_git(self):
+        project = Project(self.folder(), "python")
+        self.assertIn("1 passed", project.run(project.command))
+        self.assertFalse((project.folder / "dist").exists())
+        self.enterContext(project.edited("src/handler.py", ", strict=True", ""))
+        self.assert_finds(
+            project,
+            NO_PARTIAL_RESPONSES,
+            WRONG_CONSUMER,
+            ("src/handler.py", 'key="/id", ', "", SECOND_ROW),
+            ("src/handler.py", "tx.execute", "connect(autocommit=True).execute", "first extra item: 'p-3'"),
+            ("src/requirements.txt", "pydantic", "# pydantic", "cannot start.*No module named 'pydantic'"),
+        )
+
+    def test_the_manual_adds_migrations_and_a_second_consumer_to_a_rust_project(self):
+        project = self.rust_project()
+        page = (ROOT / "docs/guide/rust-projects.md").read_text()
+        commands, migrate, build_script, *_ = re.findall(r"(?s)```\w+\n(.*?)```", page)
+        project.run(commands)
+        (project.folder / "src/bin/migrate.rs").write_text(migrate)
+        (project.folder / "build.rs").write_text(build_script)
+        project.add_second_consumer("lambda/web-shop", "lambda/refunds")
+        project.run("sed 's/web-shop/refunds/; s/INTO payment/INTO refund/' src/main.rs >src/bin/refunds.rs && cargo build")
+
+        (project.folder / "migrations/0002_refund.sql").write_text("CREATE TABLE refund (LIKE payment)")
+
+        (project.folder / "send.sh").write_text("""inbox-stack send "$RefundsQueueUrl" '{"id": "r", "account": "a", "amount": 1}'""")
+        self.assertIn('"result": "deleted"', project.run("sh localstack.sh sh send.sh"))
