@@ -100,7 +100,8 @@ class Generated(Case):
         (project.folder / "src/bin/migrate.rs").write_text(migrate)
         (project.folder / "build.rs").write_text(build_script)
         project.add_second_consumer("lambda/web-shop", "lambda/refunds")
-        project.run("sed 's/web-shop/refunds/; s/INTO payment/INTO refund/' src/main.rs >src/bin/refunds.rs && cargo build")
+        project.run("sed 's/web-shop/refunds/; s/INTO payment/INTO refund/' src/main.rs >src/bin/refunds.rs")
+        project.run("cargo test-stack --no-run")
 
         (project.folder / "migrations/0002_refund.sql").write_text("CREATE TABLE refund (LIKE payment)")
 
