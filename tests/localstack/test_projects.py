@@ -65,8 +65,10 @@ class Generated(Case):
         dist = self.folder()
         subprocess.run([ROOT / "scripts/dev/dist", "--output", dist, "packages"], check=True, stdout=subprocess.DEVNULL)
         project = Project(self.folder() / "my shop", "typescript", "fifo", dist)
+        project.run("mkdir dist && touch dist/release.js")
         self.assertIn("1 passed", project.run(project.command))
-        self.assertFalse((project.folder / "dist").exists())
+        self.assert_finds(project, ("package.json", "--outdir=dist", "--outdir=dist && no-such-step", "no-such-step.*not found"))
+        self.assertEqual(project.run("ls dist"), "release.js\n")
         project.run("npx tsc")
         self.enterContext(project.edited("src/handler.ts", ", strict: true", ""))
         self.assert_finds(

@@ -21,11 +21,11 @@ def temporary(state: Path) -> Iterator[dict[str, str]]:
     """Yields the `url` of a new database, and the fields of an RDS secret for it."""
     name = f"localstack_{secrets.token_hex(6)}"
     with _server(state) as server:
-        say(f"Creating the database {name} ...")
         try:
             with psycopg.connect(server, autocommit=True, connect_timeout=20) as connection:
                 info = connection.info
                 host, port, user, password = info.hostaddr, info.port, info.user, info.password or "unused"
+                say(f"Creating the database {name} on {host}:{port} ...")
                 connection.execute(f"CREATE DATABASE {name}")
         except psycopg.Error as error:
             raise Failure(f"cannot create a database: {error}\nCorrect DATABASE_URL, or unset it to use a temporary server.") from None

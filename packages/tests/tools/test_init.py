@@ -152,6 +152,15 @@ class EachProgram(Case):
                 found = [(folder / "vendor" / wheel).exists(), (folder / "localstack.sh").exists(), "LocalStack" in printed]
                 self.assertEqual(found, 3 * [option == "--source=fifo"], (program, option))
 
+    def test_a_folder_keeps_its_own_cargo_configuration(self):
+        for program in PROGRAMS:
+            config = (folder := self.folder()) / ".cargo/config.toml"
+            config.parent.mkdir()
+            config.write_text("[net]")
+            printed = self.init(program, folder, "--language", "rust", "--from", URL).stdout
+            self.assertIn("run: sh localstack.sh cargo test --test stack", printed)
+            self.assertEqual(config.read_text(), "[net]")
+
     def test_the_localstack_wheel_is_optional(self):
         for program in PROGRAMS:
             self.init(program, self.folder(), "--from", self.dist())

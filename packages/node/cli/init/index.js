@@ -40,7 +40,7 @@ function init(args, usage) {
   if (problem) return usage(problem);
 
   const origin = findOrigin(values.from);
-  const { files, vendor, next } = render(choices, origin);
+  const { files, vendor, next } = render(choices, origin, folder);
   const [manifest, ours] = [join(folder, 'package.json'), files.get('package.json')];
   const merged = ours && existsSync(manifest) && mergeManifests(readFileSync(manifest, 'utf8'), ours);
   if (merged) {

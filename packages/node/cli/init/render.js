@@ -9,11 +9,13 @@ const { existsSync, readFileSync } = require('node:fs');
 
 /**
  * Returns the text of each file by its path, the files of `make dist` that the project needs, and the next commands.
- * @type {(choices: Choices, origin: Origin) => { files: Map<string, string>, vendor: string[], next: string }}
+ * @type {(choices: Choices, origin: Origin, destination: string) => { files: Map<string, string>, vendor: string[], next: string }}
  */
-function render({ name, language, tool, source, store }, { dist, url = '', commit = '' }) {
+function render({ name, language, tool, source, store }, { dist, url = '', commit = '' }, destination) {
   const templates = JSON.parse(readFileSync(`${__dirname}/templates.json`, 'utf8'));
   const words = [language, tool, source, `on-${store}`, dist ? 'dist' : 'git', commit && 'pinned'];
+  const cargoConfig = `${destination}/.cargo/config.toml`;
+  if (existsSync(cargoConfig) && !readFileSync(cargoConfig).includes('test-stack')) words.push('own-cargo-config');
   /** @type {Record<string, string>} */
   const values = { name, Name: name.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase()), url, commit };
   const vendor = [];

@@ -71,6 +71,7 @@ impl Init {
             &self.source,
             &self.store,
             &origin,
+            &self.folder,
         )?;
         let paths = write::write(&self.folder, &project, Path::new(&origin.dist))?;
 

@@ -28,6 +28,7 @@ pub(super) fn render(
     source: &str,
     store: &str,
     origin: &Origin,
+    destination: &Path,
 ) -> Result<Project, Error> {
     let templates: StringMap = serde_json::from_str(TEMPLATES)?;
     let store = format!("on-{store}");
@@ -38,6 +39,10 @@ pub(super) fn render(
         "dist"
     });
     tags.extend((!origin.commit.is_empty()).then_some("pinned"));
+    let cargo_config = std::fs::read_to_string(destination.join(".cargo/config.toml"));
+    if cargo_config.is_ok_and(|text| !text.contains("test-stack")) {
+        tags.push("own-cargo-config");
+    }
     let capitalize = |word: &str| word[..1].to_uppercase() + &word[1..];
     let mut values = StringMap::from([
         ("name".into(), name.to_owned()),

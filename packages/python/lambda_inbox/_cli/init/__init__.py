@@ -55,7 +55,7 @@ def init(arguments: argparse.Namespace) -> int:
         )
 
     origin = find_origin(arguments.place)
-    project = render(name, arguments.language, arguments.tool, arguments.source, arguments.store, origin)
+    project = render(name, arguments.language, arguments.tool, arguments.source, arguments.store, origin, folder)
     paths = write(folder, project.files, origin.dist, project.vendor)
 
     print(f'Wrote the consumer "{name}":', *paths, sep="\n  ")

@@ -18,9 +18,12 @@ class Project(NamedTuple):
     next: str
 
 
-def render(name: str, language: str, tool: str, source: str, store: str, origin: Origin) -> Project:
+def render(name: str, language: str, tool: str, source: str, store: str, origin: Origin, destination: str) -> Project:
     templates = json.loads(Path(__file__).with_name("templates.json").read_text("utf-8"))
     words = {language, tool, source, f"on-{store}", "dist" if origin.dist else "git", "pinned" if origin.commit else ""}
+    cargo_config = Path(destination, ".cargo/config.toml")
+    if cargo_config.exists() and b"test-stack" not in cargo_config.read_bytes():
+        words.add("own-cargo-config")
     values = {"name": name, "Name": "".join(map(str.capitalize, name.split("-"))), "url": origin.url, "commit": origin.commit}
     settings = re.findall(r"(?m)^(\w+)=(.*)", _fill(templates["values"], words, values))
     values.update(settings)
