@@ -86,7 +86,7 @@ class Tool(unittest.TestCase):
         self.write("required.yaml", "Parameters: {Stage: {Type: String}}\nResources: {}")
         self.write("broken.yaml", "Resources: [")
         for line, expected in [
-            (f"{TOOL} true", "dist has no build of the function Consumer"),
+            (f"{TOOL} true", "the build of Consumer was not found in dist"),
             (f"{TOOL} --template absent.yaml true", "pass --template"),
             (f"{TOOL} --template broken.yaml true", "not valid YAML"),
             (f"{TOOL} --template required.yaml true", "Pass --parameter Stage=VALUE"),

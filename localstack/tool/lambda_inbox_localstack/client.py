@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from . import REDELIVER, Failure
+from . import REDELIVER, Failure, say
 
 
 def send(queue_url: str, body: str, group: str, redeliver: bool, fail_commit: str | None, timeout: float) -> dict[str, Any]:
@@ -26,7 +26,10 @@ def send(queue_url: str, body: str, group: str, redeliver: bool, fail_commit: st
     if redeliver:
         options["MessageAttributes"] = {REDELIVER: {"DataType": "String", "StringValue": "once"}}
     with nullcontext() if fail_commit is None else _failing_commits(fail_commit):
-        return wait(_sqs("SendMessage", QueueUrl=queue_url, MessageBody=body, **options)["MessageId"], timeout)
+        sent = wait(_sqs("SendMessage", QueueUrl=queue_url, MessageBody=body, **options)["MessageId"], timeout)
+    if fail_commit is not None and sent["result"] == "deleted":
+        say(f"warning: the message was deleted. Check that its key is {fail_commit} and is new, and that ReportBatchItemFailures is set.")
+    return sent
 
 
 def wait(message_id: str, timeout: float) -> dict[str, Any]:

@@ -19,7 +19,7 @@ def print_errors(log: Path) -> None:
     distinct: dict[str, str] = {}
     for line in log.read_text("utf-8", errors="replace").splitlines():
         if METRICS not in line and not ROUTINE.search(line):
-            distinct.setdefault(NUMBERS.sub("", line), line)
+            distinct.setdefault(NUMBERS.sub("", line.partition(" | ")[2]), line)
     if distinct:
         say("\n  ".join(["\nThe functions' errors and warnings, without repetitions:", *list(distinct.values())[-LINES_MAX:]]))
 

@@ -61,7 +61,7 @@ def _is_in_foreground() -> bool:
 
 
 def _on_signals(handler: Callable[[int, object], None] | signal.Handlers) -> None:
-    signal.signal(signal.SIGINT, handler)
-    signal.signal(signal.SIGTERM, handler)
+    for number in signal.SIGINT, signal.SIGQUIT, signal.SIGTERM:
+        signal.signal(number, handler)
     if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # Respect nohup.
         signal.signal(signal.SIGHUP, handler)
