@@ -36,7 +36,7 @@ class SetRepository(unittest.TestCase):
         self.assertEqual(published, {crate.name: URL for crate in ROOT.glob("crates/*")})
         for folder in ".", "packages/node", "crates/inboxctl/npm":
             self.assertEqual(json.loads((self.root / folder / "package.json").read_bytes())["repository"]["url"], f"git+{URL}.git")
-        for folder in "packages/python", "crates/inboxctl":
+        for folder in "packages/python", "crates/inboxctl", "localstack/tool":
             self.assertRegex((self.root / folder / "pyproject.toml").read_text(), rf'\[project\]\n.*\nurls.Repository = "{URL}"\n')
 
     def test_the_readmes_link_to_pages_that_exist_and_tell_init_the_url(self) -> None:
