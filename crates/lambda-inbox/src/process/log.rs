@@ -2,8 +2,10 @@
 
 use lambda_inbox_connect::other_connections;
 use lambda_inbox_connect::table::{AWS_LAMBDA_LOG_LEVEL, RUST_LOG};
-use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
+use tracing::{Level, Metadata, Subscriber};
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
@@ -19,20 +21,8 @@ use tracing_subscriber::{EnvFilter, Layer};
 /// function's level is above that (AWS Lambda Developer Guide, "Log-level filtering").
 pub fn install_log() {
     let level = AWS_LAMBDA_LOG_LEVEL.in_env().or_else(|| RUST_LOG.in_env());
-    let filter = EnvFilter::builder()
-        .with_default_directive(LevelFilter::INFO.into())
-        .parse_lossy(filter_directives(
-            level.as_deref().unwrap_or(RUST_LOG.default),
-        ));
-    let subscriber = tracing_subscriber::fmt()
-        .json()
-        // The list of spans already includes the current one.
-        .with_current_span(false)
-        .with_max_level(LevelFilter::TRACE)
-        .finish();
-    let installed =
-        other_connections::with_filter(subscriber, suppress_body_logging(filter)).try_init();
-    if installed.is_err() {
+    let level = level.as_deref().unwrap_or(RUST_LOG.default);
+    if subscriber(level).try_init().is_err() {
         tracing::debug!("a tracing subscriber is already installed");
     }
 }
@@ -65,6 +55,20 @@ pub fn second_pool_layer<S: Subscriber>(filter: EnvFilter) -> impl Layer<S> {
     other_connections::layer(filter)
 }
 
+fn subscriber(level: &str) -> impl Subscriber + Send + Sync + use<> {
+    let filter = EnvFilter::builder()
+        .with_default_directive(LevelFilter::INFO.into())
+        .parse_lossy(filter_directives(level));
+    let subscriber = tracing_subscriber::fmt()
+        .json()
+        // The list of spans already includes the current one.
+        .with_current_span(false)
+        .with_max_level(LevelFilter::TRACE)
+        .finish()
+        .with(filter_fn(|metadata| !may_contain_bodies(metadata)));
+    other_connections::with_filter(subscriber, add_own_directives(filter))
+}
+
 /// Converts a log level into filter directives.
 ///
 /// `tracing` treats an unknown word as a module name, and then logs nothing from other modules. So
@@ -81,22 +85,27 @@ fn filter_directives(level: &str) -> String {
     }
 }
 
-/// Limits lambda_runtime and the AWS SDK to DEBUG, because at TRACE they log whole events and
-/// responses, including message bodies. Also suppresses the warnings of aws_config, which only
-/// repeat the inbox's own errors.
-fn suppress_body_logging(filter: EnvFilter) -> EnvFilter {
-    let level = filter
-        .max_level_hint()
-        .unwrap_or(LevelFilter::INFO)
-        .min(LevelFilter::DEBUG);
-    let capped = [
+/// Returns whether this is TRACE output of lambda_runtime or the AWS SDK, which includes whole
+/// events and responses.
+fn may_contain_bodies(metadata: &Metadata<'_>) -> bool {
+    let crates = [
         "lambda_runtime",
         "aws_runtime",
         "aws_sigv4",
         "aws_smithy_runtime",
     ];
-    let capped = capped.iter().map(|name| format!("{name}={level}"));
-    let directives = capped.chain(["aws_config=error".to_owned()]);
+    *metadata.level() == Level::TRACE
+        && crates
+            .iter()
+            .any(|name| metadata.target().starts_with(name))
+}
+
+/// Keeps the runtime's errors and its span with the request ID, even if the filter names only other
+/// crates. Also suppresses the warnings of aws_config, which only repeat the inbox's own errors.
+fn add_own_directives(filter: EnvFilter) -> EnvFilter {
+    let level = filter.max_level_hint().unwrap_or(LevelFilter::INFO);
+    let runtime = format!("lambda_runtime::layers={}", level.min(LevelFilter::INFO));
+    let directives = [&runtime, "aws_config=error"].into_iter();
     let directives = directives.filter_map(|text| text.parse().ok());
     directives.fold(filter, EnvFilter::add_directive)
 }
@@ -104,6 +113,24 @@ fn suppress_body_logging(filter: EnvFilter) -> EnvFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_sdk_logs_at_debug_only_on_request_and_never_at_trace() {
+        use tracing::enabled;
+        for (level, has_debug) in [
+            ("shop=trace", false),
+            ("info,shop=debug", false),
+            ("trace", true),
+            ("warn,aws_smithy_runtime::client=trace", true),
+        ] {
+            tracing::subscriber::with_default(subscriber(level), || {
+                const SDK: &str = "aws_smithy_runtime::client";
+                assert_eq!(enabled!(target: SDK, Level::DEBUG), has_debug, "{level}");
+                assert!(!enabled!(target: SDK, Level::TRACE), "{level}");
+                assert!(enabled!(target: "lambda_runtime::layers::trace", Level::INFO));
+            });
+        }
+    }
 
     #[test]
     fn a_level_that_tracing_does_not_know_keeps_the_warnings() {
