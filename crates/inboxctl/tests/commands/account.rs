@@ -337,3 +337,16 @@ async fn verify_names_a_denied_invoke_and_counts_each_check_once() {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
+
+#[tokio::test]
+async fn sarif_does_not_call_a_run_successful_if_a_request_has_failed() {
+    let aws = account(&[]).await;
+    let failure = error(400, "InvalidParameterValueException");
+    answer(&aws, path_regex("concurrency$"), 1, failure).await;
+    for (code, is_successful) in [(3, false), (0, true)] {
+        let output = with_aws(&aws, None, "doctor ship --format sarif").failed_text(code);
+        let sarif: Value = serde_json::from_str(&output).unwrap();
+        let invocation = &sarif["runs"][0]["invocations"][0];
+        assert_eq!(invocation["executionSuccessful"], is_successful);
+    }
+}

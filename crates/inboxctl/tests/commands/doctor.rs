@@ -372,3 +372,34 @@ async fn records_that_wait_for_long_are_found_by_their_status() {
     let open = world.run(DOCTOR).json_whatever_the_code()["not_checked"].to_string();
     assert!(open.contains("parked and failing records"), "{open}");
 }
+
+#[tokio::test]
+async fn a_default_role_that_only_another_database_uses_is_not_checked() {
+    let mut world = World::empty().await;
+    let mut other = World::empty().await;
+    let schema = format!("shared_{}", std::process::id());
+    let role = format!("{schema}_consumer");
+    let variables = [("LAMBDA_INBOX_SCHEMA", schema.as_str())];
+    world.run_with(&["migrate", "--yes"], &variables).good();
+    let is_reported = |world: &World| {
+        world
+            .run_with(DOCTOR, &variables)
+            .output
+            .contains("grants-missing")
+    };
+    let grant = format!("GRANT USAGE ON SCHEMA public TO {role}");
+    world.sql(&format!("CREATE ROLE {role}")).await;
+    let if_unused = is_reported(&world);
+    other.sql(&grant).await;
+    let if_used_elsewhere = is_reported(&world);
+    world.sql(&grant).await;
+    let if_used_in_both = is_reported(&world);
+    other.sql(&format!("DROP OWNED BY {role}")).await;
+    world
+        .sql(&format!("DROP OWNED BY {role}; DROP ROLE {role}"))
+        .await;
+    assert_eq!(
+        [if_unused, if_used_elsewhere, if_used_in_both],
+        [true, false, true]
+    );
+}

@@ -25,7 +25,7 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_REDIS_URL: !Sub 'rediss://:${Password}@${Keys.PrimaryEndPoint.Address}:6379'
-          LAMBDA_INBOX_RETENTION: 4d
+          LAMBDA_INBOX_RETENTION: 14d
           LAMBDA_INBOX_DB_TLS: disable
           LAMBDA_INBOX_DB_HOST: a.proxy-b.eu-west-1.rds.amazonaws.com
       Events:
@@ -132,11 +132,13 @@ Outputs:
 }
 
 #[test]
-fn keys_must_be_kept_for_as_long_as_the_queue_keeps_messages() {
-    let said = changed(&[("RETENTION: 4d", "RETENTION: 1h")]);
+fn keys_must_be_kept_for_as_long_as_the_queue_or_its_dlq_keeps_messages() {
+    let said = changed(&[("RETENTION: 14d", "RETENTION: 13d")]);
+    assert_eq!(said.found(), ["warning keys-expire-too-early"]);
+    let said = changed(&[("RETENTION: 14d", "RETENTION: 1h")]);
     assert_eq!(said.found(), ["error keys-expire-too-early"]);
-    assert_has(&said.first("fix"), &["LAMBDA_INBOX_RETENTION: \"4d\""]);
-    let said = changed(&[("LAMBDA_INBOX_RETENTION: 4d", "")]);
+    assert_has(&said.first("fix"), &["LAMBDA_INBOX_RETENTION: \"14d\""]);
+    let said = changed(&[("LAMBDA_INBOX_RETENTION: 14d", "")]);
     assert_eq!(said.found(), [""; 0]);
 }
 

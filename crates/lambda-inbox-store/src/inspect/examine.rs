@@ -317,10 +317,10 @@ impl Inspector<'_> {
             .iter()
             .map(|role| (*role, Duty::Consumer))
             .collect();
-        if consumer_roles.is_empty() && self.has_role(&default_consumer_role).await? {
+        if consumer_roles.is_empty() && self.may_use_role(&default_consumer_role).await? {
             roles.push((&default_consumer_role, Duty::Consumer));
         }
-        if role != default_prune_role && self.has_role(&default_prune_role).await? {
+        if role != default_prune_role && self.may_use_role(&default_prune_role).await? {
             roles.push((&default_prune_role, Duty::Prune));
         }
         roles.push((role, Duty::Prune));
@@ -331,8 +331,13 @@ impl Inspector<'_> {
         Ok(lacking)
     }
 
-    async fn has_role(&mut self, role: &str) -> sqlx::Result<bool> {
-        sqlx::query_scalar("SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)")
+    /// Returns whether the role exists, unless it has privileges or objects only in other databases.
+    /// All databases of a server share their roles.
+    async fn may_use_role(&mut self, role: &str) -> sqlx::Result<bool> {
+        let sql = "SELECT EXISTS (SELECT FROM pg_roles AS r WHERE rolname = $1 AND (\
+               SELECT bool_or(datname = current_database()) FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid \
+               WHERE refclassid = 'pg_authid'::regclass AND refobjid = r.oid) IS NOT false)";
+        sqlx::query_scalar(sql)
             .persistent(false)
             .bind(role)
             .fetch_one(&mut *self.connection)

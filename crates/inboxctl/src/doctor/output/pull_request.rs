@@ -23,7 +23,7 @@ pub(crate) fn sarif(report: &Report) -> Value {
                 "rules": Value::from_iter(codes.iter().map(rule)),
             }},
             "invocations": [{
-                "executionSuccessful": true,
+                "executionSuccessful": report.failed_requests.is_empty(),
                 "toolExecutionNotifications": Value::from_iter(remarks(report).map(note)),
             }],
             "results": Value::from_iter(report.findings.iter().map(sarif_result)),

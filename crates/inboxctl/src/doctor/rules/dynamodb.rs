@@ -1,14 +1,14 @@
 //! Rules for functions that store their keys in DynamoDB, and for their tables.
 
 use super::fix::{KEY_SCHEMA, TIME_TO_LIVE};
-use super::{Finding, Mapping, Severity, show};
+use super::{Finding, Mapping, Severity};
 use crate::doctor::model::deployment::Deployment;
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::key_table::KeyTable;
 use crate::doctor::model::setting::Setting;
 use crate::doctor::report::Report;
 use lambda_inbox::dynamodb::item::{EXPIRES_AT, ID};
-use lambda_inbox_connect::table::{DYNAMODB_TABLE, RETENTION};
+use lambda_inbox_connect::table::DYNAMODB_TABLE;
 
 /// Checks the table of each function that stores its keys in DynamoDB.
 pub(super) fn check_tables(deployment: &Deployment, report: &mut Report) {
@@ -128,42 +128,6 @@ fn global_table(table: &KeyTable) -> Option<Finding> {
               With strong consistency across regions, DynamoDB refuses all transactions."
             .to_owned(),
         fix: "Remove the replicas. Or keep eventual consistency, run consumers in one region only, and accept this finding.".to_owned(),
-    })
-}
-
-/// Reports keys that expire while their messages can still be redelivered.
-///
-/// A standard dead-letter queue counts a message's age from when it was first sent, so the longer
-/// retention period applies. A FIFO dead-letter queue resets the age, so the two periods add up.
-pub(super) fn short_key_retention(mapping: &Mapping) -> Option<Finding> {
-    let function = Some(&mapping.function).filter(|function| function.is_on_dynamodb())?;
-    let key_retention = function.key_retention()?;
-    let queue_retention = mapping.queue.retention?;
-    let dlq_retention = mapping
-        .queue
-        .dead_letter_queue()
-        .and_then(|dlq| dlq.retention)
-        .unwrap_or_default();
-    let needed = match mapping.queue.is_fifo {
-        Some(true) => queue_retention + dlq_retention,
-        Some(false) | None => queue_retention.max(dlq_retention),
-    };
-    (key_retention < needed).then(|| Finding {
-        // If only the messages in the DLQ can outlive their keys, report a warning instead of an
-        // error, because they are not redelivered unless someone redrives them.
-        severity: if key_retention < queue_retention { Severity::Error } else { Severity::Warning },
-        code: "keys-expire-too-early",
-        subject: mapping.subject(),
-        location: function.declaration.locate(&format!("Environment/Variables/{RETENTION}")),
-        seen: format!(
-            "{RETENTION} is {}. Messages can be redelivered for {}, from the queue or from the DLQ.",
-            show(key_retention),
-            show(needed)
-        ),
-        why: "If a message is redelivered after its key was deleted, it is processed twice. A \
-              longer retention applies only to new keys."
-            .to_owned(),
-        fix: function.variable_snippet(RETENTION.name, &show(needed)),
     })
 }
 

@@ -7,11 +7,49 @@ use crate::doctor::model::parts::Function;
 use crate::doctor::model::setting::Setting;
 use crate::doctor::model::stream::{SourceKind, StreamMapping};
 use crate::doctor::report::Report;
-use lambda_inbox_connect::table::{MISMATCH_POLICY, PRUNE_CONSUMERS, SOURCE_RETENTION, STREAMS};
+use lambda_inbox_connect::table::{
+    MISMATCH_POLICY, PRUNE_CONSUMERS, RETENTION, SOURCE_RETENTION, STREAMS,
+};
 use lambda_inbox_connect::{chain, facts::DEDUPLICATION_WINDOW};
 use lambda_inbox_functions::{FunctionSettings, Lifetime, TooShort, check};
 use lambda_inbox_store::GRACE;
 use std::time::Duration;
+
+/// Reports keys in DynamoDB or Redis that expire while their messages can still be redelivered.
+///
+/// A standard dead-letter queue counts a message's age from when it was first sent, so the longer
+/// retention period applies. A FIFO dead-letter queue resets the age, so the two periods add up.
+pub(super) fn short_key_ttl(mapping: &Mapping) -> Option<Finding> {
+    let function = Some(&mapping.function).filter(|function| function.is_on_redis_or_dynamodb())?;
+    let key_retention = function.key_retention()?;
+    let queue_retention = mapping.queue.retention?;
+    let dlq_retention = mapping
+        .queue
+        .dead_letter_queue()
+        .and_then(|dlq| dlq.retention)
+        .unwrap_or_default();
+    let needed = match mapping.queue.is_fifo {
+        Some(true) => queue_retention + dlq_retention,
+        Some(false) | None => queue_retention.max(dlq_retention),
+    };
+    (key_retention < needed).then(|| Finding {
+        // If only the messages in the DLQ can outlive their keys, report a warning instead of an
+        // error, because they are not redelivered unless someone redrives them.
+        severity: if key_retention < queue_retention { Severity::Error } else { Severity::Warning },
+        code: "keys-expire-too-early",
+        subject: mapping.subject(),
+        location: function.declaration.locate(&format!("Environment/Variables/{RETENTION}")),
+        seen: format!(
+            "{RETENTION} is {}. Messages can be redelivered for {}, from the queue or from the DLQ.",
+            show(key_retention),
+            show(needed)
+        ),
+        why: "If a message is redelivered after its key was deleted, it is processed twice. A \
+              longer retention applies only to new keys."
+            .to_owned(),
+        fix: function.variable_snippet(RETENTION.name, &show(needed)),
+    })
+}
 
 pub(super) fn content_based_deduplication(mapping: &Mapping) -> Option<Finding> {
     let key_advice = match mapping.function.has_inbox() {

@@ -73,10 +73,9 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
             dead_letters::wrong_queue_type,
             dead_letters::short_retention,
             dead_letters::not_empty,
-            dynamodb::short_key_retention,
+            keys::short_key_ttl,
             keys::content_based_deduplication,
             keys::mismatches_skipped,
-            redis::short_key_retention,
             connectivity::undeclared_pooler,
             connectivity::unverified_tls,
         ];

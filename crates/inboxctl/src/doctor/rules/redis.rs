@@ -1,7 +1,7 @@
 //! Rules for functions that store their keys in Redis.
 
 use super::fix::{NO_EVICTION, PARAMETER_GROUP};
-use super::{Finding, Mapping, Severity, show};
+use super::{Finding, Mapping, Severity};
 use crate::doctor::finding::Location;
 use crate::doctor::model::cache::{
     Cache, ELASTICACHE_DEFAULT_POLICY, EVICTION_POLICY, Eviction, SAFE_POLICY,
@@ -9,7 +9,7 @@ use crate::doctor::model::cache::{
 use crate::doctor::model::deployment::Deployment;
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::Function;
-use lambda_inbox_connect::table::{REDIS_URL, RETENTION};
+use lambda_inbox_connect::table::REDIS_URL;
 
 /// The finding code for a cache that can evict keys. The live server check uses it too.
 pub(crate) const EVICTS_CODE: &str = "redis-evicts-keys";
@@ -183,29 +183,6 @@ pub(crate) fn serverless_finding(subject: &str, location: Location, has_limit: b
             "{fix}\nOr use a node-based cache, and set {EVICTION_POLICY} to {SAFE_POLICY}."
         ),
     }
-}
-
-/// Reports keys that expire sooner than the queue's messages.
-pub(super) fn short_key_retention(mapping: &Mapping) -> Option<Finding> {
-    let function = Some(&mapping.function).filter(|function| function.is_on_redis())?;
-    let key_retention = function.key_retention()?;
-    let queue_retention = mapping.queue.retention?;
-    (key_retention < queue_retention).then(|| Finding {
-        severity: Severity::Error,
-        code: "keys-expire-too-early",
-        subject: mapping.subject(),
-        location: function
-            .declaration
-            .locate(&format!("Environment/Variables/{RETENTION}")),
-        seen: format!(
-            "{RETENTION} is {}. The queue keeps messages for {}.",
-            show(key_retention),
-            show(queue_retention)
-        ),
-        why: "If a message is redelivered after its key has expired, it is processed twice."
-            .to_owned(),
-        fix: function.variable_snippet(RETENTION.name, &show(queue_retention)),
-    })
 }
 
 /// Returns the finding for a stream or broker mapping, which the Redis engine does not support.
