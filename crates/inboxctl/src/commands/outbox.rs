@@ -1,7 +1,7 @@
 //! `inboxctl relay` and `inboxctl outbox`: send pending outbox messages, and list, retry or skip
 //! those that could not be sent.
 
-use crate::call::{Common, Error};
+use crate::call::{Common, EXIT_FAILURE, Error};
 use crate::print;
 use crate::progress::Progress;
 use crate::prompt::ask;
@@ -20,10 +20,12 @@ const LIST_LIMIT: usize = 100;
 pub(crate) async fn relay(common: &Common) -> Result<ExitCode, Error> {
     let progress = Progress::new("sending");
     let mut sent = 0;
+    let mut has_failed = false;
     let answer = loop {
         let started_at = Instant::now();
         let mut answer = common.call(&Relay {}).await?;
         let sent_in_run = answer.relayed.sent;
+        has_failed |= answer.relayed.failed + answer.relayed.parked > 0;
         sent += sent_in_run;
         answer.relayed.sent = sent;
         progress.set_message(format!("{sent} sent"));
@@ -32,20 +34,23 @@ pub(crate) async fn relay(common: &Common) -> Result<ExitCode, Error> {
         }
     };
     drop(progress);
+    let code = ExitCode::from(if has_failed { EXIT_FAILURE } else { 0 });
     if common.json {
         print::json(&answer)?;
-        return Ok(ExitCode::SUCCESS);
+        return Ok(code);
     }
     println!("{sent} sent.");
     let failed = answer.relayed.failed;
     let parked = answer.all_parked;
     if failed != 0 {
         println!("{failed} could not be sent, and will be retried: see `inboxctl outbox`.");
+    } else if has_failed && parked == 0 {
+        println!("Some sends failed: see `inboxctl outbox`.");
     }
     if parked != 0 {
         println!("{parked} will not be retried automatically: see `inboxctl outbox`.");
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(code)
 }
 
 pub(crate) const HELP: &str =

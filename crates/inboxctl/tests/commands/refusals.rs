@@ -54,7 +54,7 @@ async fn only_an_error_about_the_message_counts_towards_parking_it() {
         world.sql(&row).await;
     }
     assert_eq!(
-        with_aws(&aws, Some(&world), "relay --json").json()["sent"],
+        with_aws(&aws, Some(&world), "relay --json").json_whatever_the_code()["sent"],
         0
     );
     let mut connection = world.database.connect().await.unwrap();

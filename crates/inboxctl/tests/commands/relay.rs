@@ -49,9 +49,9 @@ async fn relay_after(rows: &str, repair: &str) -> (Value, Vec<Request>) {
         ("AWS_SECRET_ACCESS_KEY", "test"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
-    let answer = world
-        .run_with(&["relay", "--json"], &variables)
-        .json_whatever_the_code();
+    let ended = world.run_with(&["relay", "--json"], &variables);
+    let code = if rows.contains("'fails'") { 3 } else { 0 };
+    let answer = serde_json::from_str(&ended.failed_text(code)).unwrap();
     (answer, sqs.received_requests().await.unwrap())
 }
 
