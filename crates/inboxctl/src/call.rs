@@ -1,21 +1,18 @@
-//! Runs the commands that `lambda-inbox-functions` implements, and configures the AWS clients.
+//! Runs the commands that `lambda-inbox-functions` implements.
 //!
 //! A command runs in this process by default. With `--function`, it runs in a deployed Lambda
 //! function instead, which can reach a database in a private network.
 
+use crate::aws::{ATTEMPTS_MAX, INITIAL_BACKOFF, preload_credentials};
 use crate::print::escape_strings;
-use aws_config::SdkConfig;
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::types::LogType;
-use aws_sdk_sqs::error::SdkError;
-use aws_sdk_sqs::operation::get_queue_url::GetQueueUrlError;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
-use lambda_inbox::sqs::{self, Queue};
 use lambda_inbox_connect::aws;
 use lambda_inbox_connect::table;
 use lambda_inbox_functions::{self as functions, examine, inspect, overview, parked};
@@ -24,6 +21,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant, SystemTime};
+
+pub(crate) use lambda_inbox_connect::aws::config as aws_config;
 
 /// An error that is only printed, so callers do not need its type.
 pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -168,14 +167,22 @@ pub(crate) fn has_retention() -> bool {
 pub(crate) const NO_DATABASE: &str = "no database is configured: set DATABASE_URL, or, if this machine cannot reach the database, pass a \
                            deployed function with --function; for an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE";
 
-/// Calls the function's handler in this process.
-async fn run_locally(function: FunctionKind, input: Value) -> Result<Value, Error> {
-    let needs_no_database =
-        matches!(function, FunctionKind::Operate("redrive")) && has_redis_or_dynamodb();
-    if !has_database() && !needs_no_database {
+/// Fails if no database is configured. If the login may need AWS credentials, this loads them
+/// first, because a connection has to open within five seconds.
+pub(crate) async fn prepare_database_login() -> Result<(), Error> {
+    if !has_database() {
         lambda_inbox_connect::check_environment()?;
         return Err(NO_DATABASE.into());
     }
+    if table::DATABASE_URL.in_env().is_none() {
+        preload_credentials().await;
+    }
+    Ok(())
+}
+
+/// Calls the function's handler in this process.
+async fn run_locally(function: FunctionKind, input: Value) -> Result<Value, Error> {
+    prepare_database_login().await?;
     let deadline = (SystemTime::now() + COMMAND_TIMEOUT).duration_since(SystemTime::UNIX_EPOCH)?;
     let mut context = Context::default();
     context.deadline = deadline.as_millis().try_into()?;
@@ -186,39 +193,6 @@ async fn run_locally(function: FunctionKind, input: Value) -> Result<Value, Erro
         FunctionKind::Prune => serde_json::to_value(functions::prune(event).await?),
     };
     Ok(response?)
-}
-
-/// The maximum number of attempts for an AWS request. It allows for throttling, because all tools
-/// in an account share Lambda's limit of 15 control plane requests per second.
-const ATTEMPTS_MAX: u32 = 7;
-/// The delay before the first retry. It doubles with each further retry.
-const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
-
-/// Returns the configuration for `inboxctl`'s AWS clients. With no Lambda deadline to meet, they
-/// can retry for longer than a function's clients.
-pub(crate) fn aws_config(region: String, service: &str) -> SdkConfig {
-    let retries = RetryConfig::standard()
-        .with_max_attempts(ATTEMPTS_MAX)
-        .with_initial_backoff(INITIAL_BACKOFF);
-    let timeouts = TimeoutConfig::builder()
-        .connect_timeout(Duration::from_secs(3))
-        .operation_attempt_timeout(Duration::from_secs(10))
-        .operation_timeout(Duration::from_secs(30))
-        .build();
-    let config = aws::config(region, service).into_builder();
-    config
-        .retry_config(retries)
-        .timeout_config(timeouts)
-        .build()
-}
-
-/// Finds a queue by name, URL or ARN. Its requests use [`aws_config()`].
-pub(crate) async fn find_queue(
-    queue: &str,
-    region: &str,
-) -> Result<Queue, SdkError<GetQueueUrlError>> {
-    let config = aws_config(region.to_owned(), sqs::SERVICE);
-    Queue::find_with(aws_sdk_sqs::Client::new(&config), queue).await
 }
 
 /// The error codes that `Invoke` returns if the function is not ready. For example, a function in a

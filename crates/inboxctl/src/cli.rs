@@ -1,7 +1,7 @@
 //! Declares the commands and their options, and dispatches to them. Options that are passed on to a
 //! Lambda function are declared with their command's struct in `lambda-inbox-functions`.
 
-use crate::call::{Common, Error};
+use crate::call::{Common, Error, has_database};
 use crate::commands::init::Init;
 use crate::commands::key::KeyCommand;
 use crate::commands::sandbox::Sandbox;
@@ -262,6 +262,8 @@ impl Command {
             | Self::Completions { .. } => {}
             Self::Explain { .. } | Self::Forget { .. }
                 if dynamodb::table_name(common).is_some() => {}
+            Self::Explain { queue: Some(_), .. }
+                if common.function.is_none() && !has_database() => {}
             Self::Ui(_)
             | Self::Explain { .. }
             | Self::Status { .. }

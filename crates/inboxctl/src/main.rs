@@ -1,10 +1,12 @@
 //! `inboxctl`, the command-line tool that sets up, checks and operates lambda-inbox consumers.
 
+mod aws;
 mod call;
 mod cli;
 mod commands;
 mod doctor;
 mod dynamodb;
+mod interrupt;
 mod print;
 mod progress;
 mod prompt;
@@ -19,6 +21,7 @@ use std::process::ExitCode;
 async fn main() -> ExitCode {
     let cli = cli::Cli::from_arguments();
     init_logging();
+    aws::configure_clients();
     match cli.command.run(&cli.common).await {
         Ok(code) => code,
         Err(error) => {

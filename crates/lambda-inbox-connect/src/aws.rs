@@ -33,6 +33,12 @@ pub const OPERATION: Duration = Duration::from_secs(4);
 #[cfg(feature = "aws-sdk")]
 const TLS: Provider = Provider::Rustls(CryptoMode::Ring);
 
+/// If set, this replaces the credentials, HTTP client, timeouts and retries of every client in the
+/// process. It exists for `inboxctl`, and is not stable.
+#[cfg(feature = "aws-override")]
+#[doc(hidden)]
+pub static OVERRIDE: std::sync::OnceLock<SdkConfig> = std::sync::OnceLock::new();
+
 /// Returns the configuration for an SDK client. `service` is the service's suffix in the variable
 /// `AWS_ENDPOINT_URL_...`, such as `SQS`.
 #[cfg(feature = "aws-sdk")]
@@ -40,6 +46,12 @@ pub fn config(region: String, service: &str) -> SdkConfig {
     const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1900);
     const ATTEMPTS_MAX: u32 = 2;
     const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+    #[cfg(feature = "aws-override")]
+    if let Some(config) = OVERRIDE.get() {
+        let mut config = config.to_builder().region(Region::new(region));
+        config.set_endpoint_url(endpoint_from_env(service));
+        return config.build();
+    }
     let http_client = aws_smithy_http_client::Builder::new()
         .tls_provider(TLS)
         .build_https();
@@ -103,6 +115,10 @@ pub fn endpoint_from_env(service: &str) -> Option<String> {
 ///
 /// <https://docs.aws.amazon.com/lambda/latest/dg/configuration-envvars.html>
 pub(crate) fn credentials() -> SharedCredentialsProvider {
+    #[cfg(feature = "aws-override")]
+    if let Some(provider) = OVERRIDE.get().and_then(SdkConfig::credentials_provider) {
+        return provider;
+    }
     #[cfg(feature = "aws-anywhere")]
     if std::env::var_os(crate::table::AWS_LAMBDA_RUNTIME_API.name).is_none() {
         return SharedCredentialsProvider::new(default_chain::Credentials::default());

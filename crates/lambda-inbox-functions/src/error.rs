@@ -8,7 +8,7 @@ use crate::queues::QueueError;
 use crate::retention_check::TooShort;
 use crate::settings::FunctionSettingsError;
 use crate::streams::{RecordsOutliveKeys, StreamUnknown};
-use lambda_inbox_connect::chain;
+use lambda_inbox_connect::{chain, sqlstate};
 use lambda_inbox_store::{
     BatchRowsError, GrantError, KeyError, LayoutError, MigrateError, PruneError, ReopenError,
 };
@@ -130,11 +130,7 @@ pub enum FunctionError {
     )]
     Lookup(#[source] sqlx::Error),
     /// A query that inspects the inbox failed.
-    #[error(
-        "the inbox cannot be read; if its tables are missing, or the role lacks privileges on \
-         them, run the migrate function, or `inboxctl migrate`; if that fails too, run `inboxctl \
-         doctor`"
-    )]
+    #[error("the inbox cannot be read; {}", inspect_advice(.0))]
     Inspect(#[source] sqlx::Error),
     /// A statement on the outbox table failed.
     #[error(
@@ -164,6 +160,11 @@ pub enum FunctionError {
         "no message was moved, because an id to skip is not a valid MessageId: {0}; copy the id from a dry run"
     )]
     SkipsNothing(String),
+    /// A redrive's `from` and `to` are the same queue.
+    #[error(
+        "no message was moved, because `from` and `to` are both {0}: pass the dead-letter queue as `from`, and its source queue as `to`"
+    )]
+    SameQueue(String),
 }
 
 lambda_inbox_connect::debug_is_text!(FunctionError);
@@ -185,6 +186,7 @@ impl From<FunctionError> for Diagnostic {
             | FunctionError::Layout(_)
             | FunctionError::Address { .. }
             | FunctionError::Swapped { .. }
+            | FunctionError::SameQueue(_)
             | FunctionError::NoKey
             | FunctionError::SkipsNothing(_)
             | FunctionError::DeduplicationId
@@ -216,6 +218,16 @@ impl From<FunctionError> for Diagnostic {
             error_message: chain(&error),
         }
     }
+}
+
+/// Returns the fix for a failed query. 57014 is a statement timeout, and 55P03 a lock timeout.
+fn inspect_advice(error: &sqlx::Error) -> &'static str {
+    if matches!(sqlstate(error).as_deref(), Some("57014" | "55P03")) {
+        return "the query timed out, so look for a transaction that blocks it, run VACUUM ANALYZE \
+                on the inbox's tables, or try again when the database is less busy";
+    }
+    "if its tables are missing, or the role lacks privileges on them, run the migrate function, or \
+     `inboxctl migrate`; if that fails too, run `inboxctl doctor`"
 }
 
 /// Awaits a query that inspects the inbox, and fails if it has not finished by `until`.

@@ -86,6 +86,6 @@ pub use streams::{RecordsOutliveKeys, StreamUnknown};
 // These exports exist for `inboxctl`, and are not stable.
 #[cfg(feature = "sqs")]
 #[doc(hidden)]
-pub use redrive::{IsDone, RedriveInput, redrive};
+pub use redrive::{IsDone, RedriveDetails, RedriveInput, redrive};
 #[doc(hidden)]
 pub use {migrate::Migrate, prune_input::Overrides};

@@ -90,7 +90,14 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
     Ok(match command {
         // Boxed, because the SDK's futures are nested too deeply for the compiler.
         Command::Redrive(input) => {
-            OperateAnswer::Redrive(Box::pin(redrive(input, None, until)).await?)
+            let (report, details) = Box::pin(redrive(input, None, None, until)).await?;
+            let would_delete = details.would_delete.join(" ");
+            tracing::info!(
+                would_delete,
+                ages_lost = details.ages_lost,
+                "redrive details"
+            );
+            OperateAnswer::Redrive(report)
         }
         Command::Relay(input) => OperateAnswer::Relay(Box::pin(relay(input, until)).await?),
         Command::Outbox(input) => OperateAnswer::Outbox(outbox(input, until).await?),

@@ -3,13 +3,16 @@
 use crate::call::{Common, Error};
 use crate::commands::parked::{self, WithParked};
 use crate::print::{self, format_count, format_time, table};
-use lambda_inbox_functions::inspect::{AskStatus, Status};
+use lambda_inbox_functions::inspect::{AskStatus, Count, Status};
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
 /// How often `--watch` refreshes the output.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The query stops once it has counted more failures than this.
+const FAILURES_COUNTED_MAX: i64 = 10_000;
 
 /// The ANSI sequence that moves the cursor to the top left and clears the terminal.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
@@ -79,10 +82,18 @@ fn format_status(status: &Status) -> String {
     }
     if !status.failures.is_empty() {
         text += "\nFailed attempts in the last hour\n";
+        // All rows share one limit, so if it was reached, each count is a lower bound.
+        let total: i64 = status.failures.iter().map(|failure| failure.count).sum();
         for failure in &status.failures {
+            let count = match total > FAILURES_COUNTED_MAX {
+                true => Count::AtLeast(failure.count.min(FAILURES_COUNTED_MAX)),
+                false => Count::Exactly(failure.count),
+            };
             text += &format!(
                 "{:>7}  {}  {}\n",
-                failure.count, failure.consumer, failure.outcome
+                format_count(count),
+                failure.consumer,
+                failure.outcome
             );
         }
     }

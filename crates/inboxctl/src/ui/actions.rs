@@ -319,8 +319,8 @@ async fn run_redrive(
         keys_kept: None,
     };
     let _guard = app.dlq_lock.lock().await;
-    match redrive::run_until_done(&app.common, &input, None, drop).await {
-        Ok(report) => Ok((report, name)),
+    match redrive::run_until_done(&app.common, &input, None, &None, drop).await {
+        Ok((report, _)) => Ok((report, name)),
         Err(error) if app.common.function.is_some() => {
             let hint = "The redrive runs in the function, which needs network access to SQS: see \
                 the template's ReachesSqs parameter";
@@ -364,7 +364,7 @@ fn describe_redrive(report: &Redriven, consumer: &str, to: &str) -> Vec<String> 
         report
             .error
             .iter()
-            .map(|error| format!("The redrive stopped: {error}")),
+            .map(|error| format!("The redrive did not complete: {error}")),
     );
     if report.dry_run && report.finished && report.unseen > 0 {
         facts.push(format!(

@@ -2,7 +2,7 @@
 //! process, with the user's own permissions.
 
 use super::{App, value_for};
-use crate::call::{Error, aws_config, find_queue, region};
+use crate::call::{Error, aws_config, region};
 use crate::doctor::parts::function_name;
 use aws_sdk_cloudwatch::primitives::DateTime;
 use aws_sdk_cloudwatch::types::{Dimension, Metric, MetricDataQuery, MetricStat};
@@ -26,7 +26,7 @@ pub(super) async fn queue(app: &App, consumer: &str) -> Result<Queue, Error> {
 }
 
 async fn find_by_name(name: &str) -> Result<Queue, Error> {
-    let queue = find_queue(name, &region(name).await?).await;
+    let queue = Queue::find(name, &region(name).await?).await;
     Ok(queue.map_err(|error| format!("the queue {name}: {}", text(&error)))?)
 }
 

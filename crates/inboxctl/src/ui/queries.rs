@@ -223,7 +223,7 @@ async fn search_dlq(
             seconds,
         },
         query,
-        Some(queue),
+        Some(&queue),
         with_body,
         drop,
     )

@@ -4,7 +4,7 @@ use super::consumer::{Consumer, InboxAnswer, SEE_LOG_HINT, Warnings};
 use super::report::{CheckResult, Problem, request_error};
 use super::target::Target;
 use super::wait::poll_until_found;
-use crate::call::{Error, find_queue};
+use crate::call::Error;
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
 use humantime::format_duration;
 use lambda_inbox::sqs::Queue;
@@ -170,7 +170,7 @@ impl<'a> Probe<'a> {
         let target = self.target;
         target.require_probe_delivery()?;
         target.require_single_reader().await?;
-        let queue = find_queue(&target.queue_arn, &target.region)
+        let queue = Queue::find(&target.queue_arn, &target.region)
             .await
             .map_err(request_error("sqs:GetQueueUrl"))?;
         let message_id = self.send(&queue).await?;

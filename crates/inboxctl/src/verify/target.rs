@@ -2,7 +2,7 @@
 //! (a test message) can reach only that function.
 
 use super::report::{CheckResult, Problem, request_error};
-use crate::call::{Error, aws_config, find_queue, region};
+use crate::call::{Error, aws_config, region};
 use crate::doctor::parts::{Environment, account_id, are_in_different_accounts, function_name};
 use aws_sdk_lambda::Client;
 use aws_sdk_lambda::error::ProvideErrorMetadata;
@@ -12,7 +12,7 @@ use aws_sdk_lambda::types::{
     LastUpdateStatus,
 };
 use lambda_inbox::address::name_of;
-use lambda_inbox::sqs::Attributes;
+use lambda_inbox::sqs::{Attributes, Queue};
 use lambda_inbox_connect::setting::Setting;
 use lambda_inbox_connect::{read_url, table};
 use std::collections::HashMap;
@@ -203,7 +203,7 @@ impl Target {
     }
 
     pub(super) async fn attributes_of(&self, queue_arn: &str) -> Result<Attributes, Error> {
-        let queue = find_queue(queue_arn, &self.region).await;
+        let queue = Queue::find(queue_arn, &self.region).await;
         let queue = queue.map_err(request_error("sqs:GetQueueUrl"))?;
         let attributes = queue.attributes().await;
         attributes.map_err(request_error("sqs:GetQueueAttributes"))

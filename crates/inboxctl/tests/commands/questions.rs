@@ -214,3 +214,34 @@ async fn a_cut_list_of_the_outbox_says_so_and_has_the_parked_message() {
     assert!(lines[99].contains("parked to parcels"), "{list}");
     assert!(lines[100].contains("there may be more"), "{list}");
 }
+
+#[tokio::test]
+async fn status_marks_a_failure_count_that_has_reached_its_limit() {
+    let mut world = World::migrated().await;
+    world
+        .sql(
+            "INSERT INTO lambda_inbox.inbox_failure (consumer, outcome, error, receive_count) \
+         SELECT 'shop', 'failed', 'no stock', 1 FROM generate_series(1, 10000)",
+        )
+        .await;
+    assert!(world.run(&["status"]).good().contains(" 10000  shop"));
+    world.failure("shop", "o-1").await;
+    assert!(world.run(&["status"]).good().contains(" 10000+  shop"));
+}
+
+#[tokio::test]
+async fn a_query_that_times_out_does_not_advise_migrating() {
+    let mut world = World::migrated().await;
+    let name = world.database.name().to_owned();
+    world
+        .sql(&format!(
+            "ALTER DATABASE \"{name}\" SET lock_timeout = '200ms'"
+        ))
+        .await;
+    world.sql("BEGIN; LOCK lambda_inbox.inbox").await;
+    let error = world.run(&["status"]).failed(3);
+    assert!(
+        error.contains("timed out") && !error.contains("migrate"),
+        "{error}"
+    );
+}

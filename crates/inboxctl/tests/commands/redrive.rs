@@ -36,7 +36,7 @@ pub(crate) async fn sqs(visible: &str, hidden: &str) -> MockServer {
 pub(crate) fn redrive(sqs: &MockServer, world: &World, queue: &str, flag: &str) -> Value {
     let queues = format!("--from {0}/1/dead-{queue} --to {0}/1/{queue}", sqs.uri());
     let line = format!("redrive {queues} --consumer shop --key message-id --json {flag}");
-    with_aws(sqs, Some(world), &line).json()
+    with_aws(sqs, Some(world), &line).json_whatever_the_code()
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ pub(crate) async fn entries(sqs: &MockServer, action: &str) -> Vec<Value> {
     let mut requests = sqs.received_requests().await.unwrap();
     requests.retain(|it| it.headers["x-amz-target"] == format!("AmazonSQS.{action}"));
     let bodies = requests.iter().map(|it| it.body_json::<Value>().unwrap());
-    bodies.map(|mut body| body["Entries"][0].take()).collect()
+    bodies.map(|body| body["Entries"][0].clone()).collect()
 }
 
 #[tokio::test]

@@ -336,7 +336,15 @@ async fn a_letter_whose_key_is_in_dynamodb_does_not_go_back() {
     let put = json!({ "TableName": "keys", "Item": item });
     shop.call("dynamodb", "DynamoDB_20120810.PutItem", put)
         .await;
-    shop.assert_moves("shop", [1, 1, 0]);
+    let preview = shop.redrive("shop --dry-run");
+    assert!(
+        preview
+            .log
+            .contains("warning: the key retention is unknown")
+    );
+    assert_eq!(preview.json()["would_delete"], json!([id]));
+    shop.letter_of_age(15).await;
+    shop.assert_moves("shop --keys-kept 14d", [1, 1, 1]);
 }
 
 #[tokio::test]
@@ -351,15 +359,18 @@ async fn a_letter_that_is_done_in_redis_does_not_go_back_but_a_claimed_one_does(
         let key = format!("lambda-inbox|shop|sqs|{}", shop.letter("a", "b").await);
         redis.ask(&["SET", &key, value]).await.unwrap();
     }
-    shop.assert_moves("shop", [2, 1, 0]);
+    shop.assert_moves("shop --keys-kept 14d", [2, 1, 0]);
 }
 
 #[tokio::test]
 async fn a_function_gets_no_new_field_unasked_and_refuses_a_misspelt_one() {
     use lambda_inbox_functions::{Redrive, RedriveInput, Redriven};
+    let report = Redriven {
+        finished: true,
+        ..Redriven::default()
+    };
     let lambda = MockServer::start().await;
-    let answer =
-        ResponseTemplate::new(200).set_body_json(json!({ "redrive": Redriven::default() }));
+    let answer = ResponseTemplate::new(200).set_body_json(json!({ "redrive": report }));
     Mock::given(any()).respond_with(answer).mount(&lambda).await;
     with_aws(
         &lambda,
@@ -372,4 +383,42 @@ async fn a_function_gets_no_new_field_unasked_and_refuses_a_misspelt_one() {
     serde_json::from_value::<Redrive>(sent.clone()).unwrap();
     sent["dryrun"] = true.into();
     serde_json::from_value::<RedriveInput>(sent).unwrap_err();
+}
+
+#[tokio::test]
+async fn on_a_fifo_queue_all_messages_behind_a_skipped_one_move_in_order() {
+    let shop = Shop::open("LAMBDA_INBOX_RETENTION", "9d".into()).await;
+    for name in ["dead.fifo", "shop.fifo"] {
+        let attributes = json!({ "FifoQueue": "true", "ContentBasedDeduplication": "true" });
+        shop.sqs(
+            "CreateQueue",
+            json!({ "QueueName": name, "Attributes": attributes }),
+        )
+        .await;
+    }
+    let [from, to] =
+        ["dead", "shop"].map(|name| format!("{}/{}/{name}.fifo", shop.url, shop.account));
+    let mut ids = Vec::new();
+    for number in 0..23 {
+        let message =
+            json!({ "QueueUrl": from, "MessageBody": number.to_string(), "MessageGroupId": "g" });
+        let sent = shop.sqs("SendMessage", message).await;
+        ids.push(sent["MessageId"].as_str().unwrap().to_owned());
+    }
+    let skip = format!("--skip {} --skip {}", ids[2], ids[15]);
+    let line = format!(
+        "redrive --from {from} --to {to} --consumer shop --key other --keys-kept 9d --yes --json {skip}"
+    );
+    let report = with_variables(&Vec::from_iter(line.split(' ')), &shop.all_variables()).json();
+    assert_eq!(
+        [&report["sent"], &report["left"], &report["unseen"]],
+        [21, 2, 0]
+    );
+    for number in (0..23).filter(|number| ![2, 15].contains(number)) {
+        let received = shop.sqs("ReceiveMessage", json!({ "QueueUrl": to })).await;
+        let message = &received["Messages"][0];
+        assert_eq!(message["Body"], number.to_string());
+        let receipt = json!({ "QueueUrl": to, "ReceiptHandle": message["ReceiptHandle"] });
+        shop.sqs("DeleteMessage", receipt).await;
+    }
 }

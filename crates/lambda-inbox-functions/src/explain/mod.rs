@@ -6,7 +6,7 @@ mod list;
 mod search;
 
 pub use list::{Listed, list};
-pub use search::{Letter, Queues};
+pub use search::{Letter, Queues, search_queues};
 
 use crate::connect::connect;
 use crate::error::{FunctionError, query_with_deadline};
@@ -51,16 +51,16 @@ pub struct Story {
 pub async fn story(
     mut command: Explain,
     query_database: impl AsyncFn(&Explain) -> Result<Explanation, BoxError>,
-    queue: Option<Queue>,
+    queue: Option<&Queue>,
     include_body: bool,
     progress: impl Fn(usize),
 ) -> Result<Story, BoxError> {
     let mut database = query_database(&command).await?;
-    let queue = match &queue {
+    let queue = match queue {
         Some(queue) => Some(
-            Box::pin(search::search_queues(
+            Box::pin(search_queues(
                 queue,
-                &database,
+                search::known_ids(&database),
                 include_body,
                 progress,
             ))

@@ -58,11 +58,10 @@ pub struct Letter {
     pub body: Option<String>,
 }
 
-/// Reads the message counts of `queue`, and searches its DLQ for the message that `explanation`
-/// describes.
-pub(super) async fn search_queues(
+/// Reads the message counts of `queue`, and searches its DLQ for a message with one of `ids`.
+pub async fn search_queues(
     queue: &Queue,
-    explanation: &Explanation,
+    ids: HashSet<&str>,
     include_body: bool,
     progress: impl Fn(usize),
 ) -> Result<Queues, BoxError> {
@@ -79,7 +78,6 @@ pub(super) async fn search_queues(
     };
     let dlq_client = Queue::find(&dlq.arn(), &dlq.region).await;
     let name = dlq.name;
-    let ids = known_ids(explanation);
     let mut scan = DlqScan::new(
         dlq_client.map_err(|error| describe_error(&name, text(&error)))?,
         VISIBILITY_TIMEOUT,
@@ -111,7 +109,7 @@ pub(super) async fn search_queues(
 }
 
 /// Returns the requested id, and all other ids that the database has for the same message.
-fn known_ids(explanation: &Explanation) -> HashSet<&str> {
+pub(super) fn known_ids(explanation: &Explanation) -> HashSet<&str> {
     let keys = explanation.keys.iter();
     let keys = keys.flat_map(|key| [&key.message_id, &key.transport_message_id]);
     let failures = explanation.failures.iter();
@@ -125,14 +123,15 @@ fn known_ids(explanation: &Explanation) -> HashSet<&str> {
     ids.map(String::as_str).collect()
 }
 
-/// Scans the DLQ for a message that came from `queue` and mentions any of `ids`. Gives up when a
-/// scan limit is reached.
+/// Scans the DLQ for the message from `queue` that has one of `ids`. If the scan ends or reaches a
+/// limit without finding it, returns the first message that mentions one of them.
 async fn find_message(
     scan: &mut DlqScan,
     queue: &str,
     ids: &HashSet<&str>,
     progress: impl Fn(usize),
 ) -> Result<Option<Message>, String> {
+    let mut first_mention = None;
     let mut repeated_batches = 0;
     while repeated_batches < REPEATED_BATCHES_MAX
         && scan.seen_ids.len() < MESSAGES_MAX
@@ -144,14 +143,17 @@ async fn find_message(
         } else {
             0
         };
-        let mut from_queue = messages
+        let from_queue = messages
             .into_iter()
             .filter(|message| !is_from_another_queue(message, queue));
-        if let Some(message) = from_queue.find(|message| mentions_any(ids, message)) {
-            return Ok(Some(message));
+        for message in from_queue.filter(|message| mentions_any(ids, message)) {
+            if is_same_message(ids, &message) {
+                return Ok(Some(message));
+            }
+            first_mention.get_or_insert(message);
         }
     }
-    Ok(None)
+    Ok(first_mention)
 }
 
 /// Returns whether one of `ids` is the message's MessageId, its outbox id or the original MessageId

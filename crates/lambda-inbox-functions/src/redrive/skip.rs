@@ -6,6 +6,7 @@ use crate::dead_letters::DlqScan;
 use crate::error::FunctionError;
 use crate::sqs::sqs_error;
 use lambda_inbox_store::stored_id;
+use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
 pub(super) const UNMATCHED_REASON: &str =
@@ -17,6 +18,7 @@ pub(super) const UNMATCHED_REASON: &str =
 pub(super) async fn validate_ids(
     command: &Redrive,
     scan: &mut DlqScan,
+    interrupt: &Receiver<bool>,
     until: Instant,
 ) -> Result<(), FunctionError> {
     let now = Instant::now();
@@ -24,6 +26,7 @@ pub(super) async fn validate_ids(
     let mut has_more = Ok(true);
     while has_more == Ok(true)
         && !unmatched_malformed_ids(command, scan).is_empty()
+        && !*interrupt.borrow()
         && Instant::now() < until
     {
         has_more = scan.next_batch().await.map(|messages| messages.is_some());

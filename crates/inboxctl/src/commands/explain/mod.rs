@@ -2,18 +2,19 @@
 
 mod timeline;
 
-use crate::call::{Common, Error, find_queue, region};
+use crate::call::{Common, Error, has_database, region};
 use crate::commands::parked::{self, WithParked};
 use crate::dynamodb::DynamoDbKeys;
 use crate::print;
 use crate::progress::Progress;
-use lambda_inbox::sqs;
-use lambda_inbox_functions::explain::story;
+use lambda_inbox::sqs::{self, Queue};
+use lambda_inbox_functions::explain::{search_queues, story};
 use lambda_inbox_functions::inspect::Explain;
 use lambda_inbox_functions::parked::ParkedRecord;
+use std::cell::Cell;
 use std::process::ExitCode;
 
-pub(crate) const HELP: &str = "Shows when the message was processed, and by which delivery. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --queue, the command also searches the DLQ. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
+pub(crate) const HELP: &str = "Shows when the message was processed, and by which delivery. Failed attempts and their errors are shown only if the consumer has LAMBDA_INBOX_FAILURE_LOG=on. With --queue, the command also searches the DLQ, even if there is no database to read. For a record from a stream or broker, it shows whether the record is stored for an automatic retry or parked until you retry it.
 
 UUIDs are not case-sensitive, but any other ID must match exactly.
 
@@ -38,7 +39,7 @@ pub(crate) async fn run(
     }
     let mut found_queue = None;
     if let Some(name) = &queue {
-        let queue = find_queue(name, &region(name).await?).await;
+        let queue = Queue::find(name, &region(name).await?).await;
         found_queue =
             Some(queue.map_err(|error| format!("the queue {name}: {}", sqs::text(&error)))?);
     }
@@ -56,7 +57,27 @@ pub(crate) async fn run(
         }
         None => common.call(command).await,
     };
-    let answer = story(command, query, found_queue, show_body, report_progress).await?;
+    let has_read_keys = Cell::new(false);
+    let query = async |command: &Explain| query(command).await.inspect(|_| has_read_keys.set(true));
+    let answer = story(
+        command,
+        query,
+        found_queue.as_ref(),
+        show_body,
+        report_progress,
+    )
+    .await;
+    if answer.is_err()
+        && !has_read_keys.get()
+        && let Some(queue) = &found_queue
+    {
+        print_dlq_search(common, queue, &id, show_body).await?;
+        if dynamodb.is_none() && common.function.is_none() && !has_database() {
+            lambda_inbox_connect::check_environment()?;
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
+    let answer = answer?;
     let parked = match dynamodb {
         Some(_) => None,
         None => parked::try_look_up(common, Some(id), consumer).await,
@@ -84,4 +105,22 @@ pub(crate) async fn run(
         ),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Searches only the DLQ. The JSON omits `keys`, because an empty list would mean "not processed".
+async fn print_dlq_search(
+    common: &Common,
+    queue: &Queue,
+    id: &str,
+    show_body: bool,
+) -> Result<(), Error> {
+    eprintln!(
+        "note: no database was read, so this does not show whether the message was processed"
+    );
+    let queues = Box::pin(search_queues(queue, [id].into(), show_body, drop)).await?;
+    match common.json {
+        true => print::json(&serde_json::json!({ "id": id, "queue": queues }))?,
+        false => println!("{}", timeline::describe_queues(&queues, true)),
+    }
+    Ok(())
 }

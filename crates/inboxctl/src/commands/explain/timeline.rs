@@ -216,7 +216,7 @@ fn conclusions(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> Ve
 
 /// Describes the result of the DLQ search. If the inbox has no key for the message
 /// (`is_key_missing`), it also points out that the message may still be in the source queue.
-fn describe_queues(queues: &Queues, is_key_missing: bool) -> String {
+pub(super) fn describe_queues(queues: &Queues, is_key_missing: bool) -> String {
     let Queues {
         queue,
         waiting,

@@ -1,7 +1,7 @@
 //! Reads the settings of SQS queues.
 
 use super::AccountReader;
-use crate::call::{Error, find_queue};
+use crate::call::Error;
 use crate::doctor::model::fix_target::FixTarget;
 use crate::doctor::model::parts::{Queue, Redrive};
 use crate::doctor::model::setting::Setting;
@@ -9,7 +9,7 @@ use aws_sdk_cloudwatch::primitives::DateTime;
 use aws_sdk_cloudwatch::types::{Dimension, Statistic};
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use lambda_inbox::address::name_of;
-use lambda_inbox::sqs::Attributes;
+use lambda_inbox::sqs::{self, Attributes};
 use std::time::{Duration, SystemTime};
 
 impl AccountReader {
@@ -74,7 +74,7 @@ impl AccountReader {
         is_dead_letter_queue: bool,
     ) -> Result<Option<(String, Attributes)>, Error> {
         let name = name_of(arn);
-        let lookup = find_queue(arn, &self.region).await;
+        let lookup = sqs::Queue::find(arn, &self.region).await;
         if lookup.as_ref().is_err_and(is_missing_queue) {
             self.note_missing_queue(name, is_dead_letter_queue);
             return Ok(None);

@@ -1,22 +1,30 @@
 //! `inboxctl redrive`: moves messages from a dead-letter queue (DLQ) back to their queue.
 
+mod report;
+
+use self::report::{has_failed, print_json, print_text};
 use crate::call::{
     COMMAND_TIMEOUT, Common, EXIT_FAILURE, Error, NO_DATABASE, has_database, has_redis_or_dynamodb,
+    has_retention, prepare_database_login,
 };
 use crate::dynamodb;
+use crate::interrupt::{self, EXIT_INTERRUPTED};
 use crate::print;
 use crate::progress::Progress;
 use crate::prompt::ask;
 use clap::error::ErrorKind;
 use lambda_inbox::redis::KeyReader;
-use lambda_inbox_connect::table::{DATABASE_URL, DB_HOST, DB_SECRET_ARN, REDIS_URL};
-use lambda_inbox_functions::{IsDone, KeyKind, RedriveInput, Redriven, duration, redrive};
+use lambda_inbox_connect::table::{
+    DATABASE_URL, DB_HOST, DB_SECRET_ARN, DYNAMODB_TABLE, REDIS_URL, RETENTION,
+};
+use lambda_inbox_functions::{
+    IsDone, KeyKind, RedriveDetails, RedriveInput, Redriven, duration, redrive,
+};
 use lambda_inbox_store::{Consumer, Key};
-use serde::Serialize;
-use std::collections::BTreeMap;
 use std::io::{IsTerminal, stdin};
 use std::process::ExitCode;
 use std::sync::Arc;
+use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -26,11 +34,13 @@ If you cannot reach the database, pass --key other and the key retention as --ke
 
 If a --skip value is not a valid MessageId, nothing is moved. If it is valid but matches no message in the DLQ, you get a warning before the confirmation prompt. With --yes, the warning comes after the redrive.
 
-For messages from an outbox, use --key message-id. On a FIFO queue, messages keep their order within each group, unless you leave some out with --skip or --only.
+For messages from an outbox, use --key message-id. On a FIFO queue, messages keep their order within each group, unless you leave some out with --skip or --only. But they arrive behind any newer messages in the queue, so after an outage, follow docs/runbooks/fifo-outage.md instead.
 
 SQS allows ten attributes per message. A message that already has ten has no room for its original MessageId, so it stays in the DLQ. --key other redrives it anyway, which is safe only if the consumer's key is not the MessageId.
 
-For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE.
+For an inbox on DynamoDB, set LAMBDA_INBOX_DYNAMODB_TABLE. On DynamoDB and Redis, also pass the consumer's key retention as --keys-kept, or the age is not checked.
+
+The exit code is 3 if SQS refuses a request, or if messages could not be read. Ctrl-C stops after the current batch, and makes the remaining messages visible again. It does not stop the function that --function has invoked.
 
 To confirm that a redriven message was processed, pass its key to `inboxctl explain`. --dry-run prints MessageIds, so if your consumer takes its key from the body, search for that value instead, such as the order ID.
 
@@ -40,16 +50,6 @@ Example:
 
 /// The safety warning for `--keys-kept`, which is included in several errors and warnings.
 const SAFE_ONLY_IF: &str = "safe only if the consumer takes its key from the body or an attribute, and not from the MessageId";
-
-/// The output of `--json`. It always includes `reasons` and `error`, whereas [`Redriven`] omits
-/// them if they are empty.
-#[derive(Serialize)]
-struct JsonReport {
-    reasons: BTreeMap<String, String>,
-    error: Option<String>,
-    #[serde(flatten)]
-    report: Redriven,
-}
 
 pub(crate) async fn run(
     common: &Common,
@@ -93,43 +93,64 @@ pub(crate) async fn run(
             );
             None
         });
-    if let Some(retention) = input.keys_kept.map(duration::show) {
+    if let Some(retention) = input.keys_kept.map(duration::show)
+        && !can_read_keys
+    {
         eprintln!(
             "The consumer will skip messages that it has already processed, as long as their keys are kept ({retention}).\n\
              This redrive is {SAFE_ONLY_IF}."
+        );
+    }
+    let knows_retention = input.keys_kept.is_some() || has_retention();
+    if reads_redis_or_dynamodb(common) && !knows_retention && !input.older_than_keys {
+        eprintln!(
+            "warning: the key retention is unknown, so a message whose key has expired is redriven, \
+             and may be processed twice; pass the consumer's {RETENTION} as --keys-kept"
         );
     }
     if !command.dry_run && !confirm(common, &input, lookup.as_deref(), yes).await? {
         return Ok(ExitCode::SUCCESS);
     }
     let progress = Progress::new("redriving messages");
-    let mut report = run_until_done(common, &input, lookup.as_deref(), |message| {
-        progress.set_message(message)
-    })
-    .await?;
+    let interrupt = common.function.is_none().then(interrupt::subscribe);
+    let show_progress = |message| progress.set_message(message);
+    let (report, details) =
+        run_until_done(common, &input, lookup.as_deref(), &interrupt, show_progress).await?;
     drop(progress);
+    warn_about_result(&input, &report, &details);
+    let code = match interrupt {
+        Some(interrupt) if *interrupt.borrow() => EXIT_INTERRUPTED,
+        _ if has_failed(&input.command, &report) => EXIT_FAILURE,
+        _ => 0,
+    };
+    match common.json {
+        true => print_json(report, details)?,
+        false => print_text(&report, &details, can_read_keys),
+    }
+    Ok(code.into())
+}
+
+fn warn_about_result(input: &RedriveInput, report: &Redriven, details: &RedriveDetails) {
     if !input.command.dry_run {
-        warn_about_unmatched_skips(&input, &report);
+        warn_about_unmatched_skips(input, report);
     }
     let matched_nothing =
         report.finished && report.sent + report.booked == 0 && report.reasons.is_empty();
     if input.command.only.is_some() && matched_nothing {
         eprintln!("note: --only matched no message, so nothing was moved");
     }
-    let code = if report.error.is_some() {
-        EXIT_FAILURE
-    } else {
-        0
-    };
-    match common.json {
-        true => print::json(&JsonReport {
-            reasons: std::mem::take(&mut report.reasons),
-            error: report.error.take(),
-            report,
-        })?,
-        false => print_text(&report, can_read_keys),
+    if details.ages_lost > 0 {
+        eprintln!(
+            "warning: {} had no room for the original send time, so a later redrive will count the age from now",
+            print::pluralize(details.ages_lost, "message")
+        );
     }
-    Ok(code.into())
+}
+
+/// Returns whether the command looks up keys in Redis or DynamoDB, which record no retention.
+fn reads_redis_or_dynamodb(common: &Common) -> bool {
+    let reads_redis = REDIS_URL.in_env().is_some() && common.function.is_none() && !has_database();
+    reads_redis || dynamodb::table_name(common).is_some()
 }
 
 /// Returns an error message if `--keys-kept` conflicts with another argument or with the
@@ -137,7 +158,9 @@ pub(crate) async fn run(
 fn keys_kept_conflict(common: &Common, input: &RedriveInput) -> Option<String> {
     input.keys_kept?;
     let reason = "because the database knows the actual key retention";
-    if common.function.is_some() {
+    if reads_redis_or_dynamodb(common) {
+        None
+    } else if common.function.is_some() {
         Some(format!(
             "--keys-kept cannot be used with --function, {reason}: remove --function to redrive from this machine, \
              or remove --keys-kept if the function can reach SQS"
@@ -174,8 +197,12 @@ async fn confirm(
         dry_run.command.dry_run = true;
         dry_run.command.per_second = None;
         let progress = Progress::new("looking for the messages to skip");
-        let preview = run_until_done(common, &dry_run, lookup, |_| {}).await?;
+        let interrupt = common.function.is_none().then(interrupt::subscribe);
+        let (preview, _) = run_until_done(common, &dry_run, lookup, &interrupt, drop).await?;
         drop(progress);
+        if interrupt.is_some_and(|interrupt| *interrupt.borrow()) {
+            std::process::exit(EXIT_INTERRUPTED.into());
+        }
         if !preview.finished || preview.unseen > 0 {
             eprintln!(
                 "warning: not all messages could be read, so the --skip ids were not checked"
@@ -211,10 +238,9 @@ fn warn_about_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
 }
 
 /// Returns a function that looks up keys in DynamoDB or Redis, or `None` if neither is configured.
-/// DynamoDB is ignored if `--function` is set.
 ///
-/// Fails if the keys are in Redis, but Postgres or `--function` is configured too. It also makes
-/// one test lookup, so that a connection or permission problem fails early.
+/// Fails if either is combined with `--function`, or Redis with Postgres. It also makes one test
+/// lookup, so that a connection or permission problem fails early.
 async fn key_lookup(common: &Common, consumer: &str) -> Result<Option<Box<IsDone>>, Error> {
     let table = dynamodb::DynamoDbKeys::from_env(common)
         .await?
@@ -232,6 +258,9 @@ async fn key_lookup(common: &Common, consumer: &str) -> Result<Option<Box<IsDone
             let keys = Arc::clone(&keys);
             Box::pin(async move { keys.is_done(&consumer, &key).await })
         }),
+        (None, None) if DYNAMODB_TABLE.in_env().is_some() => {
+            return Err(format!("with --function, this command ignores {DYNAMODB_TABLE}").into());
+        }
         (None, None) => return Ok(None),
     };
     lookup(Consumer::new(consumer)?, Key::new("sqs", "probe")?).await?;
@@ -245,19 +274,24 @@ pub(crate) async fn run_until_done(
     common: &Common,
     input: &RedriveInput,
     lookup: Option<&IsDone>,
+    interrupt: &Option<Receiver<bool>>,
     report_progress: impl Fn(String),
-) -> Result<Redriven, Error> {
+) -> Result<(Redriven, RedriveDetails), Error> {
     let mut total = Redriven::default();
+    let mut details = RedriveDetails::default();
     while !total.finished && total.error.is_none() {
-        let run = if lookup.is_some() || input.keys_kept.is_some() {
-            Box::pin(redrive(
-                input.clone(),
-                lookup,
-                Instant::now() + COMMAND_TIMEOUT,
-            ))
-            .await?
-        } else {
+        let run = if common.function.is_some() {
             common.call(input).await?
+        } else {
+            if input.keys_kept.is_none() && !reads_redis_or_dynamodb(common) {
+                prepare_database_login().await?;
+            }
+            let until = Instant::now() + COMMAND_TIMEOUT;
+            let (run, latest) =
+                Box::pin(redrive(input.clone(), lookup, interrupt.clone(), until)).await?;
+            details.would_delete = latest.would_delete;
+            details.ages_lost += latest.ages_lost;
+            run
         };
         let is_stuck = run.sent + run.booked == 0 || run.unseen > 0;
         total = Redriven {
@@ -272,56 +306,5 @@ pub(crate) async fn run_until_done(
             break;
         }
     }
-    Ok(total)
-}
-
-fn print_text(report: &Redriven, can_read_keys: bool) {
-    let (sent_label, deleted_label) = match report.dry_run {
-        true => (
-            "would be redriven",
-            "would be deleted, because they were already processed",
-        ),
-        false => (
-            "redriven",
-            "were deleted, because they were already processed",
-        ),
-    };
-    println!("{:>6} {sent_label}", report.sent);
-    for id in &report.would_go_back {
-        println!("       {id}");
-    }
-    if can_read_keys {
-        println!("{:>6} {deleted_label}", report.booked);
-    }
-    println!("{:>6} stay in the dead-letter queue", report.left);
-    if !report.would_go_back.is_empty() {
-        println!(
-            "The consumer's log shows why each message failed; with the failure log, `inboxctl explain` does too."
-        );
-    }
-    if report.unseen > 0 && !report.finished {
-        println!(
-            "{:>6} more could not be read: they are in flight in another run, or SQS's count is \
-             out of date. Try again in five minutes.",
-            report.unseen
-        );
-    } else if report.unseen > 0 {
-        println!(
-            "{:>6} could not be read: SQS returns only the first ten messages in a message group \
-             until those are deleted",
-            report.unseen
-        );
-    }
-    for (id, reason) in &report.reasons {
-        println!(
-            "       {}",
-            print::escape_for_terminal(&format!("{id}: {reason}"))
-        );
-    }
-    if let Some(error) = &report.error {
-        println!("The redrive stopped: {error}");
-    }
-    if !report.finished {
-        println!("Not all messages were read. Run the command again.");
-    }
+    Ok((total, details))
 }

@@ -1,0 +1,104 @@
+//! Configures the AWS clients for a user's machine, where credentials can be slow to load and
+//! requests may have to go through a proxy.
+
+use aws_config::retry::RetryConfig;
+use aws_config::timeout::TimeoutConfig;
+use aws_config::{BehaviorVersion, SdkConfig};
+use aws_credential_types::provider::error::CredentialsError;
+use aws_credential_types::provider::{self, ProvideCredentials, future};
+use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider, SharedHttpClient};
+use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
+use aws_smithy_http_client::{Builder, Connector, proxy::ProxyConfig};
+use lambda_inbox_connect::aws::{NO_CREDENTIALS, OVERRIDE};
+use std::time::{Duration, SystemTime};
+use tokio::sync::Mutex;
+
+/// The maximum number of attempts for an AWS request. It allows for throttling, because all tools
+/// in an account share Lambda's limit of 15 control plane requests per second.
+pub(crate) const ATTEMPTS_MAX: u32 = 7;
+/// The delay before the first retry. It doubles with each further retry.
+pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+/// The time limit for a request, including its retries and the wait for credentials.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
+/// Credentials are loaded again this long before they expire.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
+/// Credentials without an expiry are loaded again after this time, as in the SDK's own cache.
+const DEFAULT_LIFETIME: Duration = Duration::from_secs(15 * 60);
+
+/// Configures every client in this process, including those that the libraries create. With no
+/// Lambda deadline to meet, they can wait and retry for longer than a function's clients.
+pub(crate) fn configure_clients() {
+    let retries = RetryConfig::standard()
+        .with_max_attempts(ATTEMPTS_MAX)
+        .with_initial_backoff(INITIAL_BACKOFF);
+    let timeouts = TimeoutConfig::builder()
+        .connect_timeout(Duration::from_secs(3))
+        .operation_attempt_timeout(Duration::from_secs(10))
+        .operation_timeout(OPERATION_TIMEOUT);
+    let config = SdkConfig::builder()
+        .behavior_version(BehaviorVersion::latest())
+        .credentials_provider(SharedCredentialsProvider::new(CachedCredentials))
+        .http_client(http_client())
+        .retry_config(retries)
+        .timeout_config(timeouts.build());
+    _ = OVERRIDE.set(config.build());
+}
+
+/// Loads the credentials ahead of a step that has a short time limit. That step reports any error.
+pub(crate) async fn preload_credentials() {
+    _ = tokio::time::timeout(OPERATION_TIMEOUT, CachedCredentials.provide_credentials()).await;
+}
+
+/// Returns a client that follows the proxy variables, which `Builder::build_https` would ignore.
+fn http_client() -> SharedHttpClient {
+    // The SDK would also follow `ALL_PROXY` alone, which the AWS CLI ignores.
+    let has_proxy = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
+        .iter()
+        .any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
+    Builder::new().build_with_connector_fn(move |settings, components| {
+        let mut connector = Connector::builder().tls_provider(Provider::Rustls(CryptoMode::Ring));
+        connector.set_proxy_config(has_proxy.then(ProxyConfig::from_env));
+        connector.set_connector_settings(settings.cloned());
+        connector.set_sleep_impl(components.and_then(|components| components.sleep_impl()));
+        connector.build()
+    })
+}
+
+/// The SDK's default credential chain, with one cache for all clients, so that a provider such as a
+/// password manager prompts only once.
+#[derive(Debug)]
+struct CachedCredentials;
+
+impl ProvideCredentials for CachedCredentials {
+    fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
+    where
+        Self: 'a,
+    {
+        // In its own task, a slow provider keeps running when an attempt times out.
+        future::ProvideCredentials::new(async {
+            let loading = tokio::spawn(load_credentials());
+            loading.await.map_err(CredentialsError::unhandled)?
+        })
+    }
+}
+
+async fn load_credentials() -> provider::Result {
+    static CACHE: Mutex<Option<(Credentials, SystemTime)>> = Mutex::const_new(None);
+    let mut cache = CACHE.lock().await;
+    let now = SystemTime::now();
+    if let Some((credentials, expiry)) = &*cache
+        && now + EXPIRY_MARGIN < *expiry
+    {
+        return Ok(credentials.clone());
+    }
+    let missing = || CredentialsError::not_loaded(NO_CREDENTIALS);
+    let loader = aws_config::defaults(BehaviorVersion::latest()).http_client(http_client());
+    let chain = loader.load().await.credentials_provider();
+    let credentials = match chain.ok_or_else(missing)?.provide_credentials().await {
+        Err(CredentialsError::CredentialsNotLoaded(_)) => return Err(missing()),
+        result => result?,
+    };
+    let expiry = credentials.expiry().unwrap_or(now + DEFAULT_LIFETIME);
+    *cache = Some((credentials.clone(), expiry));
+    Ok(credentials)
+}
