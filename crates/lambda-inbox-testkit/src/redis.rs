@@ -24,7 +24,7 @@ const START_ATTEMPTS: u32 = 3;
 /// A shell script that runs the server and kills it when stdin closes, which happens even if this
 /// process is killed.
 const SUPERVISOR_SCRIPT: &str =
-    r#"trap '' INT TERM; "$@" </dev/null & read -r _; kill -s KILL $!; wait"#;
+    r#"trap '' INT TERM HUP; "$@" </dev/null & read -r _; kill -s KILL $!; wait"#;
 
 /// A running server. Dropping it kills the server.
 #[derive(Debug)]
@@ -161,4 +161,21 @@ fn find_program() -> Option<OsString> {
             .find(is_runnable)
     };
     std::env::var_os("REDIS_SERVER").or_else(|| installed().map(OsString::from))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_server_is_stopped_even_after_its_terminal_has_closed() {
+        if crate::postgres::is_left_out("redis-server") {
+            return;
+        }
+        let mut redis = Redis::start().await.unwrap();
+        let hang_up = format!("kill -HUP {}", redis.supervisor.id());
+        Command::new("sh").args(["-c", &hang_up]).status().unwrap();
+        // The supervisor succeeds only after it has killed the server.
+        assert!(redis.supervisor.wait().unwrap().success());
+    }
 }

@@ -45,6 +45,9 @@ rm -f "$file"
 "#;
 
 /// A PgBouncer in transaction mode for one database. It is stopped when this value is dropped.
+///
+/// It listens on 127.0.0.1 and asks for no password, so while it runs, any user of this machine can
+/// connect to the server as the test's role.
 #[derive(Debug)]
 pub struct PgBouncer {
     port: u16,
@@ -182,9 +185,12 @@ pub(super) fn can_track_prepared_statements() -> bool {
 /// Returns the default contents of `pgbouncer.ini`. Authentication is disabled, because the port is
 /// on the loopback interface and the database is only for tests.
 fn base_ini(options: &PgConnectOptions, port: u16, sessions: u32) -> String {
-    let password = server::password(options);
+    let password = match server::password(options).as_str() {
+        "" => String::new(),
+        password => format!(" password='{}'", password.replace('\'', "''")),
+    };
     format!(
-        "[databases]\n* = host={} port={} user={} password={password}\n\
+        "[databases]\n* = host={} port={} user={}{password}\n\
          [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
          auth_type = any\npool_mode = transaction\nmax_client_conn = 200\n\
          default_pool_size = {sessions}\nserver_tls_sslmode = disable\n",

@@ -2,6 +2,7 @@
 
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Connection};
+use sqlx_core::percent_encoding::percent_decode_str;
 
 use super::PostgresError;
 
@@ -14,12 +15,11 @@ pub(super) async fn connect(options: &PgConnectOptions) -> Result<PgConnection, 
         })
 }
 
-/// Returns the password, which sqlx exposes only as part of a URL. It is not percent-decoded, so
-/// the result is correct only for a password without special characters, such as one that `Cluster`
-/// generates.
+/// Returns the password, which sqlx exposes only as part of a URL.
 pub(super) fn password(options: &PgConnectOptions) -> String {
     let url = options.to_url_lossy();
-    url.password().unwrap_or_default().to_owned()
+    let password = percent_decode_str(url.password().unwrap_or_default());
+    password.decode_utf8_lossy().into_owned()
 }
 
 /// Returns a URL that libpq clients such as psql and pgbench accept too. They reject unknown

@@ -285,3 +285,27 @@ fn code(error: &sqlx::Error) -> String {
         .unwrap()
         .into_owned()
 }
+
+#[tokio::test]
+async fn pgbouncer_logs_in_with_a_password_that_has_special_characters() {
+    use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
+    if is_left_out("pgbouncer") {
+        return;
+    }
+    let mut database = TestDatabase::create().await.unwrap();
+    let role = database.create_role(&[]).await.unwrap();
+    let mut direct = sqlx::ConnectOptions::connect(&role).await.unwrap();
+    let change = sqlx::raw_sql("ALTER ROLE CURRENT_USER PASSWORD 'it''s 100% p@ss'");
+    change.execute(&mut direct).await.unwrap();
+    let settings = [("ignore_startup_parameters", "extra_float_digits")];
+    let pooler = PgBouncer::start_with(&role.password("it's 100% p@ss"), 1, &settings)
+        .await
+        .unwrap();
+    let mut pooled = sqlx::ConnectOptions::connect(&pooler.options())
+        .await
+        .unwrap();
+    sqlx::raw_sql("SELECT 1")
+        .execute(&mut pooled)
+        .await
+        .unwrap();
+}
