@@ -98,7 +98,11 @@ class Rehearsal(unittest.TestCase):
         self.database = Database(f"rehearsal-{secrets.token_hex(4)}", self.addCleanup)
         self.stand_in = scratch() / f"{self.database.name}.json"
         self.write_stand_in()
-        self.environment = {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "ARGS", "MAKEFLAGS")} | {
+        self.environment = {name: value for name, value in os.environ.items() if name not in ("ARGS", "MAKEFLAGS")} | {
+            # A user's shell has the settings of their own inbox.
+            "DATABASE_URL": "postgres:///sandbox?host=/nonexistent",
+            "LAMBDA_INBOX_DYNAMODB_TABLE": "another-inbox",
+            "LAMBDA_INBOX_RETENTION": "not a duration",
             "PATH": f"{self.wrappers}:{os.environ['PATH']}",
             "INBOXCTL": os.environ.get("INBOXCTL", str(TARGET / "debug/inboxctl")),
             "XDG_STATE_HOME": str(scratch() / "state"),

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from unittest import mock
 
@@ -181,8 +182,37 @@ class Creation(WithStub):
     def test_credentials_that_inboxctl_cannot_use_are_refused_before_the_question(self):
         self.install_inboxctl("no AWS credentials were found")
         self.assertEqual(self.finish(self.start({}), ACCOUNT), 1)
-        self.assertIn("aws configure export-credentials --format env", self.output)
+        self.assertIn("AWS_PROFILE=NAME make test-aws", self.output)
         self.assertNotIn("type the account number", self.output)
+
+    def export_credentials(self, minutes: int, form: str = "%FT%TZ"):
+        self.environment |= dict.fromkeys(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"], "test")
+        self.environment["AWS_CREDENTIAL_EXPIRATION"] = time.strftime(form, time.gmtime(time.time() + minutes * 60))
+
+    def test_exported_credentials_that_would_expire_are_refused_before_any_request(self):
+        for minutes, form in (-5, "%FT%TZ"), (60, "%FT%T.123456789Z"), (200, "%FT%T+02:00"), (600, "tomorrow"):
+            self.export_credentials(minutes, form)
+            self.assertEqual(self.finish(self.start({})), 1)
+            self.assertRegex(self.output, "^scripts/test-aws: .*(need 90 minutes|expected a time)")
+            self.assertFalse((self.folder / "calls").exists())
+
+    def test_other_exported_credentials_are_accepted_with_a_warning_if_their_expiry_is_unknown(self):
+        for form in "%FT%T+00:00", "":
+            self.export_credentials(120, form)
+            self.finish(self.start({"mb": ["AccessDenied"]}), ACCOUNT)
+            self.assertIn("| Clean up |", self.output)
+            self.assertEqual("credentials are temporary" in self.output, not form)
+
+    def test_an_expiry_that_is_left_over_from_unset_credentials_is_ignored(self):
+        self.environment["AWS_CREDENTIAL_EXPIRATION"] = "2020-01-01T00:00:00Z"
+        self.finish(self.start({}), "no")
+        self.assertIn("type the account number", self.output)
+
+    def test_inboxctl_does_not_get_the_settings_of_the_users_own_inbox(self):
+        self.environment |= {"DATABASE_URL": "postgres:///shop", "LAMBDA_INBOX_SCHEMA": "shop"}
+        self.install_inboxctl("[$DATABASE_URL$LAMBDA_INBOX_SCHEMA$AWS_PROFILE]")
+        self.finish(self.start({}))
+        self.assertIn("error: [test]", self.output)
 
     def test_a_missing_inboxctl_is_reported(self):
         self.environment["INBOXCTL"] = "/nope"
