@@ -9,12 +9,12 @@ import socket
 import subprocess
 import textwrap
 
-from harness import ROOT, Case, aws, is_empty, outputs_of, payment
+from harness import ROOT, Case, aws, is_empty, outputs_of, payment, send_to_queue
 from project import IS_ARM, TARGET, Project
 from reader import Reader
 
-PAGE = (ROOT / "docs/guide/operating.md").read_text()
-SECTIONS = dict(it.split("\n", 1) for it in re.split(r"(?m)^#+ ", PAGE)[1:])
+PAGES = "".join((ROOT / "docs" / page).read_text() for page in ("guide/operating.md", "runbooks/fifo-outage.md"))
+SECTIONS = dict(it.split("\n", 1) for it in re.split(r"(?m)^#+ ", PAGES)[1:])
 # A block of bash, or code in a sentence.
 COMMAND = re.compile(r"(?s)```bash\n(.*?)```|```.*?```|`(.*?)`")
 # MiniStack has no `?a ?b` in its filter patterns, so this applies a pattern's terms with grep. For SQS, version 1 of the AWS CLI
@@ -84,6 +84,83 @@ class Operate(Case):
         project = self.generate("rust")
         self.deploy(project)
         self.follows_the_steps(project)
+
+    def test_a_fifo_queue_keeps_its_order_after_an_outage(self):
+        project = self.generate("python", "fifo")
+        self.deploy(project)
+        engineer, consumer = self.engineer(project), self.outputs["ConsumerFunctionName"]
+        project.database.query("ALTER TABLE payment ADD position bigserial")
+        engineer.run("Pause and resume", "--no-enabled")
+        self.wait_for(consumer, "The pause", lambda: engineer.run("Pause and resume", "--query State") == "Disabled\n")
+        before = self.fifo_settings()
+        keys = self.leave_a_backlog_as_an_outage_does()
+        self.assertEqual(project.database.query("SELECT id FROM payment"), [(keys[0],)])
+        self.assertIn('Messages": "10"', engineer.run("Before you start", 'waiting "$DeadLetterQueueUrl"'))
+        self.assertIn("mentions it", engineer.run("Find the cause", "inboxctl explain", {"order-7": keys[3]}))
+
+        for words in "attribute()", "put-role-policy", "create-event-source-mapping":
+            engineer.run("Process the DLQ", words)
+        self.assert_lambda_could_read_the_dlq()
+        self.wait_for(consumer, "An empty DLQ", lambda: engineer.run("Process the DLQ", "waiting").count('"0"') == 2)
+        engineer.run("Process the DLQ", "delete-event-source-mapping")
+        self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run("Process the DLQ", "list-event-source"))
+        engineer.run("Process the DLQ", "delete-role-policy")
+        engineer.run("Resume", "policy=")
+        engineer.run("Pause and resume", " --enabled")
+        self.wait_for(consumer, "An empty queue", lambda: engineer.run("Resume", "waiting").count('"0"') == 2)
+        engineer.run("Resume", "--arg p")
+
+        self.assertEqual([key for (key,) in project.database.query("SELECT id FROM payment ORDER BY position")], keys)
+        self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
+        self.assertEqual(self.fifo_settings(), before)
+
+    def leave_a_backlog_as_an_outage_does(self) -> list[str]:
+        """Ten payments reach the DLQ, although the first has committed. The next has used up its receives, and four more wait.
+
+        The test receives the messages in Lambda's place, because the retries would take over two hours. Returns the keys in order.
+        """
+        sqs, queue, keys = aws("sqs"), self.outputs["QueueUrl"], [f"p-{number}" for number in range(15)]
+
+        def use_up_the_receives(keys: list[str]) -> list[dict]:
+            for key in keys:
+                send_to_queue(self.arn("QueueUrl"), key)
+            for _ in range(self.fifo_settings()["receives"]):
+                messages = sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=10)["Messages"]
+                for message in messages:
+                    sqs.change_message_visibility(QueueUrl=queue, ReceiptHandle=message["ReceiptHandle"], VisibilityTimeout=0)
+            return messages
+
+        first, *_ = use_up_the_receives(keys[:10])
+        record = {"messageId": first["MessageId"], "body": first["Body"], "attributes": {"MessageGroupId": "ann"}}
+        record |= {"eventSource": "aws:sqs", "eventSourceARN": self.arn("QueueUrl")}
+        self.invoke(self.outputs["ConsumerFunctionName"], {"Records": [record]})
+        use_up_the_receives(keys[10:11])
+        for key in keys[11:]:
+            send_to_queue(self.arn("QueueUrl"), key)
+        return keys
+
+    def assert_lambda_could_read_the_dlq(self):
+        """The emulator checks neither the permissions nor the visibility timeout."""
+        settings, dlq = self.fifo_settings(), self.arn("DeadLetterQueueUrl")
+        (allowed,) = (it["Action"] for it in settings["statements"] if (it["Effect"], it["Resource"]) == ("Allow", dlq))
+        self.assertLessEqual({"sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:GetQueueAttributes"}, set(allowed))
+        self.assertGreaterEqual(settings["dlq_timeout"], 6 * settings["function_timeout"])
+        (mapping,) = aws("lambda").list_event_source_mappings(EventSourceArn=dlq)["EventSourceMappings"]
+        self.assertEqual(mapping["FunctionResponseTypes"], ["ReportBatchItemFailures"])
+
+    def fifo_settings(self) -> dict:
+        """The settings that the FIFO runbook relies on or changes."""
+        function = aws("lambda").get_function_configuration(FunctionName=self.outputs["ConsumerFunctionName"])
+        iam, role = aws("iam"), function["Role"].rpartition("/")[2]
+        policies = [iam.get_role_policy(RoleName=role, PolicyName=name) for name in iam.list_role_policies(RoleName=role)["PolicyNames"]]
+        urls = self.outputs["QueueUrl"], self.outputs["DeadLetterQueueUrl"]
+        queue, dlq = (aws("sqs").get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"] for url in urls)
+        return {
+            "statements": [statement for policy in policies for statement in policy["PolicyDocument"]["Statement"]],
+            "receives": int(json.loads(queue["RedrivePolicy"])["maxReceiveCount"]),
+            "dlq_timeout": int(dlq["VisibilityTimeout"]),
+            "function_timeout": function["Timeout"],
+        }
 
     def follows_the_steps(self, project: Project):
         self.cut_off_from_sqs(self.outputs["OperateFunctionName"])
@@ -166,9 +243,9 @@ class Operate(Case):
         engineer.run(section, "enable-rule", {"RULE": rule})
         self.assertIn("ENABLED", engineer.run(section, "describe-rule"))
 
-    def generate(self, language: str) -> Project:
+    def generate(self, language: str, source: str = "sqs") -> Project:
         project = Project(language, "git", self.addCleanup)
-        project.init("sam", "sqs")
+        project.init("sam", source)
         project.fit_to_the_emulator()
         for tool in "aws", "sam":
             subprocess.run([ROOT / "scripts/tool", tool, "--version"], check=True, stdout=subprocess.DEVNULL)
