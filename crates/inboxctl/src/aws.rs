@@ -10,6 +10,8 @@ use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider, SharedHttpClie
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use aws_smithy_http_client::{Builder, Connector, proxy::ProxyConfig};
 use lambda_inbox_connect::aws::{NO_CREDENTIALS, OVERRIDE};
+use lambda_inbox_connect::table::AWS_ENDPOINT_URL;
+use std::env::var;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 
@@ -51,17 +53,46 @@ pub(crate) async fn preload_credentials() {
 
 /// Returns a client that follows the proxy variables, which `Builder::build_https` would ignore.
 fn http_client() -> SharedHttpClient {
-    // The SDK would also follow `ALL_PROXY` alone, which the AWS CLI ignores.
-    let has_proxy = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
-        .iter()
-        .any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
-    Builder::new().build_with_connector_fn(move |settings, components| {
+    Builder::new().build_with_connector_fn(|settings, components| {
         let mut connector = Connector::builder().tls_provider(Provider::Rustls(CryptoMode::Ring));
-        connector.set_proxy_config(has_proxy.then(ProxyConfig::from_env));
+        connector.set_proxy_config(proxy());
         connector.set_connector_settings(settings.cloned());
         connector.set_sleep_impl(components.and_then(|components| components.sleep_impl()));
         connector.build()
     })
+}
+
+/// Reads the proxy variables as the AWS CLI does. `ProxyConfig::from_env` would also follow
+/// `ALL_PROXY`, ignore exceptions with a port, and ask the proxy for a container's credentials.
+fn proxy() -> Option<ProxyConfig> {
+    let read = |name: &str| {
+        let value = var(name.to_lowercase()).or_else(|_| var(name));
+        value.ok().filter(|value| !value.is_empty())
+    };
+    let is_http = AWS_ENDPOINT_URL
+        .in_env()
+        .is_some_and(|url| url.starts_with("http:"));
+    let name = if is_http { "HTTP_PROXY" } else { "HTTPS_PROXY" };
+    let exceptions = read("NO_PROXY").unwrap_or_default();
+    let mut url = read(name).filter(|_| exceptions != "*")?;
+    if !url.contains("://") {
+        url.insert_str(0, "http://");
+    }
+    let proxy = if is_http {
+        ProxyConfig::http(url)
+    } else {
+        ProxyConfig::https(url)
+    };
+    let proxy = proxy.inspect_err(|_| {
+        eprintln!("warning: {name} is ignored, because it is not an HTTP or HTTPS URL")
+    });
+    let hosts = exceptions
+        .split(',')
+        .map(|entry| match entry.split_once(':') {
+            Some((host, port)) if !port.contains(':') => host,
+            _ => entry,
+        });
+    Some(proxy.ok()?.no_proxy(Vec::from_iter(hosts).join(",")))
 }
 
 /// The SDK's default credential chain, with one cache for all clients, so that a provider such as a

@@ -92,6 +92,9 @@ async fn the_proxy_variables_work_as_in_the_aws_cli() {
         ("HTTP_PROXY", "", true),
         ("http_proxy", "", true),
         ("HTTP_PROXY", "127.0.0.1", false),
+        ("HTTP_PROXY", "localhost:4566, 127.0.0.1:4566", false),
+        ("HTTP_PROXY", "*", false),
+        ("HTTPS_PROXY", "", false),
         ("ALL_PROXY", "", false),
     ] {
         let endpoint = sqs("1", "0").await;

@@ -62,7 +62,6 @@ fn run(arguments: &[&str], url: Option<&str>, input: &[u8], more: &[(&str, &str)
     command.envs(url.map(|url| ("DATABASE_URL", url)));
     // The doctor tries whether it reaches SQS.
     command.env("AWS_ENDPOINT_URL", "http://127.0.0.1:9");
-    command.env("NO_PROXY", "127.0.0.1,localhost");
     command.envs(more.iter().copied());
     command
         .stdin(Stdio::piped())
