@@ -94,7 +94,7 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
             let would_delete = details.would_delete.join(" ");
             tracing::info!(
                 would_delete,
-                ages_lost = details.ages_lost,
+                sent_without_stamp = details.sent_without_stamp,
                 "redrive details"
             );
             OperateAnswer::Redrive(report)

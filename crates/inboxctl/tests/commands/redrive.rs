@@ -36,7 +36,15 @@ pub(crate) async fn sqs(visible: &str, hidden: &str) -> MockServer {
 pub(crate) fn redrive(sqs: &MockServer, world: &World, queue: &str, flag: &str) -> Value {
     let queues = format!("--from {0}/1/dead-{queue} --to {0}/1/{queue}", sqs.uri());
     let line = format!("redrive {queues} --consumer shop --key message-id --json {flag}");
-    with_aws(sqs, Some(world), &line).json_whatever_the_code()
+    let ended = with_aws(sqs, Some(world), &line);
+    let report: Value = serde_json::from_str(&ended.output).expect(&ended.log);
+    let is_complete = report["finished"] == true && report["error"].is_null();
+    ended.failed(if is_complete || flag == "--dry-run" {
+        0
+    } else {
+        3
+    });
+    report
 }
 
 #[tokio::test]

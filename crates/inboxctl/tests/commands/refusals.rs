@@ -53,10 +53,8 @@ async fn only_an_error_about_the_message_counts_towards_parking_it() {
         );
         world.sql(&row).await;
     }
-    assert_eq!(
-        with_aws(&aws, Some(&world), "relay --json").json_whatever_the_code()["sent"],
-        0
-    );
+    let output = with_aws(&aws, Some(&world), "relay --json").failed_text(3);
+    assert!(output.contains(r#""sent": 0"#), "{output}");
     let mut connection = world.database.connect().await.unwrap();
     let rows = sqlx::query_as("SELECT error, refusals > 0 FROM lambda_inbox.outbox ORDER BY body");
     let rows: Vec<(String, bool)> = rows.fetch_all(&mut connection).await.unwrap();

@@ -359,7 +359,13 @@ async fn a_letter_that_is_done_in_redis_does_not_go_back_but_a_claimed_one_does(
         let key = format!("lambda-inbox|shop|sqs|{}", shop.letter("a", "b").await);
         redis.ask(&["SET", &key, value]).await.unwrap();
     }
-    shop.assert_moves("shop --keys-kept 14d", [2, 1, 0]);
+    let ended = shop.redrive("shop");
+    assert!(ended.log.contains("warning: the key retention is unknown"));
+    let report = ended.json();
+    assert_eq!(
+        ["sent", "booked", "left"].map(|name| &report[name]),
+        [2, 1, 0]
+    );
 }
 
 #[tokio::test]

@@ -317,10 +317,14 @@ impl Inspector<'_> {
             .iter()
             .map(|role| (*role, Duty::Consumer))
             .collect();
-        if consumer_roles.is_empty() && self.may_use_role(&default_consumer_role).await? {
+        if consumer_roles.is_empty()
+            && self
+                .is_role_of_this_database(&default_consumer_role)
+                .await?
+        {
             roles.push((&default_consumer_role, Duty::Consumer));
         }
-        if role != default_prune_role && self.may_use_role(&default_prune_role).await? {
+        if role != default_prune_role && self.is_role_of_this_database(&default_prune_role).await? {
             roles.push((&default_prune_role, Duty::Prune));
         }
         roles.push((role, Duty::Prune));
@@ -333,7 +337,7 @@ impl Inspector<'_> {
 
     /// Returns whether the role exists, unless it has privileges or objects only in other databases.
     /// All databases of a server share their roles.
-    async fn may_use_role(&mut self, role: &str) -> sqlx::Result<bool> {
+    async fn is_role_of_this_database(&mut self, role: &str) -> sqlx::Result<bool> {
         let sql = "SELECT EXISTS (SELECT FROM pg_roles AS r WHERE rolname = $1 AND (\
                SELECT bool_or(datname = current_database()) FROM pg_shdepend JOIN pg_database AS d ON d.oid = dbid \
                WHERE refclassid = 'pg_authid'::regclass AND refobjid = r.oid) IS NOT false)";

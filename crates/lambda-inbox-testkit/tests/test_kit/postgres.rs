@@ -292,7 +292,7 @@ async fn pgbouncer_logs_in_with_a_password_that_has_special_characters() {
     if is_left_out("pgbouncer") {
         return;
     }
-    let mut database = TestDatabase::create().await.unwrap();
+    let database = TestDatabase::create().await.unwrap();
     let role = database.create_role(&[]).await.unwrap();
     let mut direct = sqlx::ConnectOptions::connect(&role).await.unwrap();
     let change = sqlx::raw_sql("ALTER ROLE CURRENT_USER PASSWORD 'it''s 100% p@ss'");

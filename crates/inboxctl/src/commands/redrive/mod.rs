@@ -18,7 +18,7 @@ use lambda_inbox_connect::table::{
     DATABASE_URL, DB_HOST, DB_SECRET_ARN, DYNAMODB_TABLE, REDIS_URL, RETENTION,
 };
 use lambda_inbox_functions::{
-    IsDone, KeyKind, RedriveDetails, RedriveInput, Redriven, duration, redrive,
+    FunctionError, IsDone, KeyKind, RedriveDetails, RedriveInput, Redriven, duration, redrive,
 };
 use lambda_inbox_store::{Consumer, Key};
 use std::io::{IsTerminal, stdin};
@@ -60,6 +60,10 @@ pub(crate) async fn run(
 ) -> Result<ExitCode, Error> {
     if let Some(conflict) = keys_kept_conflict(common, &input) {
         clap::Error::raw(ErrorKind::ArgumentConflict, format!("{conflict}\n")).exit();
+    }
+    // Check this before the prompt, and for an older operate function, which does not check it.
+    if input.command.from == input.command.to {
+        return Err(FunctionError::SameQueue(input.command.to).into());
     }
     let can_read_keys = common.function.is_some() || has_database() || has_redis_or_dynamodb();
     if !can_read_keys && input.keys_kept.is_none() {
@@ -139,10 +143,10 @@ fn warn_about_result(input: &RedriveInput, report: &Redriven, details: &RedriveD
     if input.command.only.is_some() && matched_nothing {
         eprintln!("note: --only matched no message, so nothing was moved");
     }
-    if details.ages_lost > 0 {
+    if details.sent_without_stamp > 0 {
         eprintln!(
             "warning: {} had no room for the original send time, so a later redrive will count the age from now",
-            print::pluralize(details.ages_lost, "message")
+            print::pluralize(details.sent_without_stamp, "message")
         );
     }
 }
@@ -240,7 +244,7 @@ fn warn_about_unmatched_skips(input: &RedriveInput, report: &Redriven) -> bool {
 /// Returns a function that looks up keys in DynamoDB or Redis, or `None` if neither is configured.
 ///
 /// Fails if either is combined with `--function`, or Redis with Postgres. It also makes one test
-/// lookup, so that a connection or permission problem fails early.
+/// lookup, so that a connection or permission problem shows early. The caller warns and continues.
 async fn key_lookup(common: &Common, consumer: &str) -> Result<Option<Box<IsDone>>, Error> {
     let table = dynamodb::DynamoDbKeys::from_env(common)
         .await?
@@ -290,7 +294,7 @@ pub(crate) async fn run_until_done(
             let (run, latest) =
                 Box::pin(redrive(input.clone(), lookup, interrupt.clone(), until)).await?;
             details.would_delete = latest.would_delete;
-            details.ages_lost += latest.ages_lost;
+            details.sent_without_stamp += latest.sent_without_stamp;
             run
         };
         let is_stuck = run.sent + run.booked == 0 || run.unseen > 0;
