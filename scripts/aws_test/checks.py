@@ -59,7 +59,9 @@ def redrive(consumer: Consumer) -> str:
     consumer.wait_until_handled(["old"])
     consumer.send(["old", "new"], consumer.dlq)
     options = ["--consumer", consumer.outputs["ConsumerName"], "--key", "other", "--keys-kept", "28d"]
-    expect("redriven messages", inboxctl("redrive", "--from", consumer.dlq, "--to", consumer.queue, *options)["sent"], 2)
+    # SQS's counts lag behind these new messages, so the command may suspect that it has missed some, and exit with 3.
+    report = inboxctl("redrive", "--from", consumer.dlq, "--to", consumer.queue, *options, accepts_report=True)
+    expect("redriven messages and error", (report["sent"], report["error"]), (2, None))
     consumer.wait_until_delivered(["old", "old", "new"])
     expect("rows", consumer.request_rows(["old", "new"]), ["old", "new"])
     return "a processed and a new payment were redriven; 1 row each"

@@ -31,13 +31,13 @@ def say(text: str) -> None:
         os.write(1, f"{text}\n".encode())
 
 
-def run(*command: str | pathlib.Path, timeout: float | None = None) -> str:
-    """Returns the command's standard output."""
+def run(*command: str | pathlib.Path, timeout: float | None = None, accepts_report: bool = False) -> str:
+    """Returns the command's standard output. With `accepts_report`, the exit code is ignored if there is any output."""
     try:
         result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=timeout, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Failed(error) from error
-    if result.returncode != 0:
+    if result.returncode != 0 and not (accepts_report and result.stdout):
         raise Failed(result.stderr.strip() or result.stdout.strip() or f"{command[0]} exited with {result.returncode}")
     return result.stdout
 

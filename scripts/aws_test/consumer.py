@@ -68,5 +68,5 @@ class Consumer:
         return [items.split(",") for _, items in sorted(set(lines))]
 
 
-def inboxctl(*arguments: str) -> Any:
-    return json.loads(run(INBOXCTL, *arguments, "--yes", "--json"))
+def inboxctl(*arguments: str, accepts_report: bool = False) -> Any:
+    return json.loads(run(INBOXCTL, *arguments, "--yes", "--json", accepts_report=accepts_report))
