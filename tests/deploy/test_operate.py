@@ -97,6 +97,7 @@ class Operate(Case):
         self.assertEqual(project.database.query("SELECT id FROM payment"), [(keys[0],)])
         self.assertIn('Messages": "10"', engineer.run("Before you start", 'waiting "$DeadLetterQueueUrl"'))
         self.assertIn("mentions it", engineer.run("Find the cause", "inboxctl explain", {"order-7": keys[3]}))
+        engineer.run("Before you start", "started=")
 
         for words in "attribute()", "put-role-policy", "create-event-source-mapping":
             engineer.run("Process the DLQ", words)
@@ -106,9 +107,10 @@ class Operate(Case):
         self.wait_for(consumer, "The mapping's deletion", lambda: "UUID" not in engineer.run("Process the DLQ", "list-event-source"))
         engineer.run("Process the DLQ", "delete-role-policy")
         engineer.run("Resume", "policy=")
-        engineer.run("Pause and resume", " --enabled")
+        engineer.run("Resume", " --enabled")
         self.wait_for(consumer, "An empty queue", lambda: engineer.run("Resume", "waiting").count('"0"') == 2)
         engineer.run("Resume", "--arg p")
+        self.assertEqual(json.loads(engineer.run("Resume", "filter-log-events")), {"processed": 14, "duplicates": 1})
 
         self.assertEqual([key for (key,) in project.database.query("SELECT id FROM payment ORDER BY position")], keys)
         self.assertTrue(is_empty(self.arn("DeadLetterQueueUrl")))
