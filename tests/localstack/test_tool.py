@@ -160,6 +160,7 @@ class Tool(unittest.TestCase):
     def test_the_template_for_an_existing_function_passes_the_generated_test(self):
         shutil.copy(ROOT / "deploy/existing-function.yaml", self.project.folder / "template.yaml")
         self.project.run("sed s/web-shop/orders/ src/handler.py >src/app.py")
+        self.enterContext(self.project.edited("tests/stack.py", "web-shop", "orders"))
         with self.project.edited("localstack.sh", "--code dist=", "--code src="):
             self.assertIn("1 passed", self.project.run(self.project.command))
 
