@@ -5,7 +5,7 @@
 const { requireFromHere } = require('../core/ground/builtin');
 const { markAsRead, variable, whole } = require('../core/settings');
 const { logIn } = require('../core/connection/rotation');
-const { loginOf } = require('../core/connection/secret');
+const { loginOf, prepareLogin } = require('../core/connection/secret');
 const { VARIABLES, databaseSettings } = require('../core/connection/variables');
 
 /** @import { Login } from '../core/connection/secret.js' */
@@ -19,6 +19,8 @@ function databaseConfig() {
   const settings = databaseSettings('pg');
   markAsRead([...VARIABLES, 'CONNECTIONS']);
   const size = variable('CONNECTIONS') && { max: whole(variable('CONNECTIONS'), 'LAMBDA_INBOX_CONNECTIONS', 1) };
+  // Only Lambda sets this variable. If the preparation fails, the first login reports the error.
+  if (process.env.AWS_LAMBDA_INITIALIZATION_TYPE) prepareLogin(settings).catch(() => {});
   const { host, port, database, user, connectionString, secretArn, tlsFor } = settings;
   if (secretArn) return { ...size, Client: clientThatLogsIn(settings), password: needsPool };
   if (connectionString) return { ...size, connectionString, ssl: tlsFor(host) };

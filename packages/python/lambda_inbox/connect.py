@@ -8,6 +8,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -18,6 +19,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from ._core.connection.rotation import database_urls, log_in, may_be_rotating
 from ._core.connection.variables import CONNECT_SECONDS, VARIABLES, database_url, why_not_connected
+from ._core.ground.aws import preload_service
 from ._core.settings import _variable, mark_as_read
 
 __all__ = ["connect", "connect_async", "connection_parameters"]
@@ -29,6 +31,10 @@ mark_as_read([*VARIABLES, "CONNECTIONS"])
 if _variable("DB_SECRET_ARN") or _variable("DB_AUTH"):
     with suppress(ImportError):
         import boto3  # noqa: F401
+    # Only Lambda sets this variable. If the preparation fails, the first login reports the error.
+    if os.environ.get("AWS_LAMBDA_INITIALIZATION_TYPE"):
+        with suppress(Exception):
+            preload_service("secretsmanager" if _variable("DB_SECRET_ARN") else "rds")
 
 # boto3 blocks, and cannot make clients in two threads at once. Handlers that hang may hold all threads of the loop's own executor.
 _login_thread = ThreadPoolExecutor(1)

@@ -3,7 +3,9 @@
 // Gets the password for one new connection: from Secrets Manager, or as an IAM token. We keep none, because they change.
 
 const { textOf } = require('../ground/aws');
+const { builtin } = require('../ground/builtin');
 const { Late, within } = require('../ground/deadline');
+const { variable } = require('../settings');
 
 /** @import { DatabaseSettings } from './variables.js' */
 
@@ -23,6 +25,20 @@ async function loginOf(settings, stage) {
   const { Signer } = await loadSigner();
   const password = await new Signer({ hostname: host, port, username: user, region }).getAuthToken();
   return { host, port, database, user, password, ssl: tlsFor(host) };
+}
+
+/**
+ * Parses the certificate authorities and loads the AWS SDK, so that the first invocation doesn't have to. It sends no request and reads
+ * no credentials, so it is safe before a snapshot.
+ * @type {(settings: DatabaseSettings) => Promise<void>}
+ */
+async function prepareLogin({ connectionString, secretArn, host, tlsFor }) {
+  if (connectionString) return;
+  // A host that only the secret contains is presumably remote. With another TLS mode, a warning may need its real name.
+  if (host || !variable('DB_TLS')) tlsFor(host ?? 'remote');
+  // Node parses its default authorities, which verify Secrets Manager, when they are first used.
+  if (secretArn) builtin('node:tls').createSecureContext();
+  await (secretArn ? loadSecretsManager() : loadSigner());
 }
 
 /**
@@ -112,4 +128,4 @@ function notInstalled(variable, name) {
   throw new Error(`LAMBDA_INBOX_${variable} requires the AWS SDK: run \`npm install @aws-sdk/${name}\``);
 }
 
-module.exports = { loginOf };
+module.exports = { loginOf, prepareLogin };

@@ -41,6 +41,18 @@ def client_of(service: str, region: str) -> Any:
     return boto3.client(service, region, config=Config(connect_timeout=WAIT_MAX, read_timeout=5, retries={"total_max_attempts": 2}))
 
 
+def preload_service(service: str) -> None:
+    """Makes boto3 load and cache the description of a service, which is most of the work of creating a client.
+
+    An unsigned client reads no credentials. With SnapStart, reading them would send a request and leave them in the snapshot.
+    """
+    import boto3
+    from botocore import UNSIGNED
+    from botocore.config import Config
+
+    boto3.client(service, config=Config(signature_version=UNSIGNED))
+
+
 def deadline(ends: float | None, reserve: float = 0) -> float:
     """Until when we wait for AWS. The function's time is up at `ends`, and `reserve` is for what follows the calls."""
     latest = clock.now() + WAIT_MAX
