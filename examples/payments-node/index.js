@@ -7,7 +7,8 @@ const { createInbox, Permanent } = require('lambda-inbox');
 const { databaseConfig } = require('lambda-inbox/connect');
 const { Pool } = require('pg');
 
-const inbox = createInbox('payments', new Pool(databaseConfig()), { strict: true });
+const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+const inbox = createInbox('payments', pool, { strict: true });
 
 // All that the handler writes through `tx` commits once or not at all.
 exports.handler = inbox.handler(async (message, tx) => {

@@ -27,6 +27,6 @@ export interface DatabaseConfig {
  * import { databaseConfig } from 'lambda-inbox/connect';
  * import { Pool } from 'pg';
  *
- * export const pool = new Pool(databaseConfig());
+ * export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
  */
 export function databaseConfig(): DatabaseConfig;

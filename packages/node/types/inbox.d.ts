@@ -186,7 +186,7 @@ export interface JoinedInbox<Tx, Body = unknown> extends Inbox<Tx, Body> {
  * import { z } from 'zod';
  *
  * const Payment = z.object({ account: z.int(), amount: z.int() });
- * export const pool = new Pool(databaseConfig());
+ * export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
  * const inbox = createInbox('payments', pool, { schema: Payment, strict: true });
  *
  * export const handler = inbox.handler(async ({ body }, tx) => {

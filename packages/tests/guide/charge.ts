@@ -5,7 +5,7 @@ import { z } from 'zod';
 
 const Payment = z.object({ account: z.int(), amount: z.int() });
 
-export const pool = new Pool(databaseConfig());
+export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
 const inbox = createInbox('payments', pool, { schema: Payment, strict: true });
 
 export const handler = inbox.handler(async (message, tx) => {
