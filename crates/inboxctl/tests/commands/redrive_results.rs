@@ -60,18 +60,34 @@ fn outbox_message() -> Value {
     })
 }
 
+async fn deny(sqs: &MockServer, action: &str) {
+    let denial = ResponseTemplate::new(403)
+        .set_body_json(json!({ "__type": "AccessDenied", "message": "no" }));
+    let request = Mock::given(header("x-amz-target", format!("AmazonSQS.{action}")));
+    request
+        .respond_with(denial)
+        .with_priority(1)
+        .mount(sqs)
+        .await;
+}
+
+#[tokio::test]
+async fn a_denied_release_fails_a_fifo_redrive_only_if_it_may_hide_selected_messages() {
+    for (visible, only, code) in [("2", "m-2", 0), ("5", "m-1", 0), ("5", "m-2", 3)] {
+        let sqs = sqs(visible, "0").await;
+        let other = mock("ReceiveMessage", json!({ "Messages": [outbox_message()] }));
+        other.up_to_n_times(1).with_priority(1).mount(&sqs).await;
+        deny(&sqs, "ChangeMessageVisibilityBatch").await;
+        let ended = redrive(&sqs, "mail.fifo", &format!("--yes --only {only}"));
+        assert_eq!(ended.failed_text(code).contains("AccessDenied"), code == 3);
+    }
+}
+
 #[tokio::test]
 async fn a_denied_request_fails_the_redrive() {
     for action in ["ReceiveMessage", "SendMessageBatch", "DeleteMessageBatch"] {
         let sqs = sqs("1", "0").await;
-        let denial = ResponseTemplate::new(403)
-            .set_body_json(json!({ "__type": "AccessDenied", "message": "no" }));
-        let request = Mock::given(header("x-amz-target", format!("AmazonSQS.{action}")));
-        request
-            .respond_with(denial)
-            .with_priority(1)
-            .mount(&sqs)
-            .await;
+        deny(&sqs, action).await;
         let report: Value =
             serde_json::from_str(&redrive(&sqs, "mail", "--yes").failed_text(3)).unwrap();
         assert!(report["error"].to_string().contains("AccessDenied"));

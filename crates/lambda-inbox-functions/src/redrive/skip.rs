@@ -6,6 +6,7 @@ use crate::dead_letters::DlqScan;
 use crate::error::FunctionError;
 use crate::sqs::sqs_error;
 use lambda_inbox_store::stored_id;
+use std::collections::HashSet;
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
@@ -46,7 +47,7 @@ pub(super) async fn validate_ids(
 
 /// Returns the skip ids that are still unmatched and do not look like a MessageId.
 fn unmatched_malformed_ids(command: &Redrive, scan: &DlqScan) -> Vec<String> {
-    let mut ids = unmatched_ids(command, scan);
+    let mut ids = unmatched_ids(&command.skip, scan);
     ids.retain(|id| !is_uuid(&stored_id(id)));
     ids
 }
@@ -58,9 +59,9 @@ fn is_uuid(id: &str) -> bool {
             .all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
-/// Returns the skip ids that have not matched any message in the scan so far.
-pub(super) fn unmatched_ids(command: &Redrive, scan: &DlqScan) -> Vec<String> {
+/// Returns the ids that have not matched any message in the scan so far.
+pub(super) fn unmatched_ids(ids: &HashSet<String>, scan: &DlqScan) -> Vec<String> {
     let is_unmatched =
         |id: &&String| !scan.seen_ids.contains(*id) && !scan.seen_ids.contains(&*stored_id(id));
-    command.skip.iter().filter(is_unmatched).cloned().collect()
+    ids.iter().filter(is_unmatched).cloned().collect()
 }
