@@ -130,6 +130,7 @@ fn from_parts(env: &Variables) -> Result<Connector, DatabaseEnvError> {
 fn with_secret(target: Target, arn: &str, tls: Tls) -> Result<Connector, DatabaseEnvError> {
     let login = crate::secrets_manager::SecretLogin::new(target, arn)
         .ok_or_else(|| invalid(DB_SECRET_ARN, arn.to_owned()))?;
+    login.prepare_on_lambda();
     Ok(Connector::new(Login::Secret(login), tls))
 }
 

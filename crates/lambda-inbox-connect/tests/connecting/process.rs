@@ -56,9 +56,13 @@ impl Process {
         line.trim_end().to_owned()
     }
 
+    pub(crate) fn log(&self) -> String {
+        std::fs::read_to_string(self.log.path()).unwrap()
+    }
+
     /// Neither in its log nor in its answers.
     pub(crate) fn assert_never_said(&self, secrets: &[&str]) {
-        let log = std::fs::read_to_string(self.log.path()).unwrap();
+        let log = self.log();
         assert!(!log.is_empty());
         for text in [&log, &self.said] {
             for secret in secrets {

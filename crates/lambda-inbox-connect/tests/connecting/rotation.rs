@@ -6,6 +6,8 @@ use crate::support::Private;
 use lambda_inbox_testkit::proxy::Proxy;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 const PASSWORD: &str = "p#w/x?y@z%1:!\\\"é";
 const NEW_PASSWORD: &str = "n#w/x?y@z%2:!";
@@ -102,6 +104,38 @@ async fn a_function_without_a_role_is_told_so() {
     ];
     let error = Process::start(&server.cluster, &variables).connect();
     assert!(error.contains("no AWS credentials"), "{error}");
+}
+
+#[tokio::test]
+async fn on_lambda_the_authorities_are_loaded_at_the_start_and_nothing_is_sent() {
+    let Some(server) = Private::start().await else {
+        return;
+    };
+    let arn = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:app-AbCdEf";
+    let aws = Proxy::start("127.0.0.1", server.cluster.options().get_port())
+        .await
+        .unwrap();
+    aws.black_hole(true);
+    let endpoint = format!("http://{}", aws.addr());
+    let variables = [
+        ("LAMBDA_INBOX_DB_SECRET_ARN", arn),
+        ("AWS_ENDPOINT_URL_SECRETS_MANAGER", &endpoint),
+        ("AWS_LAMBDA_RUNTIME_API", "unused"),
+        ("SSL_CERT_FILE", "certs/rds-ca-bundle.pem"),
+        // The SDK warns about this folder when it loads the authorities.
+        ("SSL_CERT_DIR", "no-such-folder"),
+    ];
+    let mut process = Process::start(&server.cluster, &variables);
+    let loading = async {
+        while !process.log().contains("no-such-folder") {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), loading).await.unwrap();
+    assert_eq!(aws.connections(), 0);
+    let error = process.connect();
+    assert!(error.contains("VPC endpoint"), "{error}");
+    assert_ne!(aws.connections(), 0);
 }
 
 async fn set_password(admin: &mut PgConnection, verb: &str, password: &str) {
