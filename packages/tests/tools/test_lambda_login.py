@@ -208,3 +208,10 @@ class Python(GeneratedFunction, unittest.TestCase):
     PROGRAM = (sys.executable, "-c", PYTHON_RUNTIME)
     SLOW_STEPS = frozenset({"sdk"})
     BROKEN_SDK = ({"AWS_ENDPOINT_URL": "no URL"}, "Invalid endpoint")
+
+    def test_the_application_can_choose_its_aws_configuration_after_the_import(self):
+        (self.project / "aws.ini").write_text("[profile billing]")
+        configure = "import boto3, os, lambda_inbox.connect; os.environ.update(AWS_CONFIG_FILE='aws.ini', AWS_PROFILE='billing')"
+        self.PROGRAM = (sys.executable, "-c", f"{configure}; boto3.client('sqs')" + PYTHON_RUNTIME)
+        self.start()
+        self.assert_processes()

@@ -50,7 +50,12 @@ def preload_service(service: str) -> None:
     from botocore import UNSIGNED
     from botocore.config import Config
 
+    had_session = boto3.DEFAULT_SESSION is not None
     boto3.client(service, config=Config(signature_version=UNSIGNED))
+    if not had_session:
+        # The application may still set AWS_CONFIG_FILE. botocore has no public way to make a session read that file again.
+        session = boto3.DEFAULT_SESSION._session
+        session._config = session._profile_map = None
 
 
 def deadline(ends: float | None, reserve: float = 0) -> float:
