@@ -2,7 +2,7 @@ import { exactlyOnce } from 'lambda-inbox';
 import { databaseConfig } from 'lambda-inbox/connect';
 import { Pool } from 'pg';
 
-export const pool = new Pool({ ...databaseConfig(), idleTimeoutMillis: 300_000, allowExitOnIdle: true });
+export const pool = new Pool(databaseConfig());
 // Without these, a connection that dies ends the process.
 pool.on('error', (error) => console.warn(error.message));
 pool.on('connect', (client) => client.on('error', () => {}));

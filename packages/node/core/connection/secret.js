@@ -34,7 +34,7 @@ async function loginOf(settings, stage) {
  */
 async function prepareLogin({ connectionString, secretArn, host, tlsFor }) {
   if (connectionString) return;
-  // A host that only the secret contains is presumably remote. With another TLS mode, a warning may need its real name.
+  // A host that only the secret contains is presumably remote. If DB_TLS is set, its warning would name this placeholder.
   if (host || !variable('DB_TLS')) tlsFor(host ?? 'remote');
   // Node parses its default authorities, which verify Secrets Manager, when they are first used.
   if (secretArn) builtin('node:tls').createSecureContext();
