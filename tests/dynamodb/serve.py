@@ -22,8 +22,8 @@ SHARED_PORT = "SHARED_MINISTACK_PORT"
 
 
 @contextmanager
-def ministack() -> Iterator[int]:
-    """Gives the port of a MiniStack of our own."""
+def ministack(**variables: str) -> Iterator[int]:
+    """Starts a private MiniStack with these additional environment variables, and yields its port."""
     tool = [str(ROOT / "scripts/tool"), "ministack"]
     target = os.environ.get("CARGO_TARGET_DIR", "target")
     if not (ROOT / target / "tools/emulator/bin/ministack").exists():
@@ -31,7 +31,7 @@ def ministack() -> Iterator[int]:
     port = free_port()
     with tempfile.TemporaryDirectory() as home:
         log = Path(home, "log")
-        env = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, "CARGO_TARGET_DIR": str(ROOT / target)}
+        env = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, "CARGO_TARGET_DIR": str(ROOT / target), **variables}
         env |= {"BIND_HOST": "127.0.0.1", "GATEWAY_PORT": str(port), "AWS_EC2_METADATA_DISABLED": "true", "LOG_LEVEL": "WARNING"}
         with log.open("w") as output, subprocess.Popen(tool, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process:
             try:

@@ -45,9 +45,10 @@ use crate::server::NotOnce;
 /// Between a response and the next event two round trips pass, which are not timed: Lambda's poller takes the
 /// response, deletes messages and invokes again. After every variant and round the rows are counted.
 ///
-/// The cold start is that of the payments examples, each next to the same function written by hand.
+/// The cold start is that of the function that `init` generates (`payments`), with a secret and verified TLS. It is compared
+/// with the same function written by hand (`bare`), and with Powertools for AWS Lambda.
 ///
-/// Needs the PostgreSQL programs. A row that was not named is left out if pgbench, python3, npm or redis-server is missing.
+/// Needs the PostgreSQL programs and Python. A row that was not named is left out if pgbench, npm or redis-server is missing.
 /// Takes a few minutes, and a few more the first time, to build the functions in release.
 ///
 /// Writes bench/summary.json in Cargo's target folder. There, `NAME` is a speed as a multiple of the loop in Rust,
@@ -83,10 +84,10 @@ struct Arguments {
 #[rustfmt::skip]
 const OTHER_NAMES: [(&str, &str); 10] = [
     (ORMS, "* each ORM, against a loop with the same ORM"),
-    ("cold_rust", "* start, first commit, size and memory in Rust"),
-    ("cold_node", "* the same in Node, bundled by esbuild"),
-    ("cold_python", "* the same in Python, with bytecode"),
-    ("cold", "cold_rust, a build with the AWS SDK, and the memory after 10,000 messages"),
+    ("cold_rust", "* the generated Rust function: start, first invocation, cost per message, size and memory"),
+    ("cold_node", "* the same in Node, also compared with Powertools"),
+    ("cold_python", "* the same in Python, also compared with Powertools"),
+    ("cold", "cold_rust, a minimal build without the AWS SDK, and the memory after 10,000 messages"),
     ("retention", "claims with a million kept keys, against an empty table"),
     (USUAL, "all that have a star"),
     (ALL, "all of the above"),
@@ -115,14 +116,14 @@ async fn main() -> ExitCode {
 async fn bench(arguments: &Arguments) -> Result<()> {
     let choice = Choice(arguments.only.clone());
     let window = Duration::from_millis(arguments.window_ms.into());
-    let folder = tools::target().join("bench");
+    let folder = std::path::absolute(tools::target().join("bench"))?;
     // Build first, because that can fail for lack of a network, and the rest takes minutes.
     let contests = cold::prepare(&choice, &folder)?;
 
     let mut summary = Summary::default();
     let flush = arguments.flush_ms.map(Duration::from_millis);
     handlers::measure(&choice, arguments.rounds, window, flush, &mut summary).await?;
-    cold::measure(&contests, arguments.rounds, &mut summary).await?;
+    cold::measure(&contests, &folder, arguments.rounds, &mut summary).await?;
     if choice.wants("retention", arguments.large) {
         retention::measure(arguments.large, window, &mut summary).await?;
     }

@@ -1,5 +1,4 @@
-//! Builds the functions in Rust as they are deployed, in the release profile. Each has its own build, because one build
-//! for all would give every function the features of the others.
+//! Builds the Rust functions as they are deployed, in the release profile.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -11,24 +10,32 @@ use serde_json::Value;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
-use super::function::Function;
+use super::function::{AUTHORITY, Function};
+use super::scripts::generate;
 
-/// Name, package and features.
-type Recipe = (&'static str, &'static str, &'static str);
-
-pub(super) const BARE: Recipe = ("bare", "lambda-inbox-bench-bare", "");
-pub(super) const PAYMENTS: Recipe = ("payments", "payments", "");
-pub(super) const WITH_AWS: Recipe = ("payments_with_aws", "payments", "secrets-manager,iam");
+const PACKAGE: &str = "lambda-inbox-bench-bare";
+const BINARIES: [&str; 2] = [PACKAGE, "lambda-inbox-bench-generated"];
+/// We build a copy, so that both functions get the workspace's dependencies.
+const GENERATED: &str = include_str!("../../bare/src/generated.rs");
 
 /// Copies each function into `folder`, because the next build may replace it.
-pub(super) fn build(recipes: &[Recipe], folder: &Path) -> Result<Vec<Function>> {
+pub(super) fn rust(folder: &Path, uses_secret: bool) -> Result<Vec<Function>> {
+    let original = generate("rust", folder)?.join("main.rs");
+    let is_current = GENERATED.ends_with(&fs::read_to_string(&original)?);
+    ensure!(is_current, "copy {original:?} to bare/src/generated.rs");
+    let (names, features) = match uses_secret {
+        true => (["bare", "payments"], "aws"),
+        false => (["bare_minimal", "payments_minimal"], ""),
+    };
+    // On AWS, a Rust function only parses the three authorities of its Region.
+    let variables = vec![("LAMBDA_INBOX_DB_CA", folder.join(AUTHORITY).into())];
     eprintln!("building the functions for the cold start, which takes minutes the first time ...");
     let mut functions = Vec::new();
-    for &(name, package, features) in recipes {
+    for (name, target) in names.into_iter().zip(BINARIES) {
         let folder = folder.join("cold").join(name);
         let (binary, zip) = (folder.join("bootstrap"), folder.join("bootstrap.zip"));
         fs::create_dir_all(&folder).with_context(|| format!("cannot create {folder:?}"))?;
-        fs::copy(cargo_build(package, features)?, &binary)?;
+        fs::copy(cargo_build(target, features)?, &binary)?;
         let options = SimpleFileOptions::default()
             .compression_method(CompressionMethod::Deflated)
             .compression_level(Some(9))
@@ -42,14 +49,15 @@ pub(super) fn build(recipes: &[Recipe], folder: &Path) -> Result<Vec<Function>> 
             size: Some(binary.metadata()?.len()),
             zip_size: Some(zip.metadata()?.len()),
             bootstrap: binary,
-            variables: Vec::new(),
+            variables: variables.clone(),
+            uses_secret,
         });
     }
     Ok(functions)
 }
 
 /// Returns the path that Cargo reports, because Cargo's configuration may move the target folder.
-fn cargo_build(package: &str, features: &str) -> Result<PathBuf> {
+fn cargo_build(target: &str, features: &str) -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // `cargo run` sets these variables, and ring's build script watches them. If Cargo inherited them, it would compile ring
     // and all its dependents again after each build from a shell.
@@ -62,15 +70,15 @@ fn cargo_build(package: &str, features: &str) -> Result<PathBuf> {
         .args(["build", "--release", "--message-format"])
         .args(["json-render-diagnostics", "--manifest-path"])
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml"))
-        .args(["-p", package, "--bin", package, "--features", features])
+        .args(["-p", PACKAGE, "--bin", target, "--features", features])
         .stderr(Stdio::inherit())
         .output()
         .context("cargo does not run")?;
-    ensure!(output.status.success(), "{package} cannot be built");
+    ensure!(output.status.success(), "{target} cannot be built");
     String::from_utf8_lossy(&output.stdout)
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-        .filter(|message| message["target"]["name"] == package)
+        .filter(|message| message["target"]["name"] == target)
         .find_map(|message| message["executable"].as_str().map(PathBuf::from))
-        .with_context(|| format!("cargo named no binary of {package}"))
+        .with_context(|| format!("cargo named no binary of {target}"))
 }

@@ -1,32 +1,23 @@
-//! A function that is ready to start.
+//! A function that is ready to start, and the files that it needs.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
-use lambda_inbox_testkit::runtime::{LocalRuntime, Sink};
+/// The file with the certificate authority that issues the servers' certificate.
+pub(super) const AUTHORITY: &str = "authority.pem";
+/// The same authority and those of RDS, so that parsing this file takes as long as it does on AWS.
+pub(super) const BUNDLE: &str = "bundle.pem";
+/// The servers' certificate and key.
+pub(super) const IDENTITY: &str = "identity.pem";
 
 pub(super) struct Function {
     pub(super) name: &'static str,
     pub(super) bootstrap: PathBuf,
     pub(super) variables: Vec<(&'static str, OsString)>,
+    /// Whether it logs in with a secret and verified TLS, instead of a plain URL.
+    pub(super) uses_secret: bool,
     /// The bytes of Rust's binary, or of Node's bundle.
     pub(super) size: Option<u64>,
     /// Lambda fetches the whole zip for a cold start, so its size counts.
     pub(super) zip_size: Option<u64>,
-}
-
-impl Function {
-    /// Returns when the process asks for its first event.
-    pub(super) async fn start(&self, database_url: &str) -> Result<LocalRuntime> {
-        let mut builder = LocalRuntime::builder(&self.bootstrap)
-            .function_name("payments")
-            .env("DATABASE_URL", database_url)
-            .env("AWS_EC2_METADATA_DISABLED", "true")
-            .stdout(Sink::Null);
-        for (name, value) in &self.variables {
-            builder = builder.env(name, value);
-        }
-        builder.start().await.context(self.name)
-    }
 }

@@ -1,12 +1,13 @@
-//! What the toolkit costs a function before it has done anything: time until it asks for an event and until its
-//! first commit, bytes to upload and to load, memory. The same function written by hand is built and started in
-//! the same run, because the milliseconds depend on the machine and the ratios hardly do.
+//! Measures the functions that `init` generates: their cold start, their size, and the cost of a message. The same function
+//! written by hand and with Powertools is measured in the same run, because the times depend on the machine.
 
+mod aws;
 mod bank;
 mod build;
 mod function;
 mod report;
 mod scripts;
+mod usage;
 
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -20,15 +21,18 @@ use crate::choice::Choice;
 use crate::figures::Summary;
 use crate::server::NotOnce;
 use bank::Bank;
-use build::{BARE, PAYMENTS, WITH_AWS, build};
 use function::Function;
 use report::Samples;
+use usage::{cpu_ms, resident_bytes, server_cpu_ms};
 
 /// Samples for each round that was asked for. Node and Python take many times as long to start.
 const RUST_SAMPLES: usize = 10;
 const SCRIPT_SAMPLES: usize = 3;
 /// How many messages a function gets before we measure its memory again.
 const MESSAGES: usize = 10_000;
+/// How many messages a warm function gets in each round, and before the first round.
+const ROUND_MESSAGES: usize = 100;
+const WARM_UP_MESSAGES: usize = 500;
 const BATCH: usize = 10;
 /// How long an idle process needs until it has nothing more to set up.
 const IDLE: Duration = Duration::from_millis(50);
@@ -45,18 +49,19 @@ pub(crate) struct Contest {
 pub(crate) fn prepare(choice: &Choice, folder: &Path) -> Result<Vec<Contest>> {
     let mut contests = Vec::new();
     let in_full = choice.wants("cold", false);
-    if in_full || choice.wants("cold_rust", true) {
-        let mut recipes = vec![BARE, PAYMENTS];
-        recipes.extend(in_full.then_some(WITH_AWS));
-        contests.push(Contest {
-            functions: build(&recipes, folder)?,
-            samples_per_round: RUST_SAMPLES,
-            measures_later_memory: in_full,
-        });
+    let wants_secret = in_full || choice.wants("cold_rust", true);
+    for (is_wanted, uses_secret) in [(wants_secret, true), (in_full, false)] {
+        if is_wanted {
+            contests.push(Contest {
+                functions: build::rust(folder, uses_secret)?,
+                samples_per_round: RUST_SAMPLES,
+                measures_later_memory: in_full,
+            });
+        }
     }
     let mut scripts = Vec::new();
     if choice.wants("cold_node", true) {
-        scripts.extend(choice.if_available("cold_node", scripts::node())?);
+        scripts.extend(choice.if_available("cold_node", scripts::node(folder))?);
     }
     if choice.wants("cold_python", true) {
         scripts.extend(choice.if_available("cold_python", scripts::python(folder))?);
@@ -71,81 +76,124 @@ pub(crate) fn prepare(choice: &Choice, folder: &Path) -> Result<Vec<Contest>> {
 
 pub(crate) async fn measure(
     contests: &[Contest],
+    folder: &Path,
     rounds: NonZeroU32,
     summary: &mut Summary,
 ) -> Result<()> {
     if contests.is_empty() {
         return Ok(());
     }
-    let mut bank = Bank::open().await?;
-    let mut table = report::empty_table();
+    let mut bank = Bank::open(folder).await?;
+    let rounds = usize::try_from(rounds.get())?;
     for contest in contests {
-        let samples = sample(contest, rounds, &mut bank).await?;
+        let mut samples = vec![Samples::default(); contest.functions.len()];
+        sample_cold(contest, rounds, &mut bank, &mut samples).await?;
+        sample_warm(contest, rounds, &mut bank, &mut samples).await?;
         bank.expect_once().await?;
-        report::add_rows(&contest.functions, &samples, &mut table, summary);
+        report::print(&contest.functions, &samples, summary);
     }
-    println!("cold start and size: medians, and × the function written by hand (min–max)\n{table}");
     Ok(())
 }
 
-async fn sample(contest: &Contest, rounds: NonZeroU32, bank: &mut Bank) -> Result<Vec<Samples>> {
+async fn sample_cold(
+    contest: &Contest,
+    rounds: usize,
+    bank: &mut Bank,
+    samples: &mut [Samples],
+) -> Result<()> {
     let functions = &contest.functions;
-    let count = contest.samples_per_round * usize::try_from(rounds.get())?;
+    let count = contest.samples_per_round * rounds;
     for function in functions {
-        eprintln!("starting {} {} times ...", function.name, 2 * count);
-        // These starts are not counted, because the files are not in memory yet.
-        start_twice(function, bank, &mut Samples::default()).await?;
+        eprintln!("starting {} {count} times ...", function.name);
+        // This start is not counted, because the files are not in memory yet.
+        cold_start(function, bank, &mut Samples::default()).await?;
     }
-    let mut samples = vec![Samples::default(); functions.len()];
     for round in 0..count {
         // Another one goes first each time, because the server may still be busy with what the last one left.
         for turn in 0..functions.len() {
             let place = (round + turn) % functions.len();
-            start_twice(&functions[place], bank, &mut samples[place]).await?;
+            cold_start(&functions[place], bank, &mut samples[place]).await?;
         }
     }
-    for (function, samples) in functions.iter().zip(&mut samples) {
-        samples.binary.extend(function.size.map(|it| it as f64));
-        samples.zip.extend(function.zip_size.map(|it| it as f64));
-        let mut process = function.start(&bank.server.cluster.url()).await?;
-        tokio::time::sleep(IDLE).await;
-        samples.idle_memory.extend(resident_bytes(&process));
-        if contest.measures_later_memory {
-            eprintln!("{}, {MESSAGES} messages ...", function.name);
-            for _ in 0..MESSAGES / BATCH {
-                expect_success(process.invoke(&bank.payments(BATCH)).await)?;
-            }
-            samples.later_memory.extend(resident_bytes(&process));
-        }
-    }
-    Ok(samples)
-}
-
-/// Once without the network, and once with it.
-async fn start_twice(function: &Function, bank: &mut Bank, samples: &mut Samples) -> Result<()> {
-    let (next, commit) = first_commit(function, &bank.server.cluster.url(), bank).await?;
-    samples.next.push(next);
-    samples.commit.push(commit);
-
-    bank.proxy.reset_round_trips();
-    let (_, commit) = first_commit(function, &bank.server.url_through(&bank.proxy), bank).await?;
-    samples.commit_with_network.push(commit);
-    samples.round_trips.push(bank.proxy.round_trips() as f64);
     Ok(())
 }
 
-/// The milliseconds from the start of a process until it asks for an event, and until it has answered that.
-async fn first_commit(function: &Function, url: &str, bank: &mut Bank) -> Result<(f64, f64)> {
-    let event = bank.payments(1);
+/// Starts the function, and invokes it with one message.
+async fn cold_start(function: &Function, bank: &mut Bank, samples: &mut Samples) -> Result<()> {
     // The last process and its connections end meanwhile.
     tokio::time::sleep(IDLE).await;
+    let round_trips = bank.round_trips();
     let begin = Instant::now();
-    let mut process = function.start(url).await?;
-    let next = begin.elapsed();
-    let invocation = process.invoke(&event).await;
-    let commit = begin.elapsed();
-    expect_success(invocation).context(function.name)?;
-    Ok((next.as_secs_f64() * 1e3, commit.as_secs_f64() * 1e3))
+    let mut process = bank.start(function).await?;
+    let start = begin.elapsed();
+    // Linux only updates a thread's CPU time now and then, so we read it when the process is idle.
+    tokio::time::sleep(IDLE).await;
+    let start_cpu = cpu_ms(process.pid());
+    samples.idle_memory.extend(resident_bytes(process.pid()));
+
+    let event = bank.payments(1);
+    let begin = Instant::now();
+    expect_success(process.invoke(&event).await).context(function.name)?;
+    samples
+        .total_duration
+        .push((start + begin.elapsed()).as_secs_f64() * 1e3);
+    samples.round_trips.push(bank.round_trips() - round_trips);
+    tokio::time::sleep(IDLE).await;
+    let total_cpu = cpu_ms(process.pid());
+    samples.start_duration.push(start.as_secs_f64() * 1e3);
+    samples.start_cpu.extend(start_cpu);
+    samples.first_cpu.extend(increase(start_cpu, total_cpu));
+    samples.total_cpu.extend(total_cpu);
+    Ok(())
+}
+
+async fn sample_warm(
+    contest: &Contest,
+    rounds: usize,
+    bank: &mut Bank,
+    samples: &mut [Samples],
+) -> Result<()> {
+    let mut processes = Vec::new();
+    for function in &contest.functions {
+        let mut process = bank.start(function).await?;
+        deliver(WARM_UP_MESSAGES, &mut process, bank).await?;
+        processes.push(process);
+    }
+    let per_message = |total: f64| total / ROUND_MESSAGES as f64;
+    for _ in 0..rounds {
+        for (process, samples) in processes.iter_mut().zip(&mut *samples) {
+            let round_trips = bank.round_trips();
+            let cpu = cpu_ms(process.pid());
+            let server_cpu = server_cpu_ms(&mut bank.server).await?;
+            deliver(ROUND_MESSAGES, process, bank).await?;
+            let round_trips = bank.round_trips() - round_trips;
+            let cpu = increase(cpu, cpu_ms(process.pid()));
+            let server_cpu = increase(server_cpu, server_cpu_ms(&mut bank.server).await?);
+            samples.message_trips.push(per_message(round_trips));
+            samples.message_cpu.extend(cpu.map(per_message));
+            samples.server_cpu.extend(server_cpu.map(per_message));
+        }
+    }
+    if contest.measures_later_memory {
+        for (process, samples) in processes.iter_mut().zip(samples) {
+            deliver(MESSAGES, process, bank).await?;
+            samples.later_memory.extend(resident_bytes(process.pid()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns when the process has handled the messages and is idle again.
+async fn deliver(messages: usize, process: &mut LocalRuntime, bank: &mut Bank) -> Result<()> {
+    for _ in 0..messages / BATCH {
+        expect_success(process.invoke(&bank.payments(BATCH)).await)?;
+    }
+    tokio::time::sleep(IDLE).await;
+    Ok(())
+}
+
+fn increase(before: Option<f64>, after: Option<f64>) -> Option<f64> {
+    Some(after? - before?)
 }
 
 fn expect_success(invocation: Invocation) -> Result<()> {
@@ -157,11 +205,4 @@ fn expect_success(invocation: Invocation) -> Result<()> {
     let failures = failures.context("the response has no batchItemFailures")?;
     ensure!(failures.is_empty(), NotOnce::Failed(failures.len()));
     Ok(())
-}
-
-/// `None` on systems without `/proc`.
-fn resident_bytes(process: &LocalRuntime) -> Option<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", process.pid()?)).ok()?;
-    let (kibibytes, _) = status.split_once("VmRSS:")?.1.split_once("kB")?;
-    Some(kibibytes.trim().parse::<f64>().ok()? * 1024.0)
 }
