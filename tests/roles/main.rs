@@ -8,7 +8,7 @@ mod inspect;
 use database::{CONSUMER, Database, POOLED, PRUNE};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::{HandlerError, Inbox, InboxEvent, Message, tables::migrate};
-use lambda_inbox_store::outbox::{Fate, Noted, Search, due, note};
+use lambda_inbox_store::outbox::{Search, SendStatus, StatusUpdate, due, note};
 use lambda_inbox_store::{Duty, Pruner, Retention, Role, Schema, Table, grant};
 use lambda_inbox_testkit::consumer::{Consumer, InProcess, Invocation};
 use lambda_inbox_testkit::event::{Record, event};
@@ -133,9 +133,9 @@ async fn the_consumer_can_publish_and_both_can_send() {
             .await
             .unwrap();
         assert_eq!(due.rows.len(), 1, "{role}");
-        let sent = Noted {
+        let sent = StatusUpdate {
             id: id.to_string(),
-            fate: Fate::Sent,
+            fate: SendStatus::Sent,
             refusals: 0,
             error: None,
         };

@@ -80,8 +80,8 @@ macro_rules! calls {
 calls! {
     examine::Examine, FunctionKind::Operate("examine") => examine::Facts;
     inspect::Explain, FunctionKind::Operate("explain") => inspect::Explanation;
-    inspect::AskStatus, FunctionKind::Operate("status") => inspect::Status;
-    inspect::AskFailures, FunctionKind::Operate("failures") => inspect::Failures;
+    inspect::StatusRequest, FunctionKind::Operate("status") => inspect::Status;
+    inspect::FailuresRequest, FunctionKind::Operate("failures") => inspect::Failures;
     inspect::Forget, FunctionKind::Operate("forget") => inspect::Forgotten;
     functions::RedriveInput, FunctionKind::Operate("redrive") => functions::Redriven;
     functions::Reopen, FunctionKind::Operate("reopen") => functions::Reopened;

@@ -14,7 +14,7 @@ use crate::verify::Verify;
 use crate::{dynamodb, redis};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use lambda_inbox_functions::inspect::{AskFailures, Explain, Forget};
+use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, RedriveInput, Reopen};
 use lambda_inbox_store::{citus_script, migration_script};
@@ -106,7 +106,7 @@ pub(crate) enum Command {
     },
     /// List the messages that failed, and why
     #[command(after_help = failures::HELP)]
-    Failures(AskFailures),
+    Failures(FailuresRequest),
     /// Delete a message's key, so that it can be processed again
     #[command(after_help = redis::insert_before_examples(forget::HELP, redis::UNSUPPORTED_HELP))]
     Forget {

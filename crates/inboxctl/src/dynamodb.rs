@@ -8,7 +8,7 @@ use lambda_inbox::dynamodb::aws_sdk_dynamodb::types::AttributeValue::S;
 use lambda_inbox::dynamodb::{Client, item};
 use lambda_inbox_connect::table::DYNAMODB_TABLE;
 use lambda_inbox_connect::{chain, check_environment};
-use lambda_inbox_functions::inspect::{BookedKey, Explanation, Forget, Forgotten};
+use lambda_inbox_functions::inspect::{Explanation, Forget, Forgotten, ProcessedKey};
 use lambda_inbox_store::{Consumer, Key, stored_id};
 use std::time::SystemTime;
 
@@ -137,7 +137,7 @@ impl DynamoDbKeys {
             return Ok(None);
         };
         let attribute = |name| item.get(name)?.as_s().ok().map(String::as_str);
-        let key = BookedKey {
+        let key = ProcessedKey {
             consumer: consumer.to_string(),
             source: key.source().to_owned(),
             message_id: key.id().to_owned(),
@@ -202,7 +202,7 @@ struct KeyItem {
     id: String,
     /// A random token that identifies the delivery that wrote the item.
     run_token: String,
-    key: BookedKey,
+    key: ProcessedKey,
 }
 
 /// Returns the table that `explain`, `forget` and `redrive` use. Returns `None` if `--function` is

@@ -5,7 +5,7 @@ use crate::connect::NoConnection;
 use crate::custom_resource::AnswerError;
 use crate::duration::parse_duration;
 use crate::queues::QueueError;
-use crate::retention_check::TooShort;
+use crate::retention_check::RetentionTooShort;
 use crate::settings::FunctionSettingsError;
 use crate::streams::{RecordsOutliveKeys, StreamUnknown};
 use lambda_inbox_connect::{chain, sqlstate};
@@ -55,7 +55,7 @@ pub enum FunctionError {
     Queue(#[from] QueueError),
     /// Keys would be pruned while their messages can still be redelivered.
     #[error("nothing was pruned")]
-    TooShort(#[source] Box<TooShort>),
+    TooShort(#[source] Box<RetentionTooShort>),
     /// The retention period of a stream could not be read.
     #[error("nothing was pruned, because a stream's retention period could not be read")]
     Stream(#[from] StreamUnknown),
@@ -169,8 +169,8 @@ pub enum FunctionError {
 
 lambda_inbox_connect::debug_is_text!(FunctionError);
 
-impl From<TooShort> for FunctionError {
-    fn from(error: TooShort) -> Self {
+impl From<RetentionTooShort> for FunctionError {
+    fn from(error: RetentionTooShort) -> Self {
         Self::TooShort(Box::new(error))
     }
 }

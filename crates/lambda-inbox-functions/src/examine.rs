@@ -16,7 +16,8 @@ use tokio::time::Instant;
 
 pub use lambda_inbox_store::Difference;
 pub use lambda_inbox_store::inspect::{
-    CollationChange, Connections, DatabaseFacts, KeyAge, Lacking, Load, OpenTransaction, TableFacts,
+    CollationChange, Connections, DatabaseFacts, KeyAge, Load, MissingPrivileges, OpenTransaction,
+    TableFacts,
 };
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,7 +36,7 @@ pub struct Examine {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Facts {
     /// Facts about the connection.
-    pub way: Way,
+    pub way: ConnectionFacts,
     /// Facts about the database.
     #[serde(flatten)]
     pub database: DatabaseFacts,
@@ -44,7 +45,7 @@ pub struct Facts {
 /// Facts about the way this process connects to the database and to SQS. Consumers have their own
 /// settings, which may differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Way {
+pub struct ConnectionFacts {
     /// Whether `LAMBDA_INBOX_DB_POOLED`, or `pgbouncer=true` in the URL, declares a pooler.
     pub is_pooler_declared: bool,
     /// Whether the connection goes through a pooler that the settings do not declare.
@@ -85,9 +86,11 @@ pub(crate) async fn examine(command: Examine, until: Instant) -> Result<Facts, F
 
 /// Connects to the database, and allows a pooler, because this command does not rely on session
 /// state.
-async fn connect_allowing_pooler(until: Instant) -> Result<(PgConnection, Way), NoConnection> {
+async fn connect_allowing_pooler(
+    until: Instant,
+) -> Result<(PgConnection, ConnectionFacts), NoConnection> {
     let connector = Connector::from_env()?;
-    let mut way = Way {
+    let mut way = ConnectionFacts {
         is_pooler_declared: connector.is_pooled(),
         has_undeclared_pooler: false,
         weak_tls: connector.weak_tls().map(str::to_owned),
@@ -137,3 +140,11 @@ async fn is_encrypted(connection: &mut PgConnection) -> Result<bool, sqlx::Error
     let row = sqlx::raw_sql(sql).fetch_one(connection).await?;
     sqlx::Row::try_get(&row, 0)
 }
+
+/// The former name of [`ConnectionFacts`].
+#[deprecated(note = "renamed to `ConnectionFacts`")]
+pub type Way = ConnectionFacts;
+
+/// The former name of [`MissingPrivileges`].
+#[deprecated(note = "renamed to `MissingPrivileges`")]
+pub type Lacking = MissingPrivileges;

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 #[doc(inline)]
 pub use crate::explain::Explain;
 pub use lambda_inbox_store::inspect::{
-    BookedKey, ConsumerStatus, Count, Explanation, FailedMessages, FailedTry, FailureCount,
-    Failures, Forgotten, OutboxFate, OutboxStatus, Status,
+    ConsumerStatus, Count, Explanation, FailedAttempt, FailedMessages, FailureCount, Failures,
+    Forgotten, OutboxMessageStatus, OutboxStatus, ProcessedKey, Status,
 };
 
 /// The timeout for each statement. It also limits how long `forget` searches the time-ordered
@@ -27,14 +27,14 @@ const LIMIT_DEFAULT: u32 = 50;
 /// The input of the `status` command, which reports the status of the consumers and the outbox.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AskStatus {}
+pub struct StatusRequest {}
 
 /// The input of the `failures` command, which lists the messages that failed, and why. By default,
 /// it lists up to 50.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
-pub struct AskFailures {
+pub struct FailuresRequest {
     /// Limit the command to this consumer.
     #[cfg_attr(feature = "clap", arg(long, value_name = "NAME"))]
     pub consumer: Option<String>,
@@ -66,7 +66,7 @@ pub struct Forget {
     pub dry_run: bool,
 }
 
-pub(crate) async fn status(_: AskStatus, until: Instant) -> Result<Status, FunctionError> {
+pub(crate) async fn status(_: StatusRequest, until: Instant) -> Result<Status, FunctionError> {
     let schema = FunctionSettings::from_env()?.schema;
     let mut connection = connect(until).await?;
     let work = inspect::status(&mut connection, &schema, STATEMENT_TIMEOUT);
@@ -74,7 +74,7 @@ pub(crate) async fn status(_: AskStatus, until: Instant) -> Result<Status, Funct
 }
 
 pub(crate) async fn failures(
-    command: AskFailures,
+    command: FailuresRequest,
     until: Instant,
 ) -> Result<Failures, FunctionError> {
     let schema = FunctionSettings::from_env()?.schema;
@@ -121,3 +121,23 @@ pub(crate) async fn forget(command: Forget, until: Instant) -> Result<Forgotten,
     }
     Ok(forgotten)
 }
+
+/// The former name of [`StatusRequest`].
+#[deprecated(note = "renamed to `StatusRequest`")]
+pub type AskStatus = StatusRequest;
+
+/// The former name of [`FailuresRequest`].
+#[deprecated(note = "renamed to `FailuresRequest`")]
+pub type AskFailures = FailuresRequest;
+
+/// The former name of [`ProcessedKey`].
+#[deprecated(note = "renamed to `ProcessedKey`")]
+pub type BookedKey = ProcessedKey;
+
+/// The former name of [`FailedAttempt`].
+#[deprecated(note = "renamed to `FailedAttempt`")]
+pub type FailedTry = FailedAttempt;
+
+/// The former name of [`OutboxMessageStatus`].
+#[deprecated(note = "renamed to `OutboxMessageStatus`")]
+pub type OutboxFate = OutboxMessageStatus;

@@ -10,6 +10,9 @@
 //! [`migrate_with`] if a single idempotent SQL script is not enough to migrate your own tables. All
 //! functions read their settings from the environment, as [`FunctionSettings`] describes.
 //!
+//! Types that consumers also use, such as [`Consumer`](lambda_inbox::Consumer) and
+//! [`Schema`](lambda_inbox::tables::Schema), are exported by [`lambda_inbox`].
+//!
 //! Each command is a struct, which the functions parse from JSON and `inboxctl` parses from its
 //! command line. The fields' doc comments become `inboxctl`'s help text. A deployed function may be
 //! older than `inboxctl`, and it rejects unknown fields. A newly added field must therefore be
@@ -68,6 +71,13 @@ pub use custom_resource::{AnswerError, CustomResource};
 pub use entry_points::run_operate;
 pub use entry_points::{run_migrate, run_prune};
 pub use error::FunctionError;
+#[cfg(feature = "sqs")]
+pub use lambda_inbox_store::outbox::Unsent;
+pub use lambda_inbox_store::{
+    BatchRowsError, ConsumerPruned, GrantError, ParkedBacklog, PartitionPruned, PartitionsError,
+    PruneError, PruneReport, ReopenError, Retention, RoleError, Stopped, TablePruned,
+    TimeOrderedPruned,
+};
 pub use lambda_runtime::Error;
 pub use migrate::{MigrateAnswer, MigrateReport, OwnTables, migrate, migrate_with};
 #[cfg(feature = "sqs")]
@@ -80,7 +90,7 @@ pub use queues::{DeadLetters, QueueError};
 pub use redrive::{KeyKind, Redrive, Redriven};
 #[cfg(feature = "sqs")]
 pub use reopen::{Reopen, Reopened};
-pub use retention_check::{Lifetime, TooShort, check};
+pub use retention_check::{Lifetime, RetentionTooShort, check_retention};
 pub use settings::{FunctionSettings, FunctionSettingsError};
 pub use streams::{RecordsOutliveKeys, StreamUnknown};
 // These exports exist for `inboxctl`, and are not stable.
@@ -89,3 +99,16 @@ pub use streams::{RecordsOutliveKeys, StreamUnknown};
 pub use redrive::{IsDone, RedriveDetails, RedriveInput, redrive};
 #[doc(hidden)]
 pub use {migrate::Migrate, prune_input::Overrides};
+
+/// The former name of [`RetentionTooShort`].
+#[deprecated(note = "renamed to `RetentionTooShort`")]
+pub type TooShort = RetentionTooShort;
+
+/// The former name of [`check_retention`].
+///
+/// # Errors
+/// The same as for [`check_retention`].
+#[deprecated(note = "renamed to `check_retention`")]
+pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), RetentionTooShort> {
+    check_retention(retention, lifetimes)
+}

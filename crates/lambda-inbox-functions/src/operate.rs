@@ -6,8 +6,8 @@ use crate::error::FunctionError;
 use crate::examine::{Examine, Facts, examine};
 use crate::explain::explain;
 use crate::inspect::{
-    AskFailures, AskStatus, Explain, Explanation, Failures, Forget, Forgotten, Status, failures,
-    forget, status,
+    Explain, Explanation, Failures, FailuresRequest, Forget, Forgotten, Status, StatusRequest,
+    failures, forget, status,
 };
 use crate::outbox::{OutboxAnswer, OutboxCommand, Relay, RelayAnswer, outbox, relay};
 use crate::overview::{Overview, overview};
@@ -27,8 +27,8 @@ enum Command {
     Relay(Relay),
     Outbox(OutboxCommand),
     Explain(Explain),
-    Status(AskStatus),
-    Failures(AskFailures),
+    Status(StatusRequest),
+    Failures(FailuresRequest),
     Forget(Forget),
     Examine(Examine),
     Reopen(Reopen),
@@ -75,7 +75,7 @@ pub enum OperateAnswer {
 /// | `{"outbox": {...}}` | retries, skips or resends outbox messages: [`OutboxCommand`] |
 /// | `{"explain": {"id": "..."}}` | shows what happened to a message: [`Explain`] |
 /// | `{"status": {}}` | shows the status of the consumers and the outbox |
-/// | `{"failures": {}}` | lists the messages that failed: [`AskFailures`] |
+/// | `{"failures": {}}` | lists the messages that failed: [`FailuresRequest`] |
 /// | `{"forget": {...}}` | deletes a message's key, so that it can run again: [`Forget`] |
 /// | `{"examine": {}}` | gathers facts about the database: [`Examine`] |
 /// | `{"reopen": {"day": "..."}}` | reopens a pruned day of the time-ordered table: [`Reopen`] |

@@ -4,7 +4,7 @@
 use crate::connect::connect;
 use crate::error::{FunctionError, query_with_deadline};
 use crate::settings::FunctionSettings;
-use lambda_inbox_store::inspect::{self, Bars, BookedKey};
+use lambda_inbox_store::inspect::{self, Bars, ProcessedKey};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub enum Overview {
     /// Returns which of these ids are keys in the keyed table or among the recent failures.
     KnownKeys(Vec<String>),
     /// Lists the outbox messages that were published in the transaction that committed this key.
-    Published(BookedKey),
+    Published(ProcessedKey),
     /// Returns the outbox's backlog.
     Waiting,
 }

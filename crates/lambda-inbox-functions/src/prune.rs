@@ -6,7 +6,7 @@ use crate::error::FunctionError;
 use crate::metrics;
 use crate::prune_input::Overrides;
 use crate::queues::RETENTION_MAX;
-use crate::retention_check::{Lifetime, check};
+use crate::retention_check::{Lifetime, check_retention};
 use crate::settings::FunctionSettings;
 use crate::streams::RecordsOutliveKeys;
 use crate::time_left::work_deadline;
@@ -56,7 +56,7 @@ pub async fn prune(event: LambdaEvent<Value>) -> Result<PruneAnswer, FunctionErr
         .build()?;
     let mut warnings = Vec::new();
     // Boxed, because the SDK's futures are nested too deeply for the compiler.
-    let checked = timeout_at(until, Box::pin(check_retention(&settings))).await;
+    let checked = timeout_at(until, Box::pin(check_sources(&settings))).await;
     if let Err(error) = checked.unwrap_or(Err(FunctionError::OutOfTime)) {
         if !settings.force {
             return Err(error);
@@ -81,7 +81,7 @@ pub async fn prune(event: LambdaEvent<Value>) -> Result<PruneAnswer, FunctionErr
 
 /// Checks that keys are kept for as long as any queue, stream or other source can redeliver their
 /// messages. Also fails if the retention period of a queue or stream cannot be read.
-async fn check_retention(settings: &FunctionSettings) -> Result<(), FunctionError> {
+async fn check_sources(settings: &FunctionSettings) -> Result<(), FunctionError> {
     let mut lifetimes: Vec<Lifetime> = settings
         .queue_retention
         .iter()
@@ -121,7 +121,7 @@ async fn check_retention(settings: &FunctionSettings) -> Result<(), FunctionErro
             dead_letters: Duration::ZERO,
         });
     }
-    check(&settings.retention, &lifetimes).map_err(|too_short| {
+    check_retention(&settings.retention, &lifetimes).map_err(|too_short| {
         match non_sqs_lifetimes.contains(&too_short.lifetime) {
             true => RecordsOutliveKeys(Box::new(too_short)).into(),
             false => too_short.into(),

@@ -39,8 +39,11 @@ impl Lifetime {
 /// their retention plus a grace period. Consumers whose keys are not pruned are ignored.
 ///
 /// # Errors
-/// Returns [`TooShort`] for the retention with the largest shortfall.
-pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), TooShort> {
+/// Returns [`RetentionTooShort`] for the retention with the largest shortfall.
+pub fn check_retention(
+    retention: &Retention,
+    lifetimes: &[Lifetime],
+) -> Result<(), RetentionTooShort> {
     let candidates = lifetimes
         .iter()
         .flat_map(|lifetime| retentions_to_check(retention, lifetime, lifetimes));
@@ -50,19 +53,19 @@ pub fn check(retention: &Retention, lifetimes: &[Lifetime]) -> Result<(), TooSho
     worst.map_or(Ok(()), Err)
 }
 
-/// Builds a [`TooShort`] for each key retention that must cover `lifetime`, without comparing the
+/// Builds a [`RetentionTooShort`] for each key retention that must cover `lifetime`, without comparing the
 /// durations. The caller discards those whose retention is long enough.
 fn retentions_to_check(
     retention: &Retention,
     lifetime: &Lifetime,
     all_lifetimes: &[Lifetime],
-) -> Vec<TooShort> {
+) -> Vec<RetentionTooShort> {
     let has_own_lifetime = |consumer: &Consumer| {
         all_lifetimes
             .iter()
             .any(|other| other.consumer.as_ref() == Some(consumer))
     };
-    let candidate = |consumer: Option<&Consumer>, key_retention: Duration| TooShort {
+    let candidate = |consumer: Option<&Consumer>, key_retention: Duration| RetentionTooShort {
         consumer: consumer.cloned(),
         kept: key_retention + GRACE,
         needed: lifetime.total(),
@@ -92,7 +95,7 @@ fn retentions_to_check(
 
 /// The error returned when keys would be pruned while their messages can still be redelivered.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
-pub struct TooShort {
+pub struct RetentionTooShort {
     /// The consumer that owns the keys, or `None` for the consumers that use the default retention.
     pub consumer: Option<Consumer>,
     /// How long the keys are kept, including the grace period.
@@ -103,9 +106,9 @@ pub struct TooShort {
     pub lifetime: Lifetime,
 }
 
-lambda_inbox_connect::debug_is_text!(TooShort);
+lambda_inbox_connect::debug_is_text!(RetentionTooShort);
 
-impl TooShort {
+impl RetentionTooShort {
     /// Returns the setting that would fix the error, with the shortest retention that is long
     /// enough, such as `LAMBDA_INBOX_RETENTION=28d`.
     pub fn setting(&self) -> String {
@@ -117,7 +120,7 @@ impl TooShort {
     }
 }
 
-impl std::fmt::Display for TooShort {
+impl std::fmt::Display for RetentionTooShort {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("keys")?;
         if let Some(consumer) = &self.consumer {
@@ -172,7 +175,7 @@ mod tests {
             (35, 14, 14, true),
         ] {
             let retention = Retention::new(DAY * keys);
-            let checked = check(&retention, &[lifetime(None, queue, dead_letters)]);
+            let checked = check_retention(&retention, &[lifetime(None, queue, dead_letters)]);
             assert_eq!(checked.is_ok(), is_enough, "{keys} {queue} {dead_letters}");
         }
     }
@@ -185,8 +188,8 @@ mod tests {
             lifetime(Some("payments"), 4, 0),
             lifetime(Some("edi"), 14, 14),
         ];
-        assert_eq!(check(&retention, &lifetimes), Ok(()));
-        let short = check(&retention, &[lifetime(Some("payments"), 14, 0)]).unwrap_err();
+        assert_eq!(check_retention(&retention, &lifetimes), Ok(()));
+        let short = check_retention(&retention, &[lifetime(Some("payments"), 14, 0)]).unwrap_err();
         assert_eq!(short.consumer.unwrap().as_str(), "payments");
     }
 
@@ -195,10 +198,10 @@ mod tests {
         let telemetry = Consumer::new("telemetry").unwrap();
         let retention = Retention::default().consumer(telemetry, DAY);
         let everyone = lifetime(None, 4, 0);
-        let short = check(&retention, std::slice::from_ref(&everyone)).unwrap_err();
+        let short = check_retention(&retention, std::slice::from_ref(&everyone)).unwrap_err();
         assert_eq!(short.consumer.unwrap().as_str(), "telemetry");
         let own = lifetime(Some("telemetry"), 1, 0);
-        assert_eq!(check(&retention, &[everyone, own]), Ok(()));
+        assert_eq!(check_retention(&retention, &[everyone, own]), Ok(()));
     }
 
     #[test]
@@ -209,19 +212,19 @@ mod tests {
             lifetime(Some("edi"), 10, 0),
             lifetime(None, 14, 0),
         ];
-        assert_eq!(check(&only("payments"), &lifetimes), Ok(()));
+        assert_eq!(check_retention(&only("payments"), &lifetimes), Ok(()));
         for (name, setting) in [
             ("edi", "LAMBDA_INBOX_RETENTION_PER_CONSUMER=edi=10d"),
             ("refunds", "LAMBDA_INBOX_RETENTION=14d"),
         ] {
-            let short = check(&only(name), &lifetimes).unwrap_err();
+            let short = check_retention(&only(name), &lifetimes).unwrap_err();
             assert_eq!(short.setting(), setting);
         }
     }
 
     #[test]
     fn the_worst_is_named_with_both_numbers_and_the_variable() {
-        let short = check(
+        let short = check_retention(
             &Retention::new(DAY * 7),
             &[lifetime(None, 10, 0), lifetime(None, 14, 14)],
         );

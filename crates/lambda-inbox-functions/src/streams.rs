@@ -3,7 +3,7 @@
 //! `inboxctl` and is not stable.
 
 use crate::duration::show;
-use crate::retention_check::TooShort;
+use crate::retention_check::RetentionTooShort;
 use lambda_inbox_connect::Arn;
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ lambda_inbox_connect::debug_is_text!(StreamUnknown);
 /// The error returned when keys would be pruned while a stream or broker can still redeliver their
 /// records.
 #[derive(thiserror::Error)]
-pub struct RecordsOutliveKeys(pub(crate) Box<TooShort>);
+pub struct RecordsOutliveKeys(pub(crate) Box<RetentionTooShort>);
 
 lambda_inbox_connect::debug_is_text!(RecordsOutliveKeys);
 

@@ -38,12 +38,14 @@ pub use claim::{
 };
 pub use connection::{Connection, Slot, Store};
 pub use error::{ErrorKind, Stage, StoreError};
-pub use inspect::by_id::booked;
+pub use inspect::by_id::find_processed;
 pub use key::{
     Consumer, Entry, Fingerprint, Ignored, Key, KeyError, LegacyKey, PART_BYTES_MAX, Status,
     StoredFingerprint, stored_id, without_bom,
 };
-pub use parked::{Cause, FailedRecord, Neighbours, ParkedRow, Parking, ParkingError, Patience};
+pub use parked::{
+    Cause, FailedRecord, Neighbours, ParkedRow, Parking, ParkingError, ParkingPolicy,
+};
 pub use post_commit::failure_log::{FailedMessage, FailureLogError};
 pub use post_commit::readers::Reader;
 pub use prune::{

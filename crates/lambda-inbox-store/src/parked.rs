@@ -53,7 +53,7 @@ pub enum Parking<'a> {
         /// reservation is outstanding.
         is_repeat: bool,
         /// The consumer's parking settings.
-        patience: Patience,
+        patience: ParkingPolicy,
     },
     /// Deletes or releases the rows of records that this invocation has finished with.
     Release {
@@ -94,7 +94,7 @@ pub struct FailedRecord<'a> {
     /// Whether the source will soon discard the record.
     pub is_expiring: bool,
     /// The consumer's parking settings.
-    pub patience: Patience,
+    pub patience: ParkingPolicy,
 }
 
 /// The reason why a record has not committed.
@@ -129,7 +129,7 @@ pub enum Neighbours {
 
 /// A consumer's settings for parking records.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct ParkingPolicy {
     /// How long a record must keep failing before it can be parked, unless it can never succeed.
     pub park_after: Duration,
     /// Whether a failing record may be parked, which lets the later records of its group overtake

@@ -7,7 +7,7 @@ use crate::key::KeyStrategy;
 use crate::outcome::Report;
 #[cfg(feature = "sqs")]
 use crate::sqs::redelivery::Redelivery;
-use lambda_inbox_store::{Consumer, Ignored, Patience, Table};
+use lambda_inbox_store::{Consumer, Ignored, ParkingPolicy, Table};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -109,7 +109,7 @@ pub(crate) struct Settings {
     /// connection to wait for it.
     pub(crate) one_flush: bool,
     /// The settings that decide when a failing stream record is parked (set aside in a table).
-    pub(crate) parking_policy: Patience,
+    pub(crate) parking_policy: ParkingPolicy,
     /// The settings that decide when SQS redelivers a failed message.
     #[cfg(feature = "sqs")]
     pub(crate) redelivery: Redelivery,

@@ -2,7 +2,7 @@
 
 use crate::call::{Common, Error};
 use crate::print::{self, format_time};
-use lambda_inbox_functions::inspect::{AskFailures, FailedMessages, Failures};
+use lambda_inbox_functions::inspect::{FailedMessages, Failures, FailuresRequest};
 use std::process::ExitCode;
 
 pub(crate) const HELP: &str =
@@ -12,7 +12,7 @@ Examples:
   inboxctl failures --since 2h
   inboxctl failures --consumer payments --limit 200 --json";
 
-pub(crate) async fn run(common: &Common, command: AskFailures) -> Result<ExitCode, Error> {
+pub(crate) async fn run(common: &Common, command: FailuresRequest) -> Result<ExitCode, Error> {
     let answer = common.call(&command).await?;
     match common.json {
         true => print::json(&answer)?,

@@ -3,7 +3,7 @@
 use crate::call::{Common, Error};
 use crate::commands::parked::{self, WithParked};
 use crate::print::{self, format_count, format_time, table};
-use lambda_inbox_functions::inspect::{AskStatus, Count, Status};
+use lambda_inbox_functions::inspect::{Count, Status, StatusRequest};
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -25,7 +25,7 @@ Example:
 
 pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error> {
     loop {
-        let answer = common.call(&AskStatus {}).await?;
+        let answer = common.call(&StatusRequest {}).await?;
         let parked = parked::try_look_up(common, None, None)
             .await
             .map(|parked| parked.counts);

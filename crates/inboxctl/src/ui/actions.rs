@@ -8,7 +8,7 @@ use crate::commands::redrive;
 use crate::print::{escape_for_terminal, pluralize};
 use lambda_inbox_connect::chain;
 use lambda_inbox_functions::inspect::Forget;
-use lambda_inbox_functions::parked::{Choice, ParkedCommand};
+use lambda_inbox_functions::parked::{ParkedCommand, ParkedSelection};
 use lambda_inbox_functions::{OutboxCommand, Redrive, RedriveInput, Redriven};
 use lambda_inbox_store::outbox::Unsent;
 use serde::{Deserialize, Serialize};
@@ -264,8 +264,8 @@ fn forget_command(consumer: &str, source: &str, key: &str, dry_run: bool) -> For
     }
 }
 
-fn select_records(ids: &[String], seen_at: &str, dry_run: bool) -> Choice {
-    let mut choice = Choice::default();
+fn select_records(ids: &[String], seen_at: &str, dry_run: bool) -> ParkedSelection {
+    let mut choice = ParkedSelection::default();
     choice.ids = ids.to_vec();
     choice.seen_at = Some(seen_at.to_owned());
     choice.dry_run = dry_run;

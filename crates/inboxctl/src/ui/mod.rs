@@ -11,7 +11,7 @@ use crate::redis;
 use clap::{Args, ValueEnum};
 use lambda_inbox_connect::chain;
 use lambda_inbox_functions::KeyKind;
-use lambda_inbox_functions::inspect::AskStatus;
+use lambda_inbox_functions::inspect::StatusRequest;
 use serde_json::json;
 use std::net::Ipv4Addr;
 use std::process::ExitCode;
@@ -153,7 +153,7 @@ impl App {
     /// option. The server is already running during these checks.
     async fn print_warnings(&self) {
         let warn = |text: String| eprintln!("warning: {}", escape_for_terminal(&text));
-        let status = self.common.call(&AskStatus {}).await;
+        let status = self.common.call(&StatusRequest {}).await;
         let status = status.map_err(|error| warn(chain(&*error))).ok();
         for (consumer, queue) in &self.options.queue {
             if status.as_ref().is_some_and(|status| {

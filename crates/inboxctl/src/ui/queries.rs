@@ -8,9 +8,9 @@ use lambda_inbox::address::Address;
 use lambda_inbox_connect::chain;
 use lambda_inbox_functions::OutboxCommand;
 use lambda_inbox_functions::explain::{Queues, list, story};
-use lambda_inbox_functions::inspect::{AskFailures, AskStatus, Explain};
+use lambda_inbox_functions::inspect::{Explain, FailuresRequest, StatusRequest};
 use lambda_inbox_functions::overview::Overview;
-use lambda_inbox_functions::parked::{Glance, List, ParkedCommand, Show};
+use lambda_inbox_functions::parked::{List, ParkedCommand, ParkedSummaryRequest, Show};
 use lambda_inbox_store::inspect::Bars;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ pub(super) enum Question {
     },
     Outbox,
     /// The counts of failed stream and broker records. Given an id, also the matching records.
-    Glance(Glance),
+    Glance(ParkedSummaryRequest),
     Parked,
     ParkedBody {
         id: String,
@@ -82,7 +82,7 @@ impl Question {
         let common = &app.common;
         Ok(match self {
             Self::Setup => setup(app),
-            Self::Status => json!(common.call(&AskStatus {}).await?),
+            Self::Status => json!(common.call(&StatusRequest {}).await?),
             Self::Doctor => doctor(app).await?,
             Self::Overview(command) => common.call(&command).await?,
             Self::Explain(command) => json!(common.call(&command).await?),
@@ -91,7 +91,7 @@ impl Question {
                 let limit = Some(FAILURES_MAX);
                 json!(
                     common
-                        .call(&AskFailures {
+                        .call(&FailuresRequest {
                             consumer,
                             since,
                             limit

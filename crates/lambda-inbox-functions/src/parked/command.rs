@@ -17,16 +17,16 @@ pub enum ParkedCommand {
     /// Show the details of a record
     Show(Show),
     /// Retry parked records, and clear the retry delay of stored records
-    Retry(Choice),
+    Retry(ParkedSelection),
     /// Delete records without processing them; --all keeps those that are stored or have never
     /// failed
-    Drop(Choice),
+    Drop(ParkedSelection),
     /// Returns the summary of parked records that `status` and `explain` include in their output.
     /// If the schema is too old to support parking, the response is empty instead of an error.
     #[cfg_attr(feature = "clap", command(skip))]
-    Glance(Glance),
+    Glance(ParkedSummaryRequest),
     /// Park failing or stored records, so that they stop blocking their groups
-    Skip(Choice),
+    Skip(ParkedSelection),
 }
 
 /// The arguments of `parked list`.
@@ -65,7 +65,7 @@ pub struct Show {
 #[serde(default, deny_unknown_fields)]
 #[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
 #[non_exhaustive]
-pub struct Choice {
+pub struct ParkedSelection {
     /// The records' IDs from `parked list`, the ids that their source assigned, or their keys.
     #[cfg_attr(
         feature = "clap",
@@ -107,7 +107,7 @@ pub struct Choice {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
-pub struct Glance {
+pub struct ParkedSummaryRequest {
     /// The id to look for, as in [`Show::id`].
     pub id: Option<String>,
     /// Limits the request to this consumer.
@@ -146,7 +146,7 @@ pub struct ParkedAnswer {
     #[serde(default)]
     pub overtaken: u64,
     /// The position to continue from, if the function ran out of time during a command with `all`.
-    /// Send the command again with this value as [`Choice::after`].
+    /// Send the command again with this value as [`ParkedSelection::after`].
     pub next: Option<i64>,
     /// The time of each consumer's last commit, if any. Only `list` fills this map, and only on
     /// schema version 17 or later.

@@ -7,13 +7,15 @@ mod command;
 use crate::connect::connect;
 use crate::error::FunctionError;
 use crate::settings::FunctionSettings;
-use lambda_inbox_store::inspect::{self, Change, Which};
+use lambda_inbox_store::inspect::{self, Change, ParkedFilter};
 use lambda_inbox_store::{Consumer, Retention, Schema};
 use sqlx::PgConnection;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-pub use self::command::{Choice, Glance, List, ParkedAnswer, ParkedCommand, Show};
+pub use self::command::{
+    List, ParkedAnswer, ParkedCommand, ParkedSelection, ParkedSummaryRequest, Show,
+};
 pub use crate::error::ParkedError;
 pub use lambda_inbox_store::inspect::{ParkedCount, ParkedRecord};
 
@@ -107,7 +109,7 @@ impl ParkedTable {
     /// Counts the records that match `filter`, and lists the first `limit` of them.
     async fn count_and_list(
         &mut self,
-        filter: Which<'_>,
+        filter: ParkedFilter<'_>,
         limit: u32,
         include_payload: bool,
     ) -> sqlx::Result<ParkedAnswer> {
@@ -135,7 +137,7 @@ impl ParkedTable {
 
     async fn fetch_records(
         &mut self,
-        filter: Which<'_>,
+        filter: ParkedFilter<'_>,
         limit: u32,
         include_payload: bool,
     ) -> sqlx::Result<Vec<ParkedRecord>> {
@@ -156,7 +158,7 @@ impl ParkedTable {
     /// Retries, drops or skips the records that `choice` selects.
     async fn apply_change(
         &mut self,
-        choice: &Choice,
+        choice: &ParkedSelection,
         change: Change,
     ) -> Result<ParkedAnswer, ParkedError> {
         // The store treats an empty list of ids as "all records", so require either ids, or `all`
@@ -174,7 +176,7 @@ impl ParkedTable {
         }
         row_ids.sort_unstable();
         row_ids.dedup();
-        let mut filter = Which {
+        let mut filter = ParkedFilter {
             is_by_row: true,
             open_to: Some(change),
             failed_by: choice.seen_at.as_deref(),
@@ -211,7 +213,7 @@ impl ParkedTable {
     /// its key.
     async fn check_key_retention(
         &mut self,
-        mut filter: Which<'_>,
+        mut filter: ParkedFilter<'_>,
         counts: &[ParkedCount],
     ) -> Result<(), ParkedError> {
         let retention = &self.retention;
@@ -245,7 +247,7 @@ impl ParkedTable {
     async fn change_in_chunks(
         &mut self,
         change: Change,
-        filter: Which<'_>,
+        filter: ParkedFilter<'_>,
         answer: &mut ParkedAnswer,
     ) -> sqlx::Result<()> {
         loop {
@@ -313,7 +315,7 @@ impl ParkedTable {
     }
 }
 
-fn log_change(change: Change, choice: &Choice, answer: &ParkedAnswer) {
+fn log_change(change: Change, choice: &ParkedSelection, answer: &ParkedAnswer) {
     let describe = |record: &ParkedRecord| {
         let message_id = record.message_id.as_deref().unwrap_or_default();
         format!("{} ({} {message_id})", record.id, record.source)
@@ -337,10 +339,18 @@ fn is_older_than(time: &str, age: Duration) -> bool {
 
 /// Returns a filter for the records of `consumer` that match one of `ids`. An absent consumer or an
 /// empty list does not restrict the result.
-fn record_filter<'a>(consumer: &'a Option<String>, ids: &'a [String]) -> Which<'a> {
-    Which {
+fn record_filter<'a>(consumer: &'a Option<String>, ids: &'a [String]) -> ParkedFilter<'a> {
+    ParkedFilter {
         consumer: consumer.as_deref(),
         ids,
-        ..Which::default()
+        ..ParkedFilter::default()
     }
 }
+
+/// The former name of [`ParkedSelection`].
+#[deprecated(note = "renamed to `ParkedSelection`")]
+pub type Choice = ParkedSelection;
+
+/// The former name of [`ParkedSummaryRequest`].
+#[deprecated(note = "renamed to `ParkedSummaryRequest`")]
+pub type Glance = ParkedSummaryRequest;

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use lambda_inbox::{BoxError, address::Address};
 use lambda_inbox_connect::table::RETENTION;
 use lambda_inbox_store::inspect::{readers_of, safe_age};
-use lambda_inbox_store::{Consumer, Fingerprint, Key, Schema, booked};
+use lambda_inbox_store::{Consumer, Fingerprint, Key, Schema, find_processed};
 use sqlx::PgConnection;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -126,7 +126,8 @@ impl<'a> KeyLookup<'a> {
         candidates.extend(unambiguous.map(|message| (original_id(message), message)));
         let ids = Vec::from_iter(candidates.iter().map(|(id, _)| *id));
         for consumer in &self.consumers {
-            let stored_fingerprints = booked(connection, &self.schema, consumer, &ids).await;
+            let stored_fingerprints =
+                find_processed(connection, &self.schema, consumer, &ids).await;
             let stored_fingerprints = stored_fingerprints.map_err(Lookup)?;
             for (id, message) in &candidates {
                 let fingerprint = || Fingerprint::of_body(message.body().unwrap_or_default());

@@ -18,7 +18,7 @@ const PREFIXES_MAX: usize = 10_000;
 
 /// A committed key. Its message has been processed or ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BookedKey {
+pub struct ProcessedKey {
     /// The consumer that committed the key.
     pub consumer: String,
     /// The scope in which the id is unique.
@@ -39,7 +39,7 @@ pub struct BookedKey {
     pub layout: String,
 }
 
-/// Returns the select list for the fields of a [`BookedKey`].
+/// Returns the select list for the fields of a [`ProcessedKey`].
 pub(super) fn key_columns(layout: Layout) -> String {
     format!(
         "consumer, source, message_id, coalesce(transport_message_id, message_id) AS transport_message_id, \
@@ -66,7 +66,7 @@ struct KeyPrefix {
 
 impl Inspector<'_> {
     /// Returns the keys with these ids in the keyed table, newest first.
-    pub(super) async fn find_keys(&mut self, ids: &[String]) -> sqlx::Result<Vec<BookedKey>> {
+    pub(super) async fn find_keys(&mut self, ids: &[String]) -> sqlx::Result<Vec<ProcessedKey>> {
         if ids.is_empty() {
             return Ok(Vec::new());
         }
@@ -93,7 +93,7 @@ impl Inspector<'_> {
             "SELECT {} FROM ({keys_sql}) AS t WHERE ?2 IS NULL OR t.consumer = (SELECT ?2)",
             key_columns(Layout::Keyed)
         );
-        let mut keys: Vec<BookedKey> =
+        let mut keys: Vec<ProcessedKey> =
             query_rows(self.connection, self.timeout, sql, &arguments).await?;
         keys.sort_by(|a, b| b.processed_at.cmp(&a.processed_at));
         Ok(keys)
@@ -132,7 +132,7 @@ impl Inspector<'_> {
 ///
 /// This searches only the keyed table, and finds only keys that are an SQS MessageId or an outbox
 /// id. It is meant for operators and tools. A consumer must claim its keys instead.
-pub async fn booked(
+pub async fn find_processed(
     connection: &mut PgConnection,
     schema: &Schema,
     consumer: &Consumer,

@@ -1,6 +1,6 @@
 //! Collects facts about the database for `inboxctl doctor`, which then checks them for problems.
 
-use super::privileges::{Lacking, missing_privileges};
+use super::privileges::{MissingPrivileges, missing_privileges};
 use super::{Inspector, Load, owners, query_one};
 use crate::outbox::oldest_published_at_sql;
 use crate::prune::GRACE;
@@ -58,7 +58,7 @@ pub struct DatabaseFacts {
     /// The age of the oldest unsent outbox message, or `None` if there is none.
     pub unsent_seconds: Option<f64>,
     /// The privileges that database roles lack.
-    pub lacking: Vec<Lacking>,
+    pub lacking: Vec<MissingPrivileges>,
     /// The consumer names that several functions appear to use for different work, each with a
     /// description of those functions and their queues. This is `None` if the check did not run or
     /// is not available.
@@ -309,7 +309,7 @@ impl Inspector<'_> {
         &mut self,
         role: &str,
         consumer_roles: &[&str],
-    ) -> sqlx::Result<Vec<Lacking>> {
+    ) -> sqlx::Result<Vec<MissingPrivileges>> {
         let default_role = |duty: &str| format!("{}_{duty}", self.schema);
         let default_consumer_role = default_role("consumer");
         let default_prune_role = default_role("prune");

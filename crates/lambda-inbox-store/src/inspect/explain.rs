@@ -1,6 +1,6 @@
 //! Collects what the key tables, the failure log and the outbox have recorded about one message.
 
-use super::by_id::{BookedKey, id_variants, key_columns};
+use super::by_id::{ProcessedKey, id_variants, key_columns};
 use super::failures::is_log_used_sql;
 use super::search::{Found, Search};
 use super::{Inspector, format_utc_sql, query_one, query_rows};
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// A row of the failure log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FailedTry {
+pub struct FailedAttempt {
     /// When the attempt failed.
     pub failed_at: String,
     /// The consumer's name.
@@ -41,7 +41,7 @@ pub struct FailedTry {
 
 /// An outbox message and its status, without its body.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OutboxFate {
+pub struct OutboxMessageStatus {
     /// The message's id.
     pub id: String,
     /// The ARN of the queue or topic.
@@ -70,11 +70,11 @@ pub struct Explanation {
     /// The database's current time.
     pub now: String,
     /// The committed keys, newest first.
-    pub keys: Vec<BookedKey>,
+    pub keys: Vec<ProcessedKey>,
     /// The failed attempts, newest first.
-    pub failures: Vec<FailedTry>,
+    pub failures: Vec<FailedAttempt>,
     /// The outbox message with this id.
-    pub outbox: Option<OutboxFate>,
+    pub outbox: Option<OutboxMessageStatus>,
     /// Whether the failure log has any rows. If not, it is probably disabled, so an empty
     /// `failures` proves nothing.
     pub is_failure_log_used: bool,
@@ -126,7 +126,7 @@ pub async fn explain(
 
 /// Returns a table name and WHERE clause that select a key's row, together with their four
 /// arguments.
-pub(super) fn key_row_sql(schema: &Schema, key: &BookedKey) -> (String, Arguments) {
+pub(super) fn key_row_sql(schema: &Schema, key: &ProcessedKey) -> (String, Arguments) {
     let (table, time_condition) = match key.layout == Layout::Keyed.name() {
         true => (schema.table("inbox"), "true"),
         false => (time_ordered_table(schema), "sent_at = ?4::timestamptz"),
@@ -143,7 +143,7 @@ pub(super) fn key_row_sql(schema: &Schema, key: &BookedKey) -> (String, Argument
     )
 }
 
-/// Returns the select list for the fields of an [`OutboxFate`].
+/// Returns the select list for the fields of an [`OutboxMessageStatus`].
 pub(super) fn outbox_columns() -> String {
     let published = format_utc_sql("published_at");
     let due = format_utc_sql("due_at");
@@ -158,7 +158,7 @@ impl Inspector<'_> {
     /// Flushes the WAL if any of the keys may not be on disk yet. Such a key was stored with
     /// `LAMBDA_INBOX_ONE_FLUSH`, which appends a flag byte to its fingerprint. An operator may
     /// delete a message from the DLQ after seeing its key, so the key must be durable first.
-    async fn flush_if_needed(&mut self, keys: &[BookedKey]) -> sqlx::Result<()> {
+    async fn flush_if_needed(&mut self, keys: &[ProcessedKey]) -> sqlx::Result<()> {
         for key in keys {
             let (key_row, arguments) = key_row_sql(self.schema, key);
             let sql = format!("SELECT FROM {key_row} AND octet_length(fingerprint) % 32 = 2");
@@ -193,7 +193,7 @@ impl Inspector<'_> {
 
     /// Scans the keyed table for rows whose SQS MessageId or key is in `ids`. If there are none,
     /// scans the time-ordered table.
-    async fn search_keys(&mut self, ids: &[String]) -> sqlx::Result<Found<BookedKey>> {
+    async fn search_keys(&mut self, ids: &[String]) -> sqlx::Result<Found<ProcessedKey>> {
         let keyed = Search {
             table: &self.schema.table("inbox"),
             time_column: "processed_at",
@@ -222,7 +222,7 @@ impl Inspector<'_> {
     pub(super) async fn search_time_ordered(
         &mut self,
         ids: &[String],
-    ) -> sqlx::Result<Found<BookedKey>> {
+    ) -> sqlx::Result<Found<ProcessedKey>> {
         if !time_ordered::exists(self.connection, self.schema).await? {
             return Ok(Found::default());
         }
@@ -238,7 +238,7 @@ impl Inspector<'_> {
         search.run(self).await
     }
 
-    async fn search_failures(&mut self, ids: &[String]) -> sqlx::Result<Found<FailedTry>> {
+    async fn search_failures(&mut self, ids: &[String]) -> sqlx::Result<Found<FailedAttempt>> {
         let columns = format!(
             "{} AS failed_at, consumer, source, message_id, transport_message_id, outcome, sqlstate, error, \
              receive_count",

@@ -1,7 +1,7 @@
 //! Deletes one message's key, so that the message can be processed again.
 
 use super::Inspector;
-use super::by_id::{BookedKey, id_variants};
+use super::by_id::{ProcessedKey, id_variants};
 use crate::schema::{Layout, Schema, time_ordered_table};
 use crate::sql::execute;
 use crate::tables::ddl::{Timeouts, begin, commit_or_roll_back};
@@ -14,7 +14,7 @@ use std::time::Duration;
 pub struct Forgotten {
     /// The rows with this key. If they have different sources, the key is ambiguous and nothing is
     /// deleted.
-    pub keys: Vec<BookedKey>,
+    pub keys: Vec<ProcessedKey>,
     /// The number of rows deleted.
     pub deleted: u64,
     /// If the search of the time-ordered table timed out, how far back in time it got.
@@ -70,7 +70,7 @@ pub async fn forget(
 async fn delete(
     connection: &mut PgConnection,
     schema: &Schema,
-    keys: &[BookedKey],
+    keys: &[ProcessedKey],
 ) -> sqlx::Result<u64> {
     // The operator is told that the key is deleted, so a crash must not restore it.
     execute(connection, "SET LOCAL synchronous_commit = on").await?;

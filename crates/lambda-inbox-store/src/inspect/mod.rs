@@ -25,22 +25,22 @@ mod search;
 mod sequences;
 mod status;
 
-pub use by_id::BookedKey;
+pub use by_id::ProcessedKey;
 pub use consumer::{readers_of, safe_age};
 pub use examine::{
     CollationChange, Connections, DatabaseFacts, KeyAge, OpenTransaction, TableFacts, examine,
 };
-pub use explain::{Explanation, FailedTry, OutboxFate, explain};
+pub use explain::{Explanation, FailedAttempt, OutboxMessageStatus, explain};
 pub use failures::{FailedMessages, Failures, failures};
 pub use forget::{Forgotten, forget};
 pub use load::Load;
 pub use owners::{PARTITION_OWNERS, WRONG_OWNERS};
 pub use parked::change::{Changed, change_parked, drop_parked, retry_parked};
 pub use parked::list::{
-    Change, ParkedCount, ParkedRecord, Which, can_store_records, count_parked, has_parked_table,
-    last_commit, parked,
+    Change, ParkedCount, ParkedFilter, ParkedRecord, can_store_records, count_parked,
+    has_parked_table, last_commit, parked,
 };
-pub use privileges::Lacking;
+pub use privileges::MissingPrivileges;
 pub use row_security::{CONDITIONAL_PRUNE_POLICY, NO_PRUNE_POLICY};
 pub use status::{ConsumerStatus, Count, FailureCount, OutboxStatus, Status, status};
 // These exist for `inboxctl ui`, and are not stable.

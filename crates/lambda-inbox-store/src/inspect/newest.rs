@@ -1,6 +1,6 @@
 //! Finds existing keys, so that operators can see what a consumer's keys look like.
 
-use super::by_id::{BookedKey, key_columns};
+use super::by_id::{ProcessedKey, key_columns};
 use super::status::COUNT_MAX;
 use super::{Inspector, query_rows};
 use crate::prune::sql::oldest_key_per_consumer_sql;
@@ -21,7 +21,7 @@ pub async fn newest_keys(
     connection: &mut PgConnection,
     schema: &Schema,
     timeout: Duration,
-) -> sqlx::Result<Vec<BookedKey>> {
+) -> sqlx::Result<Vec<ProcessedKey>> {
     let has_time_ordered = time_ordered::exists(connection, schema).await?;
     let mut inspector = Inspector::new(connection, schema, timeout);
     let sql = format!(
@@ -31,7 +31,7 @@ pub async fn newest_keys(
         key_columns(Layout::Keyed),
         schema.table("inbox"),
     );
-    let mut keys: Vec<BookedKey> = inspector.fetch_all_rows(sql).await?;
+    let mut keys: Vec<ProcessedKey> = inspector.fetch_all_rows(sql).await?;
     if has_time_ordered {
         let sql = format!(
             "SELECT DISTINCT ON (consumer) {} FROM (SELECT * FROM {} ORDER BY sent_at DESC LIMIT {ROWS_MAX}) AS i \

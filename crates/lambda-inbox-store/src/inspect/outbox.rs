@@ -1,7 +1,7 @@
 //! Lists the outbox's unsent messages, and the messages that a handler has published.
 
-use super::by_id::BookedKey;
-use super::explain::{OutboxFate, key_row_sql, outbox_columns};
+use super::by_id::ProcessedKey;
+use super::explain::{OutboxMessageStatus, key_row_sql, outbox_columns};
 use super::status::COUNT_MAX;
 use super::{Inspector, format_utc_sql, query_one};
 use crate::outbox::{Unsent, unsent_with_limits};
@@ -80,7 +80,7 @@ pub async fn waiting(
 #[non_exhaustive]
 pub struct Published {
     /// The published messages, up to 100.
-    pub messages: Vec<OutboxFate>,
+    pub messages: Vec<OutboxMessageStatus>,
     /// Whether this key is known to be the only one that the transaction committed. If not,
     /// `messages` may include those that were published for other keys.
     pub is_alone: bool,
@@ -97,7 +97,7 @@ pub struct Published {
 pub async fn published(
     connection: &mut PgConnection,
     schema: &Schema,
-    key: &BookedKey,
+    key: &ProcessedKey,
     timeout: Duration,
 ) -> sqlx::Result<Published> {
     let inbox = schema.table("inbox");

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The privileges that a role lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lacking {
+pub struct MissingPrivileges {
     /// The role's name.
     pub role: String,
     /// The role's purpose: `consumer`, or `operate` for the role that runs the prune and the
@@ -104,7 +104,7 @@ pub(super) async fn missing_privileges(
     inspector: &mut Inspector<'_>,
     role: &str,
     duty: Duty,
-) -> sqlx::Result<Option<Lacking>> {
+) -> sqlx::Result<Option<MissingPrivileges>> {
     let (duty_name, required) = match duty {
         Duty::Consumer | Duty::PooledConsumer(_) => ("consumer", CONSUMER_PRIVILEGES.to_vec()),
         Duty::Prune if inspector.can_read("inbox_retention").await? => (
@@ -150,11 +150,14 @@ pub(super) async fn missing_privileges(
         &arguments,
     )
     .await?;
-    let found = found.into_iter().next().unwrap_or_else(|| Lacking {
-        role: role.to_owned(),
-        duty: duty_name.to_owned(),
-        exists: false,
-        grants: Vec::new(),
-    });
+    let found = found
+        .into_iter()
+        .next()
+        .unwrap_or_else(|| MissingPrivileges {
+            role: role.to_owned(),
+            duty: duty_name.to_owned(),
+            exists: false,
+            grants: Vec::new(),
+        });
     Ok(Some(found).filter(|found| !found.exists || !found.grants.is_empty()))
 }

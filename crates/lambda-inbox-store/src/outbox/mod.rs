@@ -9,7 +9,7 @@ mod waiting;
 
 pub use decide::{Decision, decide};
 pub use due::{Due, Group, Search, due};
-pub use note::{Fate, Noted, note};
+pub use note::{SendStatus, StatusUpdate, note};
 pub use publish::{publish, publish_again, publish_lasting};
 pub use waiting::{Backlog, Found, Unsent, backlog, find_unsent, unsent};
 pub(crate) use waiting::{oldest_published_at_sql, unsent_with_limits};

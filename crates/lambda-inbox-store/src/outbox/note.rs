@@ -13,11 +13,11 @@ const RETRY_DELAY: &str = "interval '30 seconds'";
 
 /// The result of an attempt to send one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Noted {
+pub struct StatusUpdate {
     /// The message's id.
     pub id: String,
     /// The message's new status.
-    pub fate: Fate,
+    pub fate: SendStatus,
     /// The total number of times that the destination has rejected the message.
     pub refusals: i32,
     /// The error, if the message was not sent.
@@ -26,7 +26,7 @@ pub struct Noted {
 
 /// The status of a message after an attempt to send it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum SendStatus {
     /// The message was sent.
     Sent,
     /// The message will be retried after a delay.
@@ -44,7 +44,7 @@ pub enum Fate {
 pub async fn note(
     connection: &mut PgConnection,
     schema: &Schema,
-    results: &[Noted],
+    results: &[StatusUpdate],
 ) -> sqlx::Result<()> {
     let sql = match results {
         [] => "COMMIT".to_owned(),
@@ -53,11 +53,11 @@ pub async fn note(
     execute(connection, &sql).await
 }
 
-fn update_sql(schema: &Schema, results: &[Noted]) -> String {
+fn update_sql(schema: &Schema, results: &[StatusUpdate]) -> String {
     let status_name = |status| match status {
-        Fate::Sent => "sent",
-        Fate::Waits => "waiting",
-        Fate::Parked => "parked",
+        SendStatus::Sent => "sent",
+        SendStatus::Waits => "waiting",
+        SendStatus::Parked => "parked",
     };
     let arguments = Arguments::default()
         .texts(results.iter().map(|row| Some(row.id.as_str())))

@@ -38,7 +38,7 @@ impl Retention {
     /// The default retention for outbox messages that were sent or skipped.
     pub const OUTBOX_DEFAULT: Duration = Duration::from_secs(7 * DAY.as_secs());
 
-    /// Keeps every consumer's keys for `keys` plus [`GRACE`].
+    /// Keeps every consumer's keys for `keys` plus a grace period of 12 hours.
     ///
     /// If another prune has recorded a longer retention for a specific consumer in the database,
     /// that retention applies instead, unless the consumer is passed to [`Self::only`].
@@ -53,7 +53,7 @@ impl Retention {
     }
 
     /// Overrides the retention for one consumer, whose keys are then kept for `keys` plus
-    /// [`GRACE`].
+    /// the grace period.
     #[must_use]
     pub fn consumer(mut self, consumer: Consumer, keys: Duration) -> Self {
         self.consumers.insert(consumer, keys);

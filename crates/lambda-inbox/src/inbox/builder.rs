@@ -19,7 +19,7 @@ use crate::settings::{
 #[cfg(feature = "sqs")]
 use crate::sqs::redelivery::{Redelivery, VALID_DELAYS};
 use lambda_inbox_connect::Connector;
-use lambda_inbox_store::{Consumer, Ignored, Layout, Patience, Profile, Schema, Table};
+use lambda_inbox_store::{Consumer, Ignored, Layout, ParkingPolicy, Profile, Schema, Table};
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -406,7 +406,7 @@ impl InboxBuilder {
             hook: self.hook,
             failure_log: self.failure_log,
             one_flush: self.one_flush,
-            parking_policy: Patience {
+            parking_policy: ParkingPolicy {
                 park_after: self.park_after,
                 may_overtake: self.overtake,
             },

@@ -6,7 +6,9 @@
 
 use super::pages::Pages;
 use super::send::{ENTRIES_MAX, SendResult, send};
-use lambda_inbox_store::outbox::{Fate, Noted, OutboxRow, Search, due, find_unsent, note};
+use lambda_inbox_store::outbox::{
+    OutboxRow, Search, SendStatus, StatusUpdate, due, find_unsent, note,
+};
 use lambda_inbox_store::{Schema, Table};
 use sqlx::PgConnection;
 use std::collections::{HashMap, VecDeque};
@@ -123,9 +125,9 @@ pub(crate) async fn send_all(
         note(connection, &table.schema, &updates).await?;
         for update in &updates {
             match update.fate {
-                Fate::Sent => relayed.sent += 1,
-                Fate::Waits => relayed.failed += 1,
-                Fate::Parked => relayed.parked += 1,
+                SendStatus::Sent => relayed.sent += 1,
+                SendStatus::Waits => relayed.failed += 1,
+                SendStatus::Parked => relayed.parked += 1,
             }
         }
         excluded.extend(unreachable_destinations(&due.rows, &updates));
@@ -137,8 +139,8 @@ pub(crate) async fn send_all(
 /// Returns the destinations that appear to be unreachable: none of their messages were sent, and
 /// more of them failed than fit into one request. Rejections are not counted, because they point to
 /// a problem with the message rather than the destination.
-fn unreachable_destinations(rows: &[OutboxRow], updates: &[Noted]) -> Vec<String> {
-    let by_id: HashMap<&str, &Noted> = updates
+fn unreachable_destinations(rows: &[OutboxRow], updates: &[StatusUpdate]) -> Vec<String> {
+    let by_id: HashMap<&str, &StatusUpdate> = updates
         .iter()
         .map(|update| (update.id.as_str(), update))
         .collect();
@@ -148,8 +150,8 @@ fn unreachable_destinations(rows: &[OutboxRow], updates: &[Noted]) -> Vec<String
             continue;
         };
         let (sent, failed) = counts.entry(&row.destination).or_default();
-        *sent += usize::from(update.fate == Fate::Sent);
-        *failed += usize::from(update.fate == Fate::Waits && update.refusals == row.refusals);
+        *sent += usize::from(update.fate == SendStatus::Sent);
+        *failed += usize::from(update.fate == SendStatus::Waits && update.refusals == row.refusals);
     }
     counts.retain(|_, (sent, failed)| *sent == 0 && *failed > ENTRIES_MAX);
     counts.into_keys().map(str::to_owned).collect()
@@ -160,7 +162,11 @@ fn unreachable_destinations(rows: &[OutboxRow], updates: &[Noted]) -> Vec<String
 ///
 /// A request never contains two rows of the same FIFO group, because SQS could reject the first and
 /// accept the second, which would break their order.
-async fn send_in_order(rows: &[OutboxRow], latest_start: Instant, until: Instant) -> Vec<Noted> {
+async fn send_in_order(
+    rows: &[OutboxRow],
+    latest_start: Instant,
+    until: Instant,
+) -> Vec<StatusUpdate> {
     let mut groups: Vec<&[OutboxRow]> = rows.chunk_by(OutboxRow::goes_before).collect();
     let mut updates = Vec::with_capacity(rows.len());
     while !groups.is_empty() && Instant::now() < latest_start {
@@ -180,30 +186,30 @@ async fn send_in_order(rows: &[OutboxRow], latest_start: Instant, until: Instant
 
 /// Decides whether a row is marked as sent, retried or parked, and logs the error if it was not
 /// sent.
-fn status_after_attempt(row: &OutboxRow, result: SendResult) -> Noted {
+fn status_after_attempt(row: &OutboxRow, result: SendResult) -> StatusUpdate {
     let id = row.id.as_str();
     let destination = row.destination.as_str();
     let (status, refusals, error) = match result {
-        SendResult::Sent => (Fate::Sent, row.refusals, None),
-        SendResult::Failed(error) => (Fate::Waits, row.refusals, Some(error)),
+        SendResult::Sent => (SendStatus::Sent, row.refusals, None),
+        SendResult::Failed(error) => (SendStatus::Waits, row.refusals, Some(error)),
         SendResult::Refused(error) => {
             let refusals = row.refusals + 1;
             let status = match refusals < REFUSALS_MAX {
-                true => Fate::Waits,
-                false => Fate::Parked,
+                true => SendStatus::Waits,
+                false => SendStatus::Parked,
             };
             (status, refusals, Some(error))
         }
     };
     if let Some(error) = &error {
         match status {
-            Fate::Parked => tracing::error!(id, destination, error, "outbox message parked"),
-            Fate::Sent | Fate::Waits => {
+            SendStatus::Parked => tracing::error!(id, destination, error, "outbox message parked"),
+            SendStatus::Sent | SendStatus::Waits => {
                 tracing::warn!(id, destination, error, "outbox message not sent");
             }
         }
     }
-    Noted {
+    StatusUpdate {
         id: row.id.clone(),
         fate: status,
         refusals,

@@ -5,7 +5,7 @@ use crate::tables::{Tables, id};
 use lambda_inbox::lambda_runtime::{Context, LambdaEvent};
 use lambda_inbox::tables::{Layout, Schema};
 use lambda_inbox::{Consumer, Inbox, InboxEvent, InboxService};
-use lambda_inbox_store::booked;
+use lambda_inbox_store::find_processed;
 use lambda_inbox_testkit::event::{Record, event};
 use serde_json::Value;
 use sqlx::AssertSqlSafe;
@@ -83,7 +83,7 @@ pub(crate) async fn in_sql(tables: &mut Tables) {
             let ids: Vec<String> = (0..10).map(id).collect();
             let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
             for _ in 0..RUNS {
-                let found = booked(connection, &schema, &consumer, &ids).await;
+                let found = find_processed(connection, &schema, &consumer, &ids).await;
                 assert_eq!(found.unwrap().len(), 9);
             }
         })

@@ -6,7 +6,9 @@ use crate::commands::parked::describe_status;
 use crate::dynamodb::EXACT_KEY_HINT;
 use crate::print::{escape_for_terminal, format_time, pluralize};
 use lambda_inbox_functions::explain::{Queues, Story};
-use lambda_inbox_functions::inspect::{BookedKey, Explanation, FailedTry, OutboxFate};
+use lambda_inbox_functions::inspect::{
+    Explanation, FailedAttempt, OutboxMessageStatus, ProcessedKey,
+};
 use lambda_inbox_functions::parked::ParkedRecord;
 use std::collections::BTreeSet;
 
@@ -62,7 +64,7 @@ pub(super) fn format_story(answer: &Story, parked: &[ParkedRecord], is_dynamodb:
     text
 }
 
-fn describe_key(key: &BookedKey) -> String {
+fn describe_key(key: &ProcessedKey) -> String {
     let action = match key.status.as_str() {
         "ignored" => "ignored it, as configured",
         _ => "processed it",
@@ -77,8 +79,8 @@ fn describe_key(key: &BookedKey) -> String {
     text
 }
 
-fn describe_failure(failure: &FailedTry) -> String {
-    let FailedTry {
+fn describe_failure(failure: &FailedAttempt) -> String {
+    let FailedAttempt {
         consumer,
         receive_count,
         error,
@@ -92,7 +94,7 @@ fn describe_failure(failure: &FailedTry) -> String {
     )
 }
 
-fn describe_outbox_message(message: &OutboxFate) -> String {
+fn describe_outbox_message(message: &OutboxMessageStatus) -> String {
     let destination = &message.destination;
     let status = match (message.status.as_str(), &message.done_at) {
         ("sent", Some(timestamp)) => format!("sent at {}", format_time(timestamp)),
@@ -132,7 +134,7 @@ fn conclusions(answer: &Story, parked: &[ParkedRecord], is_dynamodb: bool) -> Ve
     let processed_by: BTreeSet<_> = processed_by
         .map(|key| consumer_label(&key.consumer, &key.source))
         .collect();
-    let label_of = |failure: &FailedTry| {
+    let label_of = |failure: &FailedAttempt| {
         consumer_label(
             &failure.consumer,
             failure.source.as_deref().unwrap_or(SQS_SOURCE),

@@ -7,7 +7,7 @@ use crate::call::{Common, Error};
 use crate::print::pluralize;
 use crate::progress::Progress;
 use crate::prompt::ask;
-use lambda_inbox_functions::parked::{Choice, ParkedAnswer, ParkedCommand};
+use lambda_inbox_functions::parked::{ParkedAnswer, ParkedCommand, ParkedSelection};
 use lambda_inbox_store::inspect::Change;
 
 const DROP_PROMPT: &str = "Delete these records and their bodies? They will never be processed, \
@@ -20,7 +20,7 @@ const SKIP_PROMPT: &str = "Park these records? Later records in their groups wil
 pub(super) async fn run(
     common: &Common,
     change: Change,
-    mut choice: Choice,
+    mut choice: ParkedSelection,
     yes: bool,
 ) -> Result<Option<(String, ParkedAnswer)>, Error> {
     let question = match change {
@@ -48,9 +48,9 @@ pub(super) async fn run(
 async fn call_until_done(
     common: &Common,
     change: Change,
-    mut choice: Choice,
+    mut choice: ParkedSelection,
 ) -> Result<ParkedAnswer, Error> {
-    let command = |choice: &Choice| match change {
+    let command = |choice: &ParkedSelection| match change {
         Change::Retry => ParkedCommand::Retry(choice.clone()),
         Change::Drop => ParkedCommand::Drop(choice.clone()),
         Change::Skip => ParkedCommand::Skip(choice.clone()),
@@ -97,7 +97,7 @@ async fn call_until_done(
 /// user listed a record by id and it was not changed.
 fn describe_outcome(
     change: Change,
-    choice: &Choice,
+    choice: &ParkedSelection,
     answer: &ParkedAnswer,
 ) -> Result<String, Error> {
     let (effect, next_step, stored_hint) = match change {

@@ -11,7 +11,7 @@ pub(crate) use self::text::{decode_base64, describe_status, format_counts};
 use crate::call::{Common, Error};
 use crate::print::{self, escape_for_terminal};
 use lambda_inbox_connect::chain;
-use lambda_inbox_functions::parked::{Glance, ParkedAnswer, ParkedCommand};
+use lambda_inbox_functions::parked::{ParkedAnswer, ParkedCommand, ParkedSummaryRequest};
 use lambda_inbox_store::inspect::Change;
 use serde::Serialize;
 use std::process::ExitCode;
@@ -107,7 +107,7 @@ pub(super) async fn try_look_up(
     id: Option<String>,
     consumer: Option<String>,
 ) -> Option<ParkedAnswer> {
-    let mut query = Glance::default();
+    let mut query = ParkedSummaryRequest::default();
     query.id = id;
     query.consumer = consumer;
     let answer = common.call(&ParkedCommand::Glance(query)).await;

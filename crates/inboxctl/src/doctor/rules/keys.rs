@@ -11,7 +11,7 @@ use lambda_inbox_connect::table::{
     MISMATCH_POLICY, PRUNE_CONSUMERS, RETENTION, SOURCE_RETENTION, STREAMS,
 };
 use lambda_inbox_connect::{chain, facts::DEDUPLICATION_WINDOW};
-use lambda_inbox_functions::{FunctionSettings, Lifetime, TooShort, check};
+use lambda_inbox_functions::{FunctionSettings, Lifetime, RetentionTooShort, check_retention};
 use lambda_inbox_store::GRACE;
 use std::time::Duration;
 
@@ -122,7 +122,7 @@ impl Function {
 }
 
 /// Compares how long each source can redeliver a message with how long each prune keeps keys.
-pub(super) fn check_retention(
+pub(super) fn check_prunes(
     deployment: &Deployment,
     deployments: &[Deployment],
     report: &mut Report,
@@ -241,7 +241,7 @@ fn check_prune(
         let mut lifetimes = settings.declared_lifetimes();
         lifetimes.retain(|declared| streams.is_empty() && declared.consumer == lifetime.consumer);
         lifetimes.push(lifetime);
-        if let Err(shortfall) = check(settings.retention(), &lifetimes) {
+        if let Err(shortfall) = check_retention(settings.retention(), &lifetimes) {
             let finding = pruned_too_early(prune, &queue.name, &shortfall, settings.is_forced());
             findings.push((queue.name.clone(), finding));
         }
@@ -289,7 +289,7 @@ fn records_outlive_keys(
         };
         return Err(format!("how long {source} keeps its records: {hint}"));
     }
-    let Err(shortfall) = check(settings.retention(), &lifetimes) else {
+    let Err(shortfall) = check_retention(settings.retention(), &lifetimes) else {
         return Ok(None);
     };
     let mut retentions = settings
@@ -321,7 +321,7 @@ fn records_outlive_keys(
 fn pruned_too_early(
     prune: &Function,
     queue: &str,
-    shortfall: &TooShort,
+    shortfall: &RetentionTooShort,
     is_forced: bool,
 ) -> Finding {
     let setting = shortfall.setting();

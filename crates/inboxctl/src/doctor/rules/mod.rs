@@ -112,7 +112,7 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
             .extend(deployment.sqs_mappings.iter().flat_map(unknown_variables));
         findings.extend(connectivity::check_versions(deployment));
         dynamodb::check_tables(deployment, &mut report);
-        keys::check_retention(deployment, deployments, &mut report);
+        keys::check_prunes(deployment, deployments, &mut report);
     }
     report.findings.splice(..0, findings);
     report

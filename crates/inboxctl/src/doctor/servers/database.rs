@@ -6,7 +6,7 @@ use crate::doctor::finding::{Finding, Location, Severity};
 use crate::doctor::report::Report;
 use crate::doctor::rules::{WHY_UNDECLARED_POOLER, end_of_support, show};
 use lambda_inbox_functions::examine::{
-    DatabaseFacts, Facts, KeyAge, Lacking, OpenTransaction, TableFacts, Way,
+    ConnectionFacts, DatabaseFacts, Facts, KeyAge, MissingPrivileges, OpenTransaction, TableFacts,
 };
 use lambda_inbox_store::LATEST_VERSION;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const PARTITION_DAYS_MIN: i64 = 3;
 /// A transaction that stays open longer than this is reported, because it prevents vacuum from
 /// removing the inbox's deleted rows.
 const TRANSACTION_SECONDS_MAX: f64 = 3_600.0;
-/// The value of [`Lacking::duty`] that identifies a consumer's database role.
+/// The value of [`MissingPrivileges::duty`] that identifies a consumer's database role.
 const CONSUMER_DUTY: &str = "consumer";
 const RETENTION_NOT_CHECKED: &str = "whether old keys are pruned: pass the lambda-inbox-operate function as --function, or set \
                             LAMBDA_INBOX_RETENTION and LAMBDA_INBOX_RETENTION_PER_CONSUMER to the prune function's values";
@@ -123,7 +123,7 @@ pub(crate) fn connections_max(facts: &Facts) -> Option<u64> {
     (connections.max - connections.reserved).try_into().ok()
 }
 
-fn unverified_tls(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
+fn unverified_tls(way: &ConnectionFacts, database: &DatabaseFacts) -> Option<Finding> {
     let mode = way.weak_tls.as_ref()?;
     Some(Finding {
         severity: Severity::Warning,
@@ -137,7 +137,7 @@ fn unverified_tls(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
     })
 }
 
-fn undeclared_pooler(way: &Way, database: &DatabaseFacts) -> Option<Finding> {
+fn undeclared_pooler(way: &ConnectionFacts, database: &DatabaseFacts) -> Option<Finding> {
     way.has_undeclared_pooler.then(|| Finding {
         severity: Severity::Warning,
         code: "pooler-not-declared",
@@ -195,7 +195,7 @@ const MIGRATE_COMMAND: &str = "inboxctl migrate   # with DATABASE_URL of the tab
 
 /// Reports a role that does not exist or lacks privileges. This is only a note if all missing
 /// privileges are on `inbox_parked`, which SQS consumers do not use.
-fn missing_grants(lacking: &Lacking) -> Finding {
+fn missing_grants(lacking: &MissingPrivileges) -> Finding {
     let role = &lacking.role;
     let grants = &lacking.grants;
     let exists = lacking.exists;

@@ -9,7 +9,7 @@ use crate::call::Common;
 use crate::doctor::finding::{Finding, Location, Severity};
 use crate::doctor::report::Report;
 use crate::print::{escape_for_terminal, format_count, format_time};
-use lambda_inbox_functions::parked::{Glance, ParkedCommand, ParkedCount};
+use lambda_inbox_functions::parked::{ParkedCommand, ParkedCount, ParkedSummaryRequest};
 use std::time::Duration;
 
 /// Records with any status other than `parked` are reported after waiting this long. The threshold
@@ -19,7 +19,10 @@ const LONG_WAIT_THRESHOLD: Duration = Duration::from_secs(900);
 
 pub(crate) async fn check(common: &Common) -> Report {
     let mut report = Report::default();
-    match common.call(&ParkedCommand::Glance(Glance::default())).await {
+    match common
+        .call(&ParkedCommand::Glance(ParkedSummaryRequest::default()))
+        .await
+    {
         Ok(response) => {
             let findings = response
                 .counts

@@ -1,6 +1,6 @@
 //! Retries, drops or skips rows of `inbox_parked` at an operator's request.
 
-use super::list::{Change, SKIPPED_REASON, Which, can_store_records};
+use super::list::{Change, ParkedFilter, SKIPPED_REASON, can_store_records};
 use crate::prune::sql::INDEX_ORDER_SETTINGS;
 use crate::schema::Schema;
 use crate::sql::template::Template;
@@ -42,7 +42,7 @@ pub async fn change_parked(
     connection: &mut PgConnection,
     schema: &Schema,
     change: Change,
-    filter: Which<'_>,
+    filter: ParkedFilter<'_>,
     after: Option<i64>,
     timeout: Duration,
 ) -> sqlx::Result<Changed> {
@@ -141,7 +141,7 @@ fn overtake_sql(schema: &Schema) -> String {
 pub async fn retry_parked(
     connection: &mut PgConnection,
     schema: &Schema,
-    filter: Which<'_>,
+    filter: ParkedFilter<'_>,
     timeout: Duration,
 ) -> sqlx::Result<i64> {
     let changed = change_parked(connection, schema, Change::Retry, filter, None, timeout);
@@ -155,7 +155,7 @@ pub async fn retry_parked(
 pub async fn drop_parked(
     connection: &mut PgConnection,
     schema: &Schema,
-    filter: Which<'_>,
+    filter: ParkedFilter<'_>,
     timeout: Duration,
 ) -> sqlx::Result<i64> {
     let changed = change_parked(connection, schema, Change::Drop, filter, None, timeout);

@@ -32,7 +32,7 @@ pub enum Change {
 
 /// A filter for records. A record must match every field that is set.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Which<'a> {
+pub struct ParkedFilter<'a> {
     /// Selects the records of this consumer.
     pub consumer: Option<&'a str>,
     /// Selects records by id, which may be the row's id, the id that the source assigned, or the id
@@ -117,7 +117,7 @@ pub struct ParkedRecord {
 pub async fn parked(
     connection: &mut PgConnection,
     schema: &Schema,
-    filter: Which<'_>,
+    filter: ParkedFilter<'_>,
     count: u32,
     include_payload: bool,
     timeout: Duration,
@@ -219,7 +219,7 @@ pub async fn last_commit(
 pub async fn count_parked(
     connection: &mut PgConnection,
     schema: &Schema,
-    filter: Which<'_>,
+    filter: ParkedFilter<'_>,
     timeout: Duration,
 ) -> sqlx::Result<(String, Vec<ParkedCount>)> {
     #[derive(Deserialize)]
@@ -258,7 +258,7 @@ pub async fn count_parked(
     Ok((counted.now, counted.counts))
 }
 
-impl Which<'_> {
+impl ParkedFilter<'_> {
     /// Returns the ORDER BY list. If the filter has ids, the list deliberately matches no index,
     /// because Postgres would otherwise read the whole table in index order to avoid a sort.
     fn order_by_sql(self, index_order: &'static str) -> &'static str {

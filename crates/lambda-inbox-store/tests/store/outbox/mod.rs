@@ -3,7 +3,8 @@
 mod plans;
 
 use lambda_inbox_store::outbox::{
-    Decision, Fate, Noted, OutboxRow, Search, backlog, decide, due, note, publish, unsent,
+    Decision, OutboxRow, Search, SendStatus, StatusUpdate, backlog, decide, due, note, publish,
+    unsent,
 };
 use lambda_inbox_store::{Schema, Table, migration_script};
 use lambda_inbox_testkit::postgres::TestDatabase;
@@ -102,14 +103,14 @@ async fn search(connection: &mut PgConnection, search: Search<'_>) -> Vec<String
     names
 }
 
-async fn finish(connection: &mut PgConnection, fates: &[(&str, Fate)]) {
-    let noted = fates.iter().map(|(name, fate)| Noted {
+async fn finish(connection: &mut PgConnection, fates: &[(&str, SendStatus)]) {
+    let noted = fates.iter().map(|(name, fate)| StatusUpdate {
         id: uuid(name),
         fate: *fate,
         refusals: 1,
         error: Some("it's full".to_owned()),
     });
-    let noted: Vec<Noted> = noted.collect();
+    let noted: Vec<StatusUpdate> = noted.collect();
     note(connection, &Schema::default(), &noted).await.unwrap();
 }
 
@@ -122,7 +123,11 @@ async fn two_senders_never_have_the_same_message_nor_two_of_one_group() {
     world.publish(&["c", "x/3", "y/1"]).await;
     let mut second = world.connect().await;
     assert_eq!(take(&mut second).await, ["c", "y/1"]);
-    finish(&mut second, &[("c", Fate::Sent), ("y/1", Fate::Sent)]).await;
+    finish(
+        &mut second,
+        &[("c", SendStatus::Sent), ("y/1", SendStatus::Sent)],
+    )
+    .await;
 
     // The first one dies.
     first.close_hard().await.unwrap();
@@ -161,7 +166,11 @@ async fn senders_in_a_race_send_each_group_in_its_order_and_nothing_twice() {
                 for group in names.chunk_by(|a, b| a.split('/').next() == b.split('/').next()) {
                     let good = round % (group.len() + 1);
                     sent.lock().unwrap().extend_from_slice(&group[..good]);
-                    fates.extend(group[..good].iter().map(|name| (name.as_str(), Fate::Sent)));
+                    fates.extend(
+                        group[..good]
+                            .iter()
+                            .map(|name| (name.as_str(), SendStatus::Sent)),
+                    );
                 }
                 finish(&mut connection, &fates).await;
             }
@@ -204,7 +213,11 @@ async fn the_order_of_a_group_is_the_order_in_which_its_publishers_commit() {
     // Neither holds up another group.
     publish_on(&mut sender, "y/1").await;
     assert_eq!(take(&mut sender).await, ["x/0", "y/1"]);
-    finish(&mut sender, &[("x/0", Fate::Sent), ("y/1", Fate::Sent)]).await;
+    finish(
+        &mut sender,
+        &[("x/0", SendStatus::Sent), ("y/1", SendStatus::Sent)],
+    )
+    .await;
 
     world.run("COMMIT").await;
     second.await.unwrap();
@@ -220,16 +233,20 @@ async fn a_message_that_waits_or_is_parked_holds_up_its_group_alone_until_a_pers
     finish(
         &mut sender,
         &[
-            ("a", Fate::Parked),
-            ("b", Fate::Waits),
-            ("x/1", Fate::Waits),
-            ("y/1", Fate::Parked),
+            ("a", SendStatus::Parked),
+            ("b", SendStatus::Waits),
+            ("x/1", SendStatus::Waits),
+            ("y/1", SendStatus::Parked),
         ],
     )
     .await;
     world.publish(&["c", "x/3", "y/2", "z/1"]).await;
     assert_eq!(take(&mut sender).await, ["c", "z/1"]);
-    finish(&mut sender, &[("c", Fate::Sent), ("z/1", Fate::Sent)]).await;
+    finish(
+        &mut sender,
+        &[("c", SendStatus::Sent), ("z/1", SendStatus::Sent)],
+    )
+    .await;
 
     let schema = Schema::default();
     assert_eq!(backlog(&mut sender, &schema).await.unwrap().parked, 2);
@@ -280,7 +297,11 @@ async fn a_decision_waits_for_whoever_is_sending_the_group() {
     let waits = "SELECT count(*) FROM pg_stat_activity \
          WHERE datname = current_database() AND wait_event_type = 'Lock'";
     while world.number(waits).await == 0 {}
-    finish(&mut sender, &[("x/1", Fate::Sent), ("x/2", Fate::Sent)]).await;
+    finish(
+        &mut sender,
+        &[("x/1", SendStatus::Sent), ("x/2", SendStatus::Sent)],
+    )
+    .await;
     assert_eq!(skipping.await.unwrap().unwrap(), 1);
     let skipped =
         "SELECT count(*) FROM lambda_inbox.outbox WHERE status = 'skipped' AND body = 'x/3'";
@@ -296,7 +317,7 @@ async fn what_a_destination_has_lost_can_be_sent_again_in_its_order() {
     take(&mut sender).await;
     finish(
         &mut sender,
-        &["a", "x/1", "x/2"].map(|name| (name, Fate::Sent)),
+        &["a", "x/1", "x/2"].map(|name| (name, SendStatus::Sent)),
     )
     .await;
     world.publish(&["x/3"]).await;
@@ -362,13 +383,13 @@ async fn large_messages_come_in_portions_that_fit_a_small_functions_memory() {
         assert!((1..=17).contains(&found.rows.len()), "{}", found.rows.len());
         left -= found.rows.len();
         assert_eq!(found.has_more, left > 0);
-        let sent = found.rows.iter().map(|row| Noted {
+        let sent = found.rows.iter().map(|row| StatusUpdate {
             id: row.id.clone(),
-            fate: Fate::Sent,
+            fate: SendStatus::Sent,
             refusals: 0,
             error: None,
         });
-        let sent: Vec<Noted> = sent.collect();
+        let sent: Vec<StatusUpdate> = sent.collect();
         note(&mut world.connection, &Schema::default(), &sent)
             .await
             .unwrap();

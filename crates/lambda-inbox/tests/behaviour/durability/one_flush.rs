@@ -10,7 +10,7 @@ use lambda_inbox::{
     BulkError, Connector, Handler, HandlerError, InboxBuilder, InboxService, Message,
 };
 use lambda_inbox_store::inspect::explain;
-use lambda_inbox_store::{Consumer, Schema, booked};
+use lambda_inbox_store::{Consumer, Schema, find_processed};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{Cluster, TestDatabase, is_left_out};
 use serde_json::Value;
@@ -311,7 +311,7 @@ async fn what_has_committed_the_redrive_and_explain_find_is_on_disk() {
         server.world.admin().await,
         Consumer::new("payments").unwrap(),
     );
-    let found = booked(&mut admin, &Schema::default(), &consumer, &["m-3"]).await;
+    let found = find_processed(&mut admin, &Schema::default(), &consumer, &["m-3"]).await;
     assert!(found.unwrap().contains_key("m-3"));
     assert_eq!(server.after_a_power_cut().await, ["m-1", "m-2", "m-3"]);
 

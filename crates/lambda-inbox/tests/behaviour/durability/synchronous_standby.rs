@@ -9,7 +9,7 @@ use futures_util::{FutureExt, StreamExt};
 use lambda_inbox::sqlx::{Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered};
 use lambda_inbox::{Connector, InboxService};
-use lambda_inbox_store::{Consumer, booked};
+use lambda_inbox_store::{Consumer, find_processed};
 use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{Cluster, TestDatabase, is_left_out};
 use lambda_inbox_testkit::source::Source;
@@ -250,7 +250,7 @@ async fn the_sql_functions_and_the_redrive_wait_only_if_they_find_a_key_and_ther
     }
     let redrive = async {
         let (mut admin, consumer) = (world.admin().await, Consumer::new("payments").unwrap());
-        let found = booked(&mut admin, &Schema::default(), &consumer, &["m"]).await;
+        let found = find_processed(&mut admin, &Schema::default(), &consumer, &["m"]).await;
         assert!(found.unwrap().contains_key("m"));
         "the redrive".to_owned()
     };

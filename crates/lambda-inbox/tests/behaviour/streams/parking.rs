@@ -7,7 +7,7 @@ use lambda_inbox::key::KeyStrategy;
 use lambda_inbox::sqlx::{self, AssertSqlSafe, PgConnection};
 use lambda_inbox::{BulkError, HandlerError, InboxBuilder, InboxService, Message, Outcome};
 use lambda_inbox_store::Schema;
-use lambda_inbox_store::inspect::{ParkedRecord, Which, drop_parked, parked, retry_parked};
+use lambda_inbox_store::inspect::{ParkedFilter, ParkedRecord, drop_parked, parked, retry_parked};
 use lambda_inbox_testkit::consumer::InProcess;
 use lambda_inbox_testkit::source::{Item, Mapping, Source};
 use serde_json::{Value, json};
@@ -110,7 +110,7 @@ pub(crate) async fn rows(world: &World) -> Vec<ParkedRecord> {
     parked(
         &mut admin,
         &Schema::default(),
-        Which::default(),
+        ParkedFilter::default(),
         1000,
         true,
         MINUTE,
@@ -129,9 +129,14 @@ pub(crate) async fn statuses(world: &World) -> Vec<(String, u32)> {
 
 pub(crate) async fn run_again(world: &World, service: &InboxService) -> Answer {
     let mut admin = world.shared().await;
-    retry_parked(&mut admin, &Schema::default(), Which::default(), MINUTE)
-        .await
-        .unwrap();
+    retry_parked(
+        &mut admin,
+        &Schema::default(),
+        ParkedFilter::default(),
+        MINUTE,
+    )
+    .await
+    .unwrap();
     drop(admin);
     world
         .deliver(service, MINUTE, json!({"lambdaInbox": "parked"}))
@@ -321,9 +326,9 @@ async fn another_body_under_the_same_id_is_parked_and_not_skipped() {
     );
     assert_eq!(world.outcomes(), [Outcome::Processed, Outcome::Mismatch]);
     let ids = [rows(&world).await.remove(0).id];
-    let which = Which {
+    let which = ParkedFilter {
         ids: &ids,
-        ..Which::default()
+        ..ParkedFilter::default()
     };
     assert_eq!(
         drop_parked(&mut world.admin().await, &Schema::default(), which, MINUTE)

@@ -7,7 +7,7 @@ use lambda_inbox::outbox::{Outgoing, publish};
 use lambda_inbox::sqlx::{self, AssertSqlSafe, Connection, PgConnection};
 use lambda_inbox::tables::{Layout, Schema, create_time_ordered, migrate};
 use lambda_inbox::{HandlerError, Message, OutboxIds};
-use lambda_inbox_store::inspect::{Which, examine, retry_parked};
+use lambda_inbox_store::inspect::{ParkedFilter, examine, retry_parked};
 use lambda_inbox_store::{LATEST_VERSION, Pruner, Retention};
 use lambda_inbox_testkit::postgres::TestDatabase;
 use serde_json::{Value, json};
@@ -188,7 +188,7 @@ async fn each_record_runs_once(world: &World, stored_events: &[Value]) {
     );
     assert_eq!(deliver(&sources).await, stored + 3, "also the failing one");
     let (mut admin, schema) = (world.admin().await, Schema::default());
-    let retried = retry_parked(&mut admin, &schema, Which::default(), MINUTE).await;
+    let retried = retry_parked(&mut admin, &schema, ParkedFilter::default(), MINUTE).await;
     assert_eq!(retried.unwrap(), 7);
     assert_eq!(deliver(&wake).await, stored + 10, "also the parked ones");
     assert_eq!(deliver(&sources).await, stored + 10);
