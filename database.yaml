@@ -189,7 +189,7 @@ Resources:
     Type: AWS::RDS::DBProxy
     Condition: CreateProxy
     Properties:
-      # A stack's name may be longer than a proxy's, or have two hyphens in a row.
+      # Uses the UUID at the end of the stack's ID, because a stack's name can be too long for a proxy, or contain two hyphens in a row.
       DBProxyName: !Join ["-", [inbox, !Select [2, !Split ["/", !Ref AWS::StackId]]]]
       EngineFamily: POSTGRESQL
       # Uses IAM from the function to the proxy and from the proxy to the database, so no password is stored.
@@ -218,7 +218,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: CreateProxy
     Properties:
-      # No aws:SourceAccount: RDS Proxy supports no global condition keys.
+      # There is no aws:SourceAccount condition, because RDS Proxy does not support global condition keys.
       # Source: Amazon RDS User Guide, "Quotas and limitations for RDS Proxy".
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
@@ -252,6 +252,7 @@ Resources:
     Properties:
       VpcId: !Ref Vpc
       AvailabilityZone: !Select [0, !GetAZs ""]
+      # !Cidr returns the VPC's first three blocks of 128 addresses, for SubnetA, SubnetB and PublicSubnet.
       CidrBlock: !Select [0, !Cidr [!Ref VpcCidr, 3, 7]]
       Tags: [{ Key: Name, Value: !Ref AWS::StackName }]
   SubnetB:
@@ -262,12 +263,13 @@ Resources:
       AvailabilityZone: !Select [1, !GetAZs ""]
       CidrBlock: !Select [1, !Cidr [!Ref VpcCidr, 3, 7]]
       Tags: [{ Key: Name, Value: !Ref AWS::StackName }]
-  # A subnet cannot move to another zone, so the proxy gets two more. They share the fourth block of 128 addresses.
+  # An existing subnet cannot move to another zone, so the proxy has its own. Each is one half of the VPC's fourth block of 128 addresses.
   ProxySubnetA:
     Type: AWS::EC2::Subnet
     Condition: CreateProxySubnets
     Properties:
       VpcId: !Ref Vpc
+      # The appended comma keeps both indexes valid if ProxyZoneIds is empty.
       AvailabilityZoneId: !Select [0, !Split [",", !Sub "${ProxyZoneIds},"]]
       CidrBlock: !Select [6, !Cidr [!Ref VpcCidr, 8, 6]]
       Tags: [{ Key: Name, Value: !Ref AWS::StackName }]
@@ -504,7 +506,7 @@ Outputs:
       - !Join
         - ","
         - - !GetAtt Database.Endpoint.Address
-          # Waits for the proxy's targets and security group rules, because every invocation would fail without them.
+          # Selects the endpoint. The other items only make the output wait for resources that the proxy needs in order to connect.
           - !Select [0, [!GetAtt Proxy.Endpoint, !Ref ProxyTargets, !Ref ProxyToDatabase, !Ref DatabaseFromProxy]]
       - !GetAtt Database.Endpoint.Address
   DatabaseHost:

@@ -1,16 +1,24 @@
-# A consumer with its inbox in Postgres: functions, roles, alarms, dashboard, and a new queue or the source that you have.
+# A Lambda consumer with its inbox in Postgres. Deploy it with `make deploy`; see docs/reference/deployment.md. The database is your own,
+# or comes from database.yaml. For your own project, `init --tool sam` generates a much shorter template.
 #
-#   make deploy        see docs/reference/deployment.md
+# With the default SourceQueue, the stack is a plain SQS consumer. Search for "Resources:" to find these, in this order:
 #
-# For a project of your own, `init --tool sam` writes a much shorter template; see docs/guide/deploy-with-sam.md. After you change an
-# alarm, a permission or a default here, run `make generate`.
+#   Queue, DeadLetterQueue      the queue, and the dead-letter queue (DLQ) for messages that keep failing
+#   ConsumerFunction            runs the handler, and stores each message's key in the same transaction
+#   ConsumerFunctionMessages    the event source mapping from the queue to the consumer
+#   PruneFunction               deletes old keys every hour
+#   MigrateFunction, Tables     create and upgrade the tables, which docs/reference/schema.md describes
+#   OperateFunction             runs inboxctl's commands, and sends the outbox
 #
-# What must outlive this stack is in database.yaml, or yours. Logical ids never change: a renamed one would make a second queue
-# or mapping beside the first.
+# After them come the resources that only streams and brokers need, a log group and a role for each function, alarms and a dashboard.
 #
-# For X-Ray, add Tracing: Active to the Globals, and AWSXRayDaemonWriteAccess to each role. A PermissionsBoundary goes into each role
-# and each ScheduleV2. For a key of your own, give the queues a KmsMasterKeyId instead of SqsManagedSseEnabled. If a source has such a
-# key, the roles of consumer and operate need kms:Decrypt on it, and for a queue they and its producers kms:GenerateDataKey too.
+# If you edit this file:
+# - Never rename a logical ID, because CloudFormation would create a second queue or mapping.
+# - Run `make generate` after you change an alarm, a permission or a default.
+# - For X-Ray, add Tracing: Active to Globals, and AWSXRayDaemonWriteAccess to each role.
+# - Add any PermissionsBoundary to each role and each ScheduleV2.
+# - For your own KMS key, replace the queues' SqsManagedSseEnabled with KmsMasterKeyId. ConsumerRole and OperateRole need kms:Decrypt on
+#   the key of any source. For a queue, these roles and the producers also need kms:GenerateDataKey.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: A Lambda consumer that writes each message to Postgres exactly once
@@ -18,7 +26,7 @@ Description: A Lambda consumer that writes each message to Postgres exactly once
 Metadata:
   cfn-lint:
     config:
-      # Both look at defaults, and an empty default is how a parameter here says "none".
+      # Both rules check default values, but an empty default means "none" in this template.
       ignore_checks: [W1030, W1033]
   AWS::CloudFormation::Interface:
     ParameterGroups:
@@ -30,14 +38,8 @@ Metadata:
         Parameters: [ReachesSqs, PoisonRetrySeconds, PublishTo, AlarmTopicArn]
 
 Parameters:
-  # A queue of another account must be in this region, and let the roles of consumer and operate in. Options of other sources:
-  #   retention  how long it can deliver a record again. With ask, the prune asks Kinesis, and needs a way there.
-  #   from       in seconds since 1970.
-  #   group      STACK-TOPIC by default. Only one mapping can have it.
-  #   secret     for SCRAM-512, unless login names another way. Without one, Lambda logs in to MSK by IAM.
-  #   network    from where Lambda reaches the private brokers of your own Kafka, which needs this or a secret.
-  # docs/guide/deploying.md says what a broker's network needs, and which changes need a new mapping.
-  # We do not use Kafka's queue mode. It gives a record up after five deliveries, so a short outage would lose records.
+  # A queue in another account must be in this Region, and its policy must allow ConsumerRole and OperateRole. Other sources take options
+  # after their address, such as ",retention=7d". See "Another source" in docs/reference/deployment.md.
   SourceQueue:
     Type: String
     Default: standard
@@ -88,7 +90,7 @@ Parameters:
     ConstraintDescription: >-
       must be from 2 to 1000, the range that Lambda allows; to process one message at a time, use a FIFO queue with a single message
       group
-  # A rule can neither compare numbers nor look into SourceQueue, so only Lambda refuses more than 2000 for Kafka.
+  # Rules cannot compare numbers or parse SourceQueue, so Kafka's limit of 2000 is only enforced by Lambda.
   ProvisionedPollers:
     Type: Number
     MinValue: 0
@@ -120,8 +122,8 @@ Parameters:
       The endpoint of an RDS instance or cluster. Append :port/database unless they are 5432 and inbox. To connect the consumer through
       RDS Proxy, append a comma and the proxy's endpoint. Remove that endpoint again before you delete the proxy.
     ConstraintDescription: must be host, host:port or host:port/database, with or without a comma and a proxy's host
-  # The secret is JSON with username and password. An owner of the schema needs no CREATE on the database. Before PostgreSQL 16,
-  # CREATEROLE will do in place of the master user. From 15 on, the example's tables need CREATE on the schema public.
+  # The secret is JSON with a username and a password. A user that already owns the schema does not need CREATE on the database. Before
+  # PostgreSQL 16, any user with CREATEROLE can replace the master user. From 15 on, the example's tables need CREATE on schema public.
   OwnerSecretArn:
     Type: String
     Default: ""
@@ -200,7 +202,7 @@ Rules:
     RuleCondition: !And [!Equals [!Ref SourceQueue, fifo], !Equals [!Ref ProvisionedPollers, "0"]]
     Assertions:
       - Assert:
-          # It has no short form.
+          # Fn::Contains has no short form.
           Fn::Contains: [["1", "2", "3", "4", "5", "6", "7", "8", "9", "10"], !Ref BatchSize]
         AssertDescription: >-
           A FIFO queue delivers 10 messages at most per batch. Set BatchSize to a value from 1 to 10, or set ProvisionedPollers.
@@ -224,12 +226,12 @@ Rules:
         AssertDescription: Set Database, which is an output of the database.yaml stack, or set DatabaseUrl.
       - Assert: !Or [!Equals [!Ref Database, ""], !Equals [!Ref DatabaseUrl, ""]]
         AssertDescription: Database and DatabaseUrl are both set. Leave one of them empty.
-  # The functions would reach no database elsewhere. We assume that a rule may use AWS::Region, because cfn-lint accepts it.
+  # In any other Region, the functions could not verify the database's certificate. AWS::Region in a rule is only tested with cfn-lint.
   KnownRegion:
     RuleCondition: !Not [!Equals [!Ref Database, ""]]
     Assertions:
       - Assert:
-          # It has no short form.
+          # Fn::Contains has no short form.
           Fn::Contains:
             - [
               af-south-1, ap-east-1, ap-east-2, ap-northeast-1, ap-northeast-2, ap-northeast-3, ap-south-1,
@@ -251,8 +253,8 @@ Rules:
         AssertDescription: If you set Database, also set SecurityGroupId to a security group that can reach it.
 
 Mappings:
-  # By the function's timeout: six times that, at least three minutes, and ten seconds for the window in which the poller gathers a
-  # batch. CloudFormation cannot multiply.
+  # The visibility timeout for each FunctionTimeout: six times the timeout but at least three minutes, plus ten seconds for the batching
+  # window. This is a table because CloudFormation cannot multiply.
   # Source: AWS Lambda Developer Guide, "Creating and configuring an Amazon SQS event source mapping".
   VisibilityTimeout:
     "10": { Seconds: 190 }
@@ -262,9 +264,9 @@ Mappings:
     "300": { Seconds: 1810 }
     "900": { Seconds: 5410 }
     "1800": { Seconds: 10810 }
-  # By the function's timeout: how many periods of five minutes an alarm looks back. A message that fails alone fails once in each
-  # visibility timeout, so they cover three of those. If each pause is longer than the one before, half an hour at least.
-  # If a queue of yours has a longer visibility timeout, raise these, or no alarm may see such a message.
+  # The number of five-minute periods that the failure alarms evaluate, for each FunctionTimeout. A failing message is retried once per
+  # visibility timeout, so Even covers three of those. Growing is for retry backoff, and covers at least 30 minutes. If your existing queue
+  # has a longer visibility timeout, increase these values, or the alarms may miss a single failing message.
   AlarmPeriods:
     "10": { Even: 3, Growing: 6 }
     "30": { Even: 3, Growing: 6 }
@@ -274,16 +276,19 @@ Mappings:
     "900": { Even: 55, Growing: 55 }
     "1800": { Even: 109, Growing: 109 }
 
+# CloudFormation can only parse a string with !Split and !Select, and !Select fails if the item is missing. So expressions here and below
+# first append separators or a default, as in "${SourceQueue},". Split at ":", an ARN has its service at index 2, its account at 4, and a
+# queue's name at 5.
 Conditions:
   IsStandard: !Equals [!Select [0, !Split [",", !Ref SourceQueue]], standard]
   IsFifo: !Equals [!Ref SourceQueue, fifo]
   MakesQueue: !Or [!Condition IsStandard, !Condition IsFifo]
   IsSqs: !Or [!Condition MakesQueue, !Equals [&Service !Select [2, !Split [":", !Sub "${SourceQueue}::"]], sqs]]
-  # The second ARN; empty if there is only one.
+  # An existing queue's dead-letter queue (DLQ) is the optional second ARN in SourceQueue.
   HasDeadLetters: !Or
     - !Condition MakesQueue
     - !And [!Condition IsSqs, !Not [!Equals [!Select [1, !Split [",", !Sub "${SourceQueue},"]], ""]]]
-  # A queue's metrics are in its own account. An alarm here would always say OK.
+  # CloudWatch only has a queue's metrics in the queue's own account, so an alarm in another account would never fire.
   WatchesQueue: !Or
     - !Condition MakesQueue
     - !And [!Condition IsSqs, !Equals [!Select [4, !Split [":", !Sub "${SourceQueue}::::"]], !Ref AWS::AccountId]]
@@ -295,7 +300,7 @@ Conditions:
   OnRds: !Not [!Condition HasUrl]
   OwnerByIam: !And [!Condition OnRds, !Equals [!Select [2, !Split [":", !Sub "${OwnerSecretArn}::"]], rds-db]]
   OwnerBySecret: !And [!Condition OnRds, !Not [!Condition OwnerByIam]]
-  # The second host; empty if there is only one.
+  # The proxy's endpoint is the optional second host in Database.
   HasProxy: !Not [!Equals [!Select [1, !Split [",", !Sub "${Database},"]], ""]]
   InVpc: !Not [!Equals [!Ref SubnetIds, ""]]
   CallsSqs: !Equals [!Ref ReachesSqs, "true"]
@@ -304,7 +309,8 @@ Conditions:
   Publishes: !Not [!Equals [!Ref PublishTo, ""]]
   HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, ""]]
 
-  # Other sources. To read an option of SourceQueue, we append ",name=default", and take what follows the first ",name=".
+  # Streams and brokers. Each !Select chain reads one option of SourceQueue: it appends ",name=" and a default, and selects the text between
+  # the first ",name=" and the next comma. For example, Topic is "orders" for "ARN,topic=orders,retention=7d", and otherwise "".
   IsOtherSource: !Not [!Condition IsSqs]
   IsKinesis: !Equals [*Service, kinesis]
   IsDynamoDb: !Equals [*Service, dynamodb]
@@ -319,6 +325,7 @@ Conditions:
   HasGroupOption: !Not [!Equals [&GroupOption !Select [0, !Split [",", !Select [1, !Split [",group=", !Sub "${SourceQueue},group="]]]], ""]]
   HasStartTime: !Not [!Equals [&StartTime !Select [0, !Split [",", !Select [1, !Split [",from=", !Sub "${SourceQueue},from="]]]], ""]]
   HasVirtualHost: !Not [!Equals [&VirtualHost !Select [0, !Split [",", !Select [1, !Split [",vhost=", !Sub "${SourceQueue},vhost="]]]], ""]]
+  # BrokerNetwork is a list that starts with two subnets and a security group.
   HasNetworkOption: !Not [!Equals [!Select [0, &BrokerNetwork !Split [",", !Select [1, !Split [",network=", !Sub "${SourceQueue},network=,,"]]]], ""]]
   HasSourceAccess: !Or [!Condition HasSourceSecret, !Condition HasNetworkOption]
   PollsInVpc: !Or [!Condition IsMsk, !Condition IsMq, !Condition HasNetworkOption]
@@ -334,8 +341,8 @@ Globals:
     Architectures: [!Ref Architecture]
 
 Resources:
-  # Queues, if you have none. Two pairs, because a queue cannot become a FIFO queue. Whatever becomes of the stack, their messages
-  # stay. Each names its MaximumMessageSize, because CloudFormation may otherwise lower it to 256 KiB in an update.
+  # Queues. The stack creates the standard pair, the FIFO pair or neither, and retains them if it is deleted. MaximumMessageSize is
+  # explicit, because CloudFormation may otherwise lower it to 256 KiB in an update.
 
   Queue:
     Type: AWS::SQS::Queue
@@ -344,7 +351,7 @@ Resources:
     UpdateReplacePolicy: Retain
     Properties:
       VisibilityTimeout: !FindInMap [VisibilityTimeout, !Ref FunctionTimeout, Seconds]
-      MessageRetentionPeriod: 345600
+      MessageRetentionPeriod: 345600 # 4 days
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
       RedrivePolicy:
@@ -368,7 +375,7 @@ Resources:
     Properties:
       FifoQueue: true
       VisibilityTimeout: !FindInMap [VisibilityTimeout, !Ref FunctionTimeout, Seconds]
-      MessageRetentionPeriod: 345600
+      MessageRetentionPeriod: 345600 # 4 days
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
       RedrivePolicy:
@@ -386,11 +393,11 @@ Resources:
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
 
-  # The consumer.
+  # The consumer, and the event source mapping that invokes it with messages from SQS.
 
   ConsumerFunction:
     Type: AWS::Serverless::Function
-    # No message before there are tables.
+    # The tables must exist before the first message arrives.
     DependsOn: Tables
     Properties:
       CodeUri: .
@@ -413,18 +420,20 @@ Resources:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
           LAMBDA_INBOX_PROBES: !If [IsSqs, "on", !Ref AWS::NoValue]
           # Add your own variables here.
-          # A message that hangs leaves the others a way.
+          # With two connections, one message that hangs does not block the rest of its batch.
           LAMBDA_INBOX_CONNECTIONS: "2"
-          # Lambda polls at full speed in an outage too. Only longer pauses save receives.
+          # Enables retry backoff. Lambda keeps polling during an outage, so messages would otherwise soon reach maxReceiveCount.
           LAMBDA_INBOX_RETRY_PAUSE_MAX_S: !If [CallsItsQueue, "3600", !Ref AWS::NoValue]
           LAMBDA_INBOX_POISON_RETRY_S: !If [RetriesPoison, !Ref PoisonRetrySeconds, !Ref AWS::NoValue]
-          # A record that fails holds up its shard or queue for so long. Keep it below what MaximumRetryAttempts lasts.
+          # How long a failing record can block its shard or queue. It must be parked before MaximumRetryAttempts is exhausted.
           LAMBDA_INBOX_PARK_AFTER_S: !If [IsOtherSource, "300", !Ref AWS::NoValue]
           LAMBDA_INBOX_SEND_OUTBOX: !If [Publishes, "on", !Ref AWS::NoValue]
           DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
+          # Database is "host[:port][/name][,proxy]". The consumer prefers the proxy. Host is the text before the first ",", "/" or ":".
           LAMBDA_INBOX_DB_HOST: !If [HasProxy, !Select [1, !Split [",", !Sub "${Database},"]], &Host !If [OnRds, !Select [0, !Split [":", !Select [0, !Split ["/", !Select [0, !Split [",", !Ref Database]]]]]], !Ref AWS::NoValue]]
-          # A proxy always listens at this one.
+          # RDS Proxy always listens on 5432. Port is the text after ":", or 5432.
           LAMBDA_INBOX_DB_PORT: !If [HasProxy, "5432", &Port !If [OnRds, !Select [1, !Split [":", !Sub ["${Host}:5432", { Host: !Select [0, !Split ["/", !Select [0, !Split [",", !Ref Database]]]] }]]], !Ref AWS::NoValue]]
+          # Name is the text after "/", or "inbox".
           LAMBDA_INBOX_DB_NAME: &Name !If [OnRds, !Select [1, !Split ["/", !Sub ["${Address}/inbox", { Address: !Select [0, !Split [",", !Ref Database]] }]]], !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_consumer", !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
@@ -433,7 +442,7 @@ Resources:
       BuildMethod: rust-cargolambda
       BuildProperties:
         Binary: payments
-  # The mappings are no Events of the function, because those cannot have a condition.
+  # The mappings are separate resources, because a function's Events cannot have a condition.
   ConsumerFunctionMessages:
     Type: AWS::Lambda::EventSourceMapping
     Condition: IsSqs
@@ -441,13 +450,14 @@ Resources:
       FunctionName: !Ref ConsumerFunction
       EventSourceArn: &QueueArn !If [IsFifo, !GetAtt FifoQueue.Arn, !If [IsStandard, !GetAtt Queue.Arn, !Select [0, !Split [",", !Ref SourceQueue]]]]
       BatchSize: !Ref BatchSize
-      # More than ten messages need one.
+      # Lambda requires a batching window if BatchSize exceeds 10.
       MaximumBatchingWindowInSeconds: !If [HasSmallBatches, !Ref AWS::NoValue, 1]
-      # Without it Lambda does not read the response, and deletes what failed.
+      # Without this setting, Lambda ignores the response and deletes the failed messages.
       FunctionResponseTypes: [ReportBatchItemFailures]
-      # Lambda refuses both together.
+      # Lambda does not allow MaximumConcurrency in provisioned mode.
       ScalingConfig: !If [IsProvisioned, !Ref AWS::NoValue, { MaximumConcurrency: !Ref MaximumConcurrency }]
       ProvisionedPollerConfig: !If [IsProvisioned, { MinimumPollers: 2, MaximumPollers: !Ref ProvisionedPollers }, !Ref AWS::NoValue]
+  # Kafka's queue mode is not used, because it discards a record after five deliveries, so a short outage would lose records.
   ConsumerFunctionRecords:
     Type: AWS::Lambda::EventSourceMapping
     Condition: IsOtherSource
@@ -457,17 +467,20 @@ Resources:
       SelfManagedEventSource: !If
         - IsOwnKafka
         - Endpoints:
+            # The brokers are listed before the topic option.
             KafkaBootstrapServers: !Split [",", !Select [0, !Split [",topic=", !Ref SourceQueue]]]
         - !Ref AWS::NoValue
       Topics: !If [IsKafka, [*Topic], !Ref AWS::NoValue]
+      # The queue option of SourceQueue.
       Queues: !If [IsMq, [&BrokerQueue !Select [0, !Split [",", !Select [1, !Split [",queue=", !Sub "${SourceQueue},queue="]]]]], !Ref AWS::NoValue]
-      # Lambda's own name for the group is not known before, so no policy could name it.
+      # The consumer group has an explicit name, so that ConsumerRole can refer to it.
       AmazonManagedKafkaEventSourceConfig: !If [IsMsk, { ConsumerGroupId: &Group !If [HasGroupOption, *GroupOption, !Join ["-", [!Ref AWS::StackName, *Topic]]] }, !Ref AWS::NoValue]
       SelfManagedKafkaEventSourceConfig: !If [IsOwnKafka, { ConsumerGroupId: *Group }, !Ref AWS::NoValue]
       SourceAccessConfigurations: !If
         - HasSourceAccess
         - - !If
             - HasSourceSecret
+            # The login option of SourceQueue, which defaults to SCRAM-512.
             - Type: !If [IsMq, BASIC_AUTH, !Select [0, !Split [",", !Select [1, !Split [",login=", !Sub "${SourceQueue},login=SASL_SCRAM_512_AUTH"]]]]]
               URI: *SourceSecret
             - !Ref AWS::NoValue
@@ -481,16 +494,17 @@ Resources:
       StartingPosition: !If [IsMq, !Ref AWS::NoValue, !If [HasStartTime, AT_TIMESTAMP, TRIM_HORIZON]]
       StartingPositionTimestamp: !If [HasStartTime, *StartTime, !Ref AWS::NoValue]
       ProvisionedPollerConfig: !If [IsProvisionedKafka, { MinimumPollers: 1, MaximumPollers: !Ref ProvisionedPollers }, !Ref AWS::NoValue]
-      # These four are for a record that kills the process before the inbox can park it. Without bisecting, a limit or a destination would discard whole batches.
+      # The next four settings handle a record that crashes the process before the inbox can park it. Without bisecting, Lambda would
+      # discard that record's whole batch.
       BisectBatchOnFunctionError: !If [CanBisect, true, !Ref AWS::NoValue]
-      # AWS names no pause between retries. At one a second, these outlast parking and a failover. Slow ones can take days.
+      # AWS documents no delay between retries. At one per second, 1000 outlast parking and a failover. Slow retries can take days.
       MaximumRetryAttempts: !If [CanBisect, 1000, !Ref AWS::NoValue]
-      # A record that expires reaches no bucket, so give it up after 23 of DynamoDB's 24 hours. Other sources can keep records longer.
-      # A new mapping gives up the oldest hour of a stream in this way too.
+      # An expired record is not saved to the bucket, so discard it after 23 of DynamoDB's 24 hours. As a result, a new mapping also
+      # discards the stream's oldest hour. Other sources can retain records for longer.
       MaximumRecordAgeInSeconds: !If [IsDynamoDb, 82800, !Ref AWS::NoValue]
       DestinationConfig: !If [CanBisect, { OnFailure: { Destination: !GetAtt DiscardedRecords.Arn } }, !Ref AWS::NoValue]
       MetricsConfig: !If [CanBisect, { Metrics: [EventCount] }, !Ref AWS::NoValue]
-  # Of all destinations of a stream, only S3 gets the records themselves.
+  # S3 is the only failure destination that receives a stream's records rather than just their metadata.
   DiscardedRecords:
     Type: AWS::S3::Bucket
     Condition: CanBisect
@@ -514,7 +528,7 @@ Resources:
   ConsumerRole:
     Type: AWS::IAM::Role
     Metadata:
-      # A test demands a reason for every "*".
+      # The reason for each "*" in the roles' policies.
       Wildcards: &Wildcards
         database: >-
           The instance, the cluster or the proxy; a new one after a restore. The user's name is this stack's own.
@@ -597,6 +611,7 @@ Resources:
                       - kafka-cluster:AlterGroup
                     Resource:
                       - *SourceArn
+                      # The ARNs of the topic and the group are the cluster's ARN with another resource type, followed by their name.
                       - !Join ["/", [!Join [":topic/", !Split [":cluster/", *SourceArn]], *Topic]]
                       - !Join ["/", [!Join [":group/", !Split [":cluster/", *SourceArn]], *Group]]
                   - !Ref AWS::NoValue
@@ -701,7 +716,7 @@ Resources:
                     - ec2:AssignPrivateIpAddresses
                     - ec2:UnassignPrivateIpAddresses
                   Resource: "*"
-                # Lambda needs these, the function does not.
+                # The Lambda service needs these permissions, but the function's code does not.
                 - Effect: Deny
                   Action: *NetworkActions
                   Resource: "*"
@@ -710,7 +725,7 @@ Resources:
                       lambda:SourceFunctionArn: "false"
           - !Ref AWS::NoValue
 
-  # Old keys.
+  # The prune. Every hour, it deletes expired keys, failure log entries after 30 days, and sent or skipped outbox messages after 7 days.
 
   PruneFunction:
     Type: AWS::Serverless::Function
@@ -728,9 +743,10 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
+          # The keys option of SourceQueue, or 28 days.
           LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=28d"]]]]
-          # How long messages can come back at most: 4 days in a FIFO queue of this stack, and then 14 as dead letters, whose clock
-          # starts over. All of that counts for a message that was processed at once, because its delete may have been lost.
+          # How long SQS can redeliver a message: its time in the queue plus its time in the DLQ. This applies to a processed message too,
+          # because its deletion may have failed. The prune refuses to run if keys are kept for less time.
           LAMBDA_INBOX_QUEUE_RETENTION: !If [IsSqs, 18d, !Ref AWS::NoValue]
           LAMBDA_INBOX_SOURCE_RETENTION: !If [DeclaresRetention, *SourceRetention, !Ref AWS::NoValue]
           LAMBDA_INBOX_STREAMS: !If [NamesStream, *SourceArn, !Ref AWS::NoValue]
@@ -740,7 +756,7 @@ Resources:
           LAMBDA_INBOX_DB_NAME: *Name
           LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
-      # The next run is the retry. Lambda would run a failed call twice more, whatever the schedule's RetryPolicy says.
+      # The next scheduled run serves as the retry. By default, Lambda retries twice, regardless of the schedule's RetryPolicy.
       EventInvokeConfig:
         MaximumEventAgeInSeconds: 3600
         MaximumRetryAttempts: 0
@@ -748,9 +764,9 @@ Resources:
         Schedule:
           Type: ScheduleV2
           Properties:
-            # At least every twelve hours, or PruneNotFinishedAlarm rings.
+            # Run at least every 12 hours, or PruneNotFinishedAlarm fires.
             ScheduleExpression: rate(1 hour)
-            # SAM's own name is the same in every stack, of which an account takes one.
+            # SAM's default name is the same in every stack, so a second stack in the account would fail to deploy.
             OmitName: true
             RetryPolicy:
               MaximumEventAgeInSeconds: 3600
@@ -801,8 +817,7 @@ Resources:
           - !Ref AWS::NoValue
         - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
 
-  # It does what people ask for by hand: inboxctl calls it, because it can reach the database. With a way to SQS it also sends
-  # what is in the outbox.
+  # The operate function runs inboxctl's commands inside the VPC. If ReachesSqs is true, it also sends the outbox every minute.
 
   OperateFunction:
     Type: AWS::Serverless::Function
@@ -820,13 +835,13 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
-          # To say whether keys are older than they should be.
+          # Lets the doctor report keys that should have been pruned.
           LAMBDA_INBOX_RETENTION: *KeyRetention
           DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_HOST: *Host
           LAMBDA_INBOX_DB_PORT: *Port
           LAMBDA_INBOX_DB_NAME: *Name
-          # It reads and forgets keys, and sends the outbox, which the prune's role may.
+          # The prune's database role has the privileges to read and delete keys, and to send the outbox.
           LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
       EventInvokeConfig:
@@ -901,8 +916,8 @@ Resources:
           - !Ref AWS::NoValue
         - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
 
-  # The tables, and the database roles of consumer and prune: made and upgraded by every deployment that brings
-  # a new build. The consumer's own tables too, which its binary knows.
+  # The migration creates and upgrades the inbox's tables, the consumer's own tables and the database roles. The Tables resource invokes it
+  # in every deployment that has a new build.
 
   MigrateFunction:
     Type: AWS::Serverless::Function
@@ -927,23 +942,24 @@ Resources:
           LAMBDA_INBOX_DB_PORT: *Port
           LAMBDA_INBOX_DB_NAME: *Name
           LAMBDA_INBOX_DB_SECRET_ARN: !If [OwnerBySecret, !Ref OwnerSecretArn, !Ref AWS::NoValue]
+          # The user name is the part of the user's ARN after "/".
           LAMBDA_INBOX_DB_USER: !If [OwnerByIam, !Select [1, !Split ["/", !Sub "${OwnerSecretArn}/"]], !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_AUTH: !If [OwnerByIam, iam, !Ref AWS::NoValue]
           LAMBDA_INBOX_CONSUMER_ROLES: !If [OnRds, !Sub "${InboxSchema}_consumer", !Ref AWS::NoValue]
           LAMBDA_INBOX_PRUNE_ROLE: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
-          # Behind a proxy a consumer can set no timeouts for its session; the role has them.
+          # A consumer cannot set session timeouts through a proxy, so the migration sets them on its database role.
           LAMBDA_INBOX_CONSUMER_POOLED: !If [HasProxy, !Sub "${FunctionTimeout}s", "off"]
     Metadata:
       BuildMethod: rust-cargolambda
       BuildProperties:
         Binary: payments-migrate
-  # To delete the tables, run DROP SCHEMA lambda_inbox CASCADE, or what InboxSchema says.
+  # Deleting the stack keeps the tables. To delete them, run DROP SCHEMA lambda_inbox CASCADE, using your InboxSchema.
   Tables:
     Type: Custom::LambdaInboxTables
     Metadata:
       # LocalStack rejects !Ref for the function's version, and cfn-lint doesn't know that SAM also resolves it in !Sub.
       cfn-lint: { config: { ignore_checks: [E1019] } }
-    # The function does nothing on a deletion. If it cannot start, it could not say that either.
+    # Skips the Delete request, which has no effect but would block the deletion if the function could not start.
     DeletionPolicy: Retain
     UpdateReplacePolicy: Retain
     Properties:
@@ -951,14 +967,14 @@ Resources:
       ServiceTimeout: 600
       # A new build of the function makes CloudFormation call it again.
       Build: !Sub "${MigrateFunction.Version}"
-      # Another database has no tables yet: a change here has them made before the consumer goes there. Not DatabaseUrl, whose
-      # password everybody would see who may see the stack.
+      # Changing either value migrates the new database or schema before the consumer uses it. DatabaseUrl is omitted, because anyone who
+      # can view the stack would see its password.
       Database: [!Ref Database, !Ref InboxSchema]
-      # The consumer's role differs where it comes through a proxy.
+      # Reruns the migration if the timeouts of the consumer's database role must change.
       Pooled: !If [HasProxy, !Ref FunctionTimeout, "off"]
   MigrateLogs:
     Type: AWS::Logs::LogGroup
-    # A rollback must leave the log that says why the migration failed. The next attempt's group gets another name.
+    # Retained, so that you can see why a migration failed after the rollback. The next attempt creates a new log group.
     DeletionPolicy: Retain
     UpdateReplacePolicy: Retain
     Properties:
@@ -996,7 +1012,7 @@ Resources:
                 - Effect: Allow
                   Action: secretsmanager:GetSecretValue
                   Resource: !Ref OwnerSecretArn
-                # Whatever key the secret is encrypted under, for nothing but that secret.
+                # Allows any KMS key, but only to decrypt this secret.
                 - Effect: Allow
                   Action: kms:Decrypt
                   Resource: "*"
@@ -1007,9 +1023,9 @@ Resources:
           - !Ref AWS::NoValue
         - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
 
-  # Alarms. All metrics of the inbox have the dimension "function_name", whatever the consumer is called.
+  # Alarms. They select the inbox's metrics by the "function_name" dimension, so they work with any consumer name.
 
-  # On a standard queue the metric leaves out messages that were received three times. FailuresAlarm and ConsumerErrorsAlarm see those.
+  # On a standard queue, this metric excludes messages that were received three times. FailuresAlarm and ConsumerErrorsAlarm cover those.
   # Source: Amazon SQS Developer Guide, "Available CloudWatch metrics".
   OldestMessageAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -1022,6 +1038,7 @@ Resources:
       MetricName: ApproximateAgeOfOldestMessage
       Dimensions:
         - Name: QueueName
+          # An existing queue's name is the last part of the first ARN in SourceQueue.
           Value: !If [IsFifo, !GetAtt FifoQueue.QueueName, !If [IsStandard, !GetAtt Queue.QueueName, !Select [5, !Split [":", !Select [0, !Split [",", !Ref SourceQueue]]]]]]
       Statistic: Maximum
       Period: 60
@@ -1031,7 +1048,7 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: &AlarmActions !If [HasAlarmTopic, [!Ref AlarmTopicArn], !Ref AWS::NoValue]
       OKActions: *AlarmActions
-  # Not NumberOfMessagesSent: it does not count what a redrive policy moves.
+  # NumberOfMessagesSent would not work here, because it excludes messages that a redrive policy moves.
   DeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: WatchesDeadLetters
@@ -1043,6 +1060,7 @@ Resources:
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions:
         - Name: QueueName
+          # An existing DLQ's name is the last part of the second ARN in SourceQueue.
           Value: !If [IsFifo, !GetAtt FifoDeadLetterQueue.QueueName, !If [IsStandard, !GetAtt DeadLetterQueue.QueueName, !Select [5, !Split [":", !Select [1, !Split [",", !Sub "${SourceQueue},"]]]]]]
       Statistic: Maximum
       Period: 60
@@ -1052,8 +1070,7 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # One for each counter, and no sum of them: a counter that has never counted anything is no metric yet, and
-  # a sum with it has no value.
+  # Each counter has its own alarm, because a metric does not exist until it is first written, and a sum that includes it has no value.
   FailuresAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1172,7 +1189,7 @@ Resources:
       MetricName: lambda_inbox.inbox.shared_names
       Dimensions: *Consumer
       Statistic: Sum
-      # A process asks only every ten minutes, and only if it gets a batch. So one warning keeps the alarm on for a day.
+      # The consumer checks at most every ten minutes, and only if it receives a batch, so one warning keeps the alarm active for a day.
       Period: 3600
       EvaluationPeriods: 24
       DatapointsToAlarm: 1
@@ -1218,7 +1235,7 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # The consumer does not run, so neither its log nor its own metrics show this.
+  # Lambda drops these invocations, so they appear in neither the consumer's log nor its own metrics.
   # Source: AWS Lambda Developer Guide, "Use Lambda recursive loop detection to prevent infinite loops".
   RecursionAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -1241,7 +1258,7 @@ Resources:
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: *AlarmActions
-  # Missing data counts: then no run gets through.
+  # Missing data is breaching, because it means that no scheduled run has succeeded.
   OutboxAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: CallsSqs
@@ -1262,9 +1279,8 @@ Resources:
       TreatMissingData: breaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # Half a day to a day without a run that finished: it fails, is refused, does not keep up, or does not run at
-  # all, which is why missing data counts. CloudWatch looks at older points before it counts missing ones, hence
-  # the range; and right after creation, with no points at all, it may ring once.
+  # Missing data is breaching, so that the alarm also fires if the prune never runs. That takes 12 to 24 hours, because CloudWatch evaluates
+  # older data points first. A new stack has no data points, so the alarm may fire once.
   PruneNotFinishedAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1286,10 +1302,10 @@ Resources:
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
 
-  # Alarms of the other sources.
+  # Alarms for streams and brokers.
   # Source: AWS Lambda Developer Guide, "Types of metrics for Lambda functions".
 
-  # The prune reads the table inbox_parked for these two. They keep their state until its next run.
+  # The prune computes the metrics of the next two alarms from the inbox_parked table, so they keep their state between its runs.
   ParkedAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: IsOtherSource
@@ -1330,7 +1346,7 @@ Resources:
       TreatMissingData: ignore
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # An empty poll publishes 0, and a mapping that has stopped publishes nothing. Only these mappings have the metric.
+  # An empty poll publishes 0, and a stopped mapping publishes nothing. Only streams and provisioned Kafka mappings have this metric.
   MappingStoppedAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: CanBisect
@@ -1351,7 +1367,7 @@ Resources:
       TreatMissingData: breaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # The cluster reports the lag of a group without members too, but not before the group has an offset. Fit the threshold to your traffic.
+  # MSK reports a group's lag even if it has no members, but only after its first committed offset. Adjust the threshold to your traffic.
   # Source: Amazon MSK Developer Guide, "Monitor consumer lags".
   GroupLagAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -1363,6 +1379,7 @@ Resources:
       Namespace: AWS/Kafka
       MetricName: SumOffsetLag
       Dimensions:
+        # The cluster's name follows the first "/" in its ARN.
         - { Name: Cluster Name, Value: !Select [1, !Split ["/", !Sub "${SourceQueue}/"]] }
         - { Name: Consumer Group, Value: *Group }
         - { Name: Topic, Value: *Topic }
@@ -1374,7 +1391,7 @@ Resources:
       TreatMissingData: breaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # A broker's ARN does not name its engine, and either instance of ActiveMQ may be the active one. So we add up all three.
+  # The alarm sums three metrics, because a broker's ARN does not include its engine, and either ActiveMQ instance may be active.
   # Source: Amazon MQ Developer Guide, "Available CloudWatch metrics".
   NoReaderAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -1394,6 +1411,7 @@ Resources:
               Namespace: AWS/AmazonMQ
               MetricName: ConsumerCount
               Dimensions:
+                # The broker's name is at index 6 of its ARN.
                 - { Name: Broker, Value: &Broker !Select [6, !Split [":", !Sub "${SourceQueue}::::::"]] }
                 - { Name: VirtualHost, Value: !If [HasVirtualHost, *VirtualHost, /] }
                 - { Name: Queue, Value: *BrokerQueue }
@@ -1425,7 +1443,7 @@ Resources:
       TreatMissingData: breaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # In milliseconds.
+  # The threshold is in milliseconds.
   IteratorAgeAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: IsStream
@@ -1446,7 +1464,7 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: *AlarmActions
       OKActions: *AlarmActions
-  # Fit the threshold to your traffic.
+  # Adjust the threshold to your traffic.
   OffsetLagAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: IsKafka
@@ -1507,7 +1525,7 @@ Resources:
   Dashboard:
     Type: AWS::CloudWatch::Dashboard
     Properties:
-      # All regions of an account share their dashboards.
+      # Dashboards are global, so the name includes the Region.
       DashboardName: !Sub ${AWS::StackName}-inbox-${AWS::Region}
       DashboardBody: !Sub
         - |
@@ -1598,6 +1616,7 @@ Resources:
                 ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", "${QueueName}"],
                 ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", "${DeadLetterQueueName}"],
                 ["AWS/SQS", "ApproximateAgeOfOldestMessage", "QueueName", "${QueueName}", {"yAxis": "right"}]
+              # The same queue names as in OldestMessageAlarm and DeadLettersAlarm.
               - QueueName: !If [IsFifo, !GetAtt FifoQueue.QueueName, !If [IsStandard, !GetAtt Queue.QueueName, !Select [5, !Split [":", !Select [0, !Split [",", !Ref SourceQueue]]]]]]
                 DeadLetterQueueName: !If
                   - HasDeadLetters
@@ -1624,6 +1643,7 @@ Outputs:
     Value: !If
       - MakesQueue
       - !If [IsFifo, !Ref FifoQueue, !Ref Queue]
+      # Builds an existing queue's URL from the account and name in the first ARN of SourceQueue.
       - !Sub
         - https://sqs.${AWS::Region}.${AWS::URLSuffix}/${Account}/${Name}
         - Account: !Select [4, !Split [":", !Select [0, !Split [",", !Ref SourceQueue]]]]
@@ -1634,6 +1654,7 @@ Outputs:
     Value: !If
       - MakesQueue
       - !If [IsFifo, !Ref FifoDeadLetterQueue, !Ref DeadLetterQueue]
+      # Builds an existing DLQ's URL from the second ARN of SourceQueue.
       - !Sub
         - https://sqs.${AWS::Region}.${AWS::URLSuffix}/${Account}/${Name}
         - Account: !Select [4, !Split [":", !Select [1, !Split [",", !Sub "${SourceQueue},"]]]]
