@@ -457,13 +457,170 @@ Resources:
       # Lambda does not allow MaximumConcurrency in provisioned mode.
       ScalingConfig: !If [IsProvisioned, !Ref AWS::NoValue, { MaximumConcurrency: !Ref MaximumConcurrency }]
       ProvisionedPollerConfig: !If [IsProvisioned, { MinimumPollers: 2, MaximumPollers: !Ref ProvisionedPollers }, !Ref AWS::NoValue]
+
+  # The prune. Every hour, it deletes expired keys, failure log entries after 30 days, and sent or skipped outbox messages after 7 days.
+
+  PruneFunction:
+    Type: AWS::Serverless::Function
+    DependsOn: Tables
+    Properties:
+      CodeUri: .
+      Timeout: 300
+      MemorySize: 256
+      Role: !GetAtt PruneRole.Arn
+      LoggingConfig:
+        LogFormat: JSON
+        ApplicationLogLevel: INFO
+        LogGroup: !Ref PruneLogs
+      VpcConfig: *Network
+      Environment:
+        Variables:
+          LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
+          # The keys option of SourceQueue, or 28 days.
+          LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=28d"]]]]
+          # How long SQS can redeliver a message: its time in the queue plus its time in the DLQ. This applies to a processed message too,
+          # because its deletion may have failed. The prune refuses to run if keys are kept for less time.
+          LAMBDA_INBOX_QUEUE_RETENTION: !If [IsSqs, 18d, !Ref AWS::NoValue]
+          LAMBDA_INBOX_SOURCE_RETENTION: !If [DeclaresRetention, *SourceRetention, !Ref AWS::NoValue]
+          LAMBDA_INBOX_STREAMS: !If [NamesStream, &SourceArn !Select [0, !Split [",", !Ref SourceQueue]], !Ref AWS::NoValue]
+          DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
+          LAMBDA_INBOX_DB_HOST: *Host
+          LAMBDA_INBOX_DB_PORT: *Port
+          LAMBDA_INBOX_DB_NAME: *Name
+          LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
+          LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
+      # The next scheduled run serves as the retry. By default, Lambda retries twice, regardless of the schedule's RetryPolicy.
+      EventInvokeConfig:
+        MaximumEventAgeInSeconds: 3600
+        MaximumRetryAttempts: 0
+      Events:
+        Schedule:
+          Type: ScheduleV2
+          Properties:
+            # Run at least every 12 hours, or PruneNotFinishedAlarm fires.
+            ScheduleExpression: rate(1 hour)
+            # SAM's default name is the same in every stack, so a second stack in the account would fail to deploy.
+            OmitName: true
+            RetryPolicy:
+              MaximumEventAgeInSeconds: 3600
+              MaximumRetryAttempts: 2
+    Metadata:
+      BuildMethod: rust-cargolambda
+      BuildProperties:
+        Binary: lambda-inbox-prune
+
+  # The migration creates and upgrades the inbox's tables, the consumer's own tables and the database roles. The Tables resource invokes it
+  # in every deployment that has a new build.
+
+  MigrateFunction:
+    Type: AWS::Serverless::Function
+    Properties:
+      Description: Creates and upgrades the tables and the database roles
+      # Publishes a version for each new build.
+      AutoPublishAlias: live
+      CodeUri: .
+      Timeout: 300
+      MemorySize: 256
+      Role: !GetAtt MigrateRole.Arn
+      LoggingConfig:
+        LogFormat: JSON
+        ApplicationLogLevel: INFO
+        LogGroup: !Ref MigrateLogs
+      VpcConfig: *Network
+      Environment:
+        Variables:
+          LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
+          DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
+          LAMBDA_INBOX_DB_HOST: *Host
+          LAMBDA_INBOX_DB_PORT: *Port
+          LAMBDA_INBOX_DB_NAME: *Name
+          LAMBDA_INBOX_DB_SECRET_ARN: !If [OwnerBySecret, !Ref OwnerSecretArn, !Ref AWS::NoValue]
+          # The user name is the part of the user's ARN after "/".
+          LAMBDA_INBOX_DB_USER: !If [OwnerByIam, !Select [1, !Split ["/", !Sub "${OwnerSecretArn}/"]], !Ref AWS::NoValue]
+          LAMBDA_INBOX_DB_AUTH: !If [OwnerByIam, iam, !Ref AWS::NoValue]
+          LAMBDA_INBOX_CONSUMER_ROLES: !If [OnRds, !Sub "${InboxSchema}_consumer", !Ref AWS::NoValue]
+          LAMBDA_INBOX_PRUNE_ROLE: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
+          # A consumer cannot set session timeouts through a proxy, so the migration sets them on its database role.
+          LAMBDA_INBOX_CONSUMER_POOLED: !If [HasProxy, !Sub "${FunctionTimeout}s", "off"]
+    Metadata:
+      BuildMethod: rust-cargolambda
+      BuildProperties:
+        Binary: payments-migrate
+  # Deleting the stack keeps the tables. To delete them, run DROP SCHEMA lambda_inbox CASCADE, using your InboxSchema.
+  Tables:
+    Type: Custom::LambdaInboxTables
+    Metadata:
+      # LocalStack rejects !Ref for the function's version, and cfn-lint doesn't know that SAM also resolves it in !Sub.
+      cfn-lint: { config: { ignore_checks: [E1019] } }
+    # Skips the Delete request, which has no effect but would block the deletion if the function could not start.
+    DeletionPolicy: Retain
+    UpdateReplacePolicy: Retain
+    Properties:
+      ServiceToken: !GetAtt MigrateFunction.Arn
+      ServiceTimeout: 600
+      # A new build of the function makes CloudFormation call it again.
+      Build: !Sub "${MigrateFunction.Version}"
+      # Changing either value migrates the new database or schema before the consumer uses it. DatabaseUrl is omitted, because anyone who
+      # can view the stack would see its password.
+      Database: [!Ref Database, !Ref InboxSchema]
+      # Reruns the migration if the timeouts of the consumer's database role must change.
+      Pooled: !If [HasProxy, !Ref FunctionTimeout, "off"]
+
+  # The operate function runs inboxctl's commands inside the VPC. If ReachesSqs is true, it also sends the outbox every minute.
+
+  OperateFunction:
+    Type: AWS::Serverless::Function
+    DependsOn: Tables
+    Properties:
+      CodeUri: .
+      Timeout: 900
+      MemorySize: 256
+      Role: !GetAtt OperateRole.Arn
+      LoggingConfig:
+        LogFormat: JSON
+        ApplicationLogLevel: INFO
+        LogGroup: !Ref OperateLogs
+      VpcConfig: *Network
+      Environment:
+        Variables:
+          LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
+          # Lets the doctor report keys that should have been pruned.
+          LAMBDA_INBOX_RETENTION: *KeyRetention
+          DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
+          LAMBDA_INBOX_DB_HOST: *Host
+          LAMBDA_INBOX_DB_PORT: *Port
+          LAMBDA_INBOX_DB_NAME: *Name
+          # The prune's database role has the privileges to read and delete keys, and to send the outbox.
+          LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
+          LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
+      EventInvokeConfig:
+        MaximumEventAgeInSeconds: 60
+        MaximumRetryAttempts: 0
+      Events:
+        Outbox:
+          Type: ScheduleV2
+          Properties:
+            ScheduleExpression: rate(1 minute)
+            State: !If [CallsSqs, ENABLED, DISABLED]
+            Input: '{"relay": {}}'
+            OmitName: true
+            RetryPolicy:
+              MaximumEventAgeInSeconds: 60
+              MaximumRetryAttempts: 0
+    Metadata:
+      BuildMethod: rust-cargolambda
+      BuildProperties:
+        Binary: lambda-inbox-operate
+
+  # Streams and brokers. An SQS consumer has neither of these two resources.
+
   # Kafka's queue mode is not used, because it discards a record after five deliveries, so a short outage would lose records.
   ConsumerFunctionRecords:
     Type: AWS::Lambda::EventSourceMapping
     Condition: IsOtherSource
     Properties:
       FunctionName: !Ref ConsumerFunction
-      EventSourceArn: !If [IsOwnKafka, !Ref AWS::NoValue, &SourceArn !Select [0, !Split [",", !Ref SourceQueue]]]
+      EventSourceArn: !If [IsOwnKafka, !Ref AWS::NoValue, *SourceArn]
       SelfManagedEventSource: !If
         - IsOwnKafka
         - Endpoints:
@@ -519,6 +676,9 @@ Resources:
         BlockPublicPolicy: true
         IgnorePublicAcls: true
         RestrictPublicBuckets: true
+
+  # A log group and an IAM role for each function.
+
   ConsumerLogs:
     Type: AWS::Logs::LogGroup
     DeletionPolicy: Delete
@@ -724,57 +884,6 @@ Resources:
                     "Null":
                       lambda:SourceFunctionArn: "false"
           - !Ref AWS::NoValue
-
-  # The prune. Every hour, it deletes expired keys, failure log entries after 30 days, and sent or skipped outbox messages after 7 days.
-
-  PruneFunction:
-    Type: AWS::Serverless::Function
-    DependsOn: Tables
-    Properties:
-      CodeUri: .
-      Timeout: 300
-      MemorySize: 256
-      Role: !GetAtt PruneRole.Arn
-      LoggingConfig:
-        LogFormat: JSON
-        ApplicationLogLevel: INFO
-        LogGroup: !Ref PruneLogs
-      VpcConfig: *Network
-      Environment:
-        Variables:
-          LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
-          # The keys option of SourceQueue, or 28 days.
-          LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=28d"]]]]
-          # How long SQS can redeliver a message: its time in the queue plus its time in the DLQ. This applies to a processed message too,
-          # because its deletion may have failed. The prune refuses to run if keys are kept for less time.
-          LAMBDA_INBOX_QUEUE_RETENTION: !If [IsSqs, 18d, !Ref AWS::NoValue]
-          LAMBDA_INBOX_SOURCE_RETENTION: !If [DeclaresRetention, *SourceRetention, !Ref AWS::NoValue]
-          LAMBDA_INBOX_STREAMS: !If [NamesStream, *SourceArn, !Ref AWS::NoValue]
-          DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
-          LAMBDA_INBOX_DB_HOST: *Host
-          LAMBDA_INBOX_DB_PORT: *Port
-          LAMBDA_INBOX_DB_NAME: *Name
-          LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
-          LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
-      # The next scheduled run serves as the retry. By default, Lambda retries twice, regardless of the schedule's RetryPolicy.
-      EventInvokeConfig:
-        MaximumEventAgeInSeconds: 3600
-        MaximumRetryAttempts: 0
-      Events:
-        Schedule:
-          Type: ScheduleV2
-          Properties:
-            # Run at least every 12 hours, or PruneNotFinishedAlarm fires.
-            ScheduleExpression: rate(1 hour)
-            # SAM's default name is the same in every stack, so a second stack in the account would fail to deploy.
-            OmitName: true
-            RetryPolicy:
-              MaximumEventAgeInSeconds: 3600
-              MaximumRetryAttempts: 2
-    Metadata:
-      BuildMethod: rust-cargolambda
-      BuildProperties:
-        Binary: lambda-inbox-prune
   PruneLogs:
     Type: AWS::Logs::LogGroup
     DeletionPolicy: Delete
@@ -816,52 +925,56 @@ Resources:
                   Resource: !Sub arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:*/${InboxSchema}_prune
           - !Ref AWS::NoValue
         - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
-
-  # The operate function runs inboxctl's commands inside the VPC. If ReachesSqs is true, it also sends the outbox every minute.
-
-  OperateFunction:
-    Type: AWS::Serverless::Function
-    DependsOn: Tables
+  MigrateLogs:
+    Type: AWS::Logs::LogGroup
+    # Retained, so that you can see why a migration failed after the rollback. The next attempt creates a new log group.
+    DeletionPolicy: Retain
+    UpdateReplacePolicy: Retain
     Properties:
-      CodeUri: .
-      Timeout: 900
-      MemorySize: 256
-      Role: !GetAtt OperateRole.Arn
-      LoggingConfig:
-        LogFormat: JSON
-        ApplicationLogLevel: INFO
-        LogGroup: !Ref OperateLogs
-      VpcConfig: *Network
-      Environment:
-        Variables:
-          LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
-          # Lets the doctor report keys that should have been pruned.
-          LAMBDA_INBOX_RETENTION: *KeyRetention
-          DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
-          LAMBDA_INBOX_DB_HOST: *Host
-          LAMBDA_INBOX_DB_PORT: *Port
-          LAMBDA_INBOX_DB_NAME: *Name
-          # The prune's database role has the privileges to read and delete keys, and to send the outbox.
-          LAMBDA_INBOX_DB_USER: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
-          LAMBDA_INBOX_DB_AUTH: !If [OnRds, iam, !Ref AWS::NoValue]
-      EventInvokeConfig:
-        MaximumEventAgeInSeconds: 60
-        MaximumRetryAttempts: 0
-      Events:
-        Outbox:
-          Type: ScheduleV2
-          Properties:
-            ScheduleExpression: rate(1 minute)
-            State: !If [CallsSqs, ENABLED, DISABLED]
-            Input: '{"relay": {}}'
-            OmitName: true
-            RetryPolicy:
-              MaximumEventAgeInSeconds: 60
-              MaximumRetryAttempts: 0
+      RetentionInDays: 30
+  MigrateRole:
+    Type: AWS::IAM::Role
     Metadata:
-      BuildMethod: rust-cargolambda
-      BuildProperties:
-        Binary: lambda-inbox-operate
+      Wildcards: *Wildcards
+    Properties:
+      AssumeRolePolicyDocument: *AssumedByLambda
+      Policies:
+        - PolicyName: logs
+          PolicyDocument:
+            Version: "2012-10-17"
+            Statement:
+              - Effect: Allow
+                Action: [logs:CreateLogStream, logs:PutLogEvents]
+                Resource: !GetAtt MigrateLogs.Arn
+        - !If
+          - OwnerByIam
+          - PolicyName: database
+            PolicyDocument:
+              Version: "2012-10-17"
+              Statement:
+                - Effect: Allow
+                  Action: rds-db:connect
+                  Resource: !Ref OwnerSecretArn
+          - !Ref AWS::NoValue
+        - !If
+          - OwnerBySecret
+          - PolicyName: secret
+            PolicyDocument:
+              Version: "2012-10-17"
+              Statement:
+                - Effect: Allow
+                  Action: secretsmanager:GetSecretValue
+                  Resource: !Ref OwnerSecretArn
+                # Allows any KMS key, but only to decrypt this secret.
+                - Effect: Allow
+                  Action: kms:Decrypt
+                  Resource: "*"
+                  Condition:
+                    StringEquals:
+                      kms:ViaService: !Sub secretsmanager.${AWS::Region}.${AWS::URLSuffix}
+                      kms:EncryptionContext:SecretARN: !Ref OwnerSecretArn
+          - !Ref AWS::NoValue
+        - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
   OperateLogs:
     Type: AWS::Logs::LogGroup
     DeletionPolicy: Delete
@@ -913,113 +1026,6 @@ Resources:
                 - Effect: Allow
                   Action: rds-db:connect
                   Resource: !Sub arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:*/${InboxSchema}_prune
-          - !Ref AWS::NoValue
-        - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
-
-  # The migration creates and upgrades the inbox's tables, the consumer's own tables and the database roles. The Tables resource invokes it
-  # in every deployment that has a new build.
-
-  MigrateFunction:
-    Type: AWS::Serverless::Function
-    Properties:
-      Description: Creates and upgrades the tables and the database roles
-      # Publishes a version for each new build.
-      AutoPublishAlias: live
-      CodeUri: .
-      Timeout: 300
-      MemorySize: 256
-      Role: !GetAtt MigrateRole.Arn
-      LoggingConfig:
-        LogFormat: JSON
-        ApplicationLogLevel: INFO
-        LogGroup: !Ref MigrateLogs
-      VpcConfig: *Network
-      Environment:
-        Variables:
-          LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
-          DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
-          LAMBDA_INBOX_DB_HOST: *Host
-          LAMBDA_INBOX_DB_PORT: *Port
-          LAMBDA_INBOX_DB_NAME: *Name
-          LAMBDA_INBOX_DB_SECRET_ARN: !If [OwnerBySecret, !Ref OwnerSecretArn, !Ref AWS::NoValue]
-          # The user name is the part of the user's ARN after "/".
-          LAMBDA_INBOX_DB_USER: !If [OwnerByIam, !Select [1, !Split ["/", !Sub "${OwnerSecretArn}/"]], !Ref AWS::NoValue]
-          LAMBDA_INBOX_DB_AUTH: !If [OwnerByIam, iam, !Ref AWS::NoValue]
-          LAMBDA_INBOX_CONSUMER_ROLES: !If [OnRds, !Sub "${InboxSchema}_consumer", !Ref AWS::NoValue]
-          LAMBDA_INBOX_PRUNE_ROLE: !If [OnRds, !Sub "${InboxSchema}_prune", !Ref AWS::NoValue]
-          # A consumer cannot set session timeouts through a proxy, so the migration sets them on its database role.
-          LAMBDA_INBOX_CONSUMER_POOLED: !If [HasProxy, !Sub "${FunctionTimeout}s", "off"]
-    Metadata:
-      BuildMethod: rust-cargolambda
-      BuildProperties:
-        Binary: payments-migrate
-  # Deleting the stack keeps the tables. To delete them, run DROP SCHEMA lambda_inbox CASCADE, using your InboxSchema.
-  Tables:
-    Type: Custom::LambdaInboxTables
-    Metadata:
-      # LocalStack rejects !Ref for the function's version, and cfn-lint doesn't know that SAM also resolves it in !Sub.
-      cfn-lint: { config: { ignore_checks: [E1019] } }
-    # Skips the Delete request, which has no effect but would block the deletion if the function could not start.
-    DeletionPolicy: Retain
-    UpdateReplacePolicy: Retain
-    Properties:
-      ServiceToken: !GetAtt MigrateFunction.Arn
-      ServiceTimeout: 600
-      # A new build of the function makes CloudFormation call it again.
-      Build: !Sub "${MigrateFunction.Version}"
-      # Changing either value migrates the new database or schema before the consumer uses it. DatabaseUrl is omitted, because anyone who
-      # can view the stack would see its password.
-      Database: [!Ref Database, !Ref InboxSchema]
-      # Reruns the migration if the timeouts of the consumer's database role must change.
-      Pooled: !If [HasProxy, !Ref FunctionTimeout, "off"]
-  MigrateLogs:
-    Type: AWS::Logs::LogGroup
-    # Retained, so that you can see why a migration failed after the rollback. The next attempt creates a new log group.
-    DeletionPolicy: Retain
-    UpdateReplacePolicy: Retain
-    Properties:
-      RetentionInDays: 30
-  MigrateRole:
-    Type: AWS::IAM::Role
-    Metadata:
-      Wildcards: *Wildcards
-    Properties:
-      AssumeRolePolicyDocument: *AssumedByLambda
-      Policies:
-        - PolicyName: logs
-          PolicyDocument:
-            Version: "2012-10-17"
-            Statement:
-              - Effect: Allow
-                Action: [logs:CreateLogStream, logs:PutLogEvents]
-                Resource: !GetAtt MigrateLogs.Arn
-        - !If
-          - OwnerByIam
-          - PolicyName: database
-            PolicyDocument:
-              Version: "2012-10-17"
-              Statement:
-                - Effect: Allow
-                  Action: rds-db:connect
-                  Resource: !Ref OwnerSecretArn
-          - !Ref AWS::NoValue
-        - !If
-          - OwnerBySecret
-          - PolicyName: secret
-            PolicyDocument:
-              Version: "2012-10-17"
-              Statement:
-                - Effect: Allow
-                  Action: secretsmanager:GetSecretValue
-                  Resource: !Ref OwnerSecretArn
-                # Allows any KMS key, but only to decrypt this secret.
-                - Effect: Allow
-                  Action: kms:Decrypt
-                  Resource: "*"
-                  Condition:
-                    StringEquals:
-                      kms:ViaService: !Sub secretsmanager.${AWS::Region}.${AWS::URLSuffix}
-                      kms:EncryptionContext:SecretARN: !Ref OwnerSecretArn
           - !Ref AWS::NoValue
         - !If [InVpc, *NetworkPolicy, !Ref AWS::NoValue]
 
