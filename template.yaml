@@ -12,6 +12,8 @@
 #
 # After them come the resources that only streams and brokers need, a log group and a role for each function, alarms and a dashboard.
 #
+# Keys are kept for 28 days. For 60, set KeyRetentionDays=60. For 14, set KeyRetentionDays=14 and DeadLetterRetentionDays=10.
+#
 # If you edit this file:
 # - Never rename a logical ID, because CloudFormation would create a second queue or mapping.
 # - Run `make generate` after you change an alarm, a permission or a default.
@@ -32,6 +34,8 @@ Metadata:
     ParameterGroups:
       - Label: { default: Consumer }
         Parameters: [SourceQueue, FunctionTimeout, BatchSize, MaximumConcurrency, ProvisionedPollers, Architecture, Runtime]
+      - Label: { default: Retention }
+        Parameters: [KeyRetentionDays, DeadLetterRetentionDays]
       - Label: { default: "Database and network: outputs of database.yaml, or yours" }
         Parameters: [Database, OwnerSecretArn, SubnetIds, SecurityGroupId, DatabaseUrl, InboxSchema]
       - Label: { default: Other services }
@@ -113,6 +117,24 @@ Parameters:
     AllowedValues: [provided.al2023, nodejs22.x, nodejs24.x, nodejs26.x, python3.13, python3.14, python3.15]
     Default: provided.al2023
     Description: The consumer's runtime. If you change the default, you must supply your own code. See docs/guide/node-and-python.md.
+
+  KeyRetentionDays:
+    # A Number would allow values such as 14.0, which the rules would not match.
+    Type: String
+    AllowedPattern: ^(1[4-9]|[2-9][0-9]|[1-9][0-9]{2,4})$
+    Default: "28"
+    Description: >-
+      The number of days that keys are kept. A duplicate that arrives later is processed again. If SourceQueue is standard or fifo, the
+      minimum is 18, or 14 if DeadLetterRetentionDays is 10. Otherwise it is 28. A keys= option in SourceQueue overrides this value.
+    ConstraintDescription: must be a whole number of days from 14 to 99999, without a unit
+  DeadLetterRetentionDays:
+    Type: String
+    AllowedValues: ["10", "14"]
+    Default: "14"
+    Description: >-
+      The number of days that the dead-letter queue keeps messages, if this stack creates it. WARNING: Lowering this value permanently
+      deletes the messages in that queue that are older than 10 days, so redrive them first.
+    ConstraintDescription: must be 10 or 14
 
   Database:
     Type: String
@@ -206,6 +228,23 @@ Rules:
           Fn::Contains: [["1", "2", "3", "4", "5", "6", "7", "8", "9", "10"], !Ref BatchSize]
         AssertDescription: >-
           A FIFO queue delivers 10 messages at most per batch. Set BatchSize to a value from 1 to 10, or set ProvisionedPollers.
+  # A key must outlive its message. These two rules list the values, because rules cannot compare numbers.
+  KeysOutliveNewQueues:
+    RuleCondition:
+      Fn::Contains: [["14", "15", "16", "17"], !Ref KeyRetentionDays]
+    Assertions:
+      - Assert: !Equals [!Ref DeadLetterRetentionDays, "10"]
+        AssertDescription: >-
+          A message can spend 4 days in the queue and 14 in the dead-letter queue. Set KeyRetentionDays to 18 or more, or set
+          DeadLetterRetentionDays to 10, which deletes older messages from the dead-letter queue.
+  KeysOutliveExistingQueues:
+    RuleCondition:
+      Fn::Contains: [["14", "15", "16", "17", "18", "19", "20", "21", "22", "23", "24", "25", "26", "27"], !Ref KeyRetentionDays]
+    Assertions:
+      - Assert: !Or [!Equals [!Ref SourceQueue, standard], !Equals [!Ref SourceQueue, fifo]]
+        AssertDescription: >-
+          Set KeyRetentionDays to 28 or more unless SourceQueue is exactly standard or fifo, because an existing queue and its
+          dead-letter queue can each keep a message for 14 days. For a stream or broker, use the keys= option to keep keys for less time.
   TwoPollersAtLeast:
     Assertions:
       - Assert: !Not [!Equals [!Ref ProvisionedPollers, "1"]]
@@ -283,6 +322,7 @@ Conditions:
   IsStandard: !Equals [!Select [0, !Split [",", !Ref SourceQueue]], standard]
   IsFifo: !Equals [!Ref SourceQueue, fifo]
   MakesQueue: !Or [!Condition IsStandard, !Condition IsFifo]
+  HasShortDlqRetention: !And [!Condition MakesQueue, !Equals [!Ref DeadLetterRetentionDays, "10"]]
   IsSqs: !Or [!Condition MakesQueue, !Equals [&Service !Select [2, !Split [":", !Sub "${SourceQueue}::"]], sqs]]
   # An existing queue's dead-letter queue (DLQ) is the optional second ARN in SourceQueue.
   HasDeadLetters: !Or
@@ -364,7 +404,7 @@ Resources:
     DeletionPolicy: RetainExceptOnCreate
     UpdateReplacePolicy: Retain
     Properties:
-      MessageRetentionPeriod: 1209600
+      MessageRetentionPeriod: !If [HasShortDlqRetention, 864000, 1209600] # 10 or 14 days
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
   FifoQueue:
@@ -389,7 +429,7 @@ Resources:
     UpdateReplacePolicy: Retain
     Properties:
       FifoQueue: true
-      MessageRetentionPeriod: 1209600
+      MessageRetentionPeriod: !If [HasShortDlqRetention, 864000, 1209600] # 10 or 14 days
       MaximumMessageSize: 1048576
       SqsManagedSseEnabled: true
 
@@ -476,11 +516,11 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
-          # The keys option of SourceQueue, or 28 days.
-          LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=28d"]]]]
+          # KeyRetentionDays, unless SourceQueue ends with an option such as ",keys=100d". The prune adds a grace period of 12 hours.
+          LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=${KeyRetentionDays}d"]]]]
           # How long SQS can redeliver a message: its time in the queue plus its time in the DLQ. This applies to a processed message too,
           # because its deletion may have failed. The prune refuses to run if keys are kept for less time.
-          LAMBDA_INBOX_QUEUE_RETENTION: !If [IsSqs, 18d, !Ref AWS::NoValue]
+          LAMBDA_INBOX_QUEUE_RETENTION: !If [IsSqs, !If [HasShortDlqRetention, 14d, 18d], !Ref AWS::NoValue]
           LAMBDA_INBOX_SOURCE_RETENTION: !If [DeclaresRetention, *SourceRetention, !Ref AWS::NoValue]
           LAMBDA_INBOX_STREAMS: !If [NamesStream, &SourceArn !Select [0, !Split [",", !Ref SourceQueue]], !Ref AWS::NoValue]
           DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]

@@ -165,6 +165,69 @@ async fn the_deployed_stacks_book_payments_once_and_prune() {
 }
 
 #[tokio::test]
+async fn the_deployed_stacks_prune_can_keep_keys_for_14_days() {
+    let emulator = Emulator::from_env();
+    let database = TestDatabase::create().await.unwrap();
+    let mut connection = database.connect().await.unwrap();
+    let parameters = [
+        format!("DatabaseUrl={}", database.url()),
+        "KeyRetentionDays=14".to_owned(),
+        "DeadLetterRetentionDays=10".to_owned(),
+    ];
+    let name = emulator.unique("retention");
+    let stack = deploy(&emulator, &name, &consumer(), &parameters).await;
+    let text = |name: &str| stack[name].as_str().unwrap();
+    let [migrate, consumer, prune] = ["Migrate", "Consumer", "Prune"]
+        .map(|name| Function::at(&emulator, text(&format!("{name}FunctionName"))));
+    migrate.invoke(&json!({})).await.unwrap();
+
+    let queue = Queue::at(&emulator, text("QueueUrl"), text("DeadLetterQueueUrl")).await;
+    let expired = queue.send(&payment(1)).await;
+    let retained = queue.send(&payment(2)).await;
+    consumer.assert_counted("payments", 2).await;
+    for (message_id, days) in [(&expired, 15), (&retained, 13)] {
+        sqlx::query(
+            "UPDATE lambda_inbox.inbox SET processed_at = now() - make_interval(days => $1) \
+             WHERE message_id = $2",
+        )
+        .bind(days)
+        .bind(message_id)
+        .execute(&mut connection)
+        .await
+        .unwrap();
+    }
+
+    let pruned = prune.invoke(&json!({})).await.unwrap();
+    assert_eq!(pruned["finished"], true, "{pruned}");
+    let keys: Vec<String> = sqlx::query_scalar("SELECT message_id FROM lambda_inbox.inbox")
+        .fetch_all(&mut connection)
+        .await
+        .unwrap();
+    assert_eq!(keys, [retained.as_str()]);
+
+    // SQS cannot redeliver a deleted message, so invoke the consumer with both messages again.
+    let records = [(&expired, 1), (&retained, 2)]
+        .map(|(message_id, number)| json!({"messageId": message_id, "body": payment(number)}));
+    let response = consumer.invoke(&json!({"Records": records})).await.unwrap();
+    assert_eq!(response["batchItemFailures"], json!([]));
+    let payments: Vec<String> = sqlx::query_scalar("SELECT payment_id FROM payment ORDER BY 1")
+        .fetch_all(&mut connection)
+        .await
+        .unwrap();
+    assert_eq!(payments, [id(1), id(1), id(2)]);
+
+    let report = inboxctl(&[
+        "doctor",
+        consumer.name(),
+        prune.name(),
+        "--function",
+        text("OperateFunctionName"),
+    ])
+    .await;
+    assert_eq!(report["findings"], json!([]));
+}
+
+#[tokio::test]
 async fn the_alarms_see_a_consumer_of_another_name() {
     let emulator = Emulator::from_env();
     let (database, mut connection) = database(include_str!("../../examples/fifo/schema.sql")).await;

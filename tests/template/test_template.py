@@ -399,6 +399,33 @@ class Timeouts(unittest.TestCase):
                 self.assertLess(made["VisibilityTimeout"] * made["RedrivePolicy"]["maxReceiveCount"], made["MessageRetentionPeriod"])
 
 
+class Retention(unittest.TestCase):
+    def test_a_retention_is_accepted_exactly_if_keys_outlive_their_messages(self):
+        for queue, dlq_days, days in itertools.product(("standard", "fifo", QUEUE), (10, 14), range(32)):
+            parameters = {"SourceQueue": queue, "DeadLetterRetentionDays": str(dlq_days), "KeyRetentionDays": str(days)}
+            minimum = 28 if queue == QUEUE else 4 + dlq_days
+            self.assertEqual(not refusals(DATABASE_OUTPUTS | parameters), days >= minimum, parameters)
+
+    def test_the_queues_and_functions_get_the_chosen_retention(self):
+        for queue, days, dlq_days, keys, lifetime, queue_days in [
+            ("standard", "14", "10", "14d", "14d", [4, 10]),
+            ("fifo", "14", "10", "14d", "14d", [4, 10]),
+            ("fifo", "60", "14", "60d", "18d", [4, 14]),
+            (QUEUE, "60", "10", "60d", "18d", []),
+            ("standard,keys=40d", "60", "14", "40d", "18d", [4, 14]),
+            ("standard,keys=14d", "28", "10", "14d", "14d", [4, 10]),
+        ]:
+            with self.subTest(queue=queue, days=days):
+                parameters = DATABASE_OUTPUTS | {"SourceQueue": queue, "KeyRetentionDays": days, "DeadLetterRetentionDays": dlq_days}
+                self.assertEqual(refusals(parameters), [])
+                found = resources(parameters)
+                for function in ("PruneFunction", "OperateFunction"):
+                    self.assertEqual(variables(found, function)["LAMBDA_INBOX_RETENTION"], keys)
+                self.assertEqual(variables(found, "PruneFunction")["LAMBDA_INBOX_QUEUE_RETENTION"], lifetime)
+                queues = of_type(found, "AWS::SQS::Queue").values()
+                self.assertEqual(sorted(it["MessageRetentionPeriod"] / DAY for it in queues), queue_days)
+
+
 class Refusals(unittest.TestCase, Refusing):
     def test_what_cannot_work_is_refused_before_anything_is_deployed_and_says_why(self):
         usual = DATABASE_OUTPUTS
@@ -425,6 +452,8 @@ class Refusals(unittest.TestCase, Refusing):
             (usual | {"DatabaseUrl": "postgres://u:p@h/d"}, "both set"),
             ({"DatabaseUrl": "mysql://h/d"}, "postgres://"),
             (usual | {"ReachesSqs": "true", "PoisonRetrySeconds": "0.5"}, "a whole number of seconds"),
+            *((usual | {"KeyRetentionDays": days}, "a whole number of days") for days in ("14.0", "014", "60d", "")),
+            (usual | {"KeyRetentionDays": "14"}, "DeadLetterRetentionDays to 10"),
             (usual | {"AlarmTopicArn": "alarms"}, "SNS topic"),
             (usual | {"PublishTo": "invoices"}, "ARNs of SQS queues"),
             (usual | {"PublishTo": OUTGOING[0]}, "ReachesSqs to true"),
