@@ -5,13 +5,12 @@ use crate::connect::connect_with_retries;
 use crate::error::FunctionError;
 use crate::metrics;
 use crate::prune_input::Overrides;
-use crate::queues::RETENTION_MAX;
 use crate::retention_check::{Lifetime, check_retention};
 use crate::settings::FunctionSettings;
 use crate::streams::RecordsOutliveKeys;
 use crate::time_left::work_deadline;
 use lambda_inbox_connect::chain;
-use lambda_inbox_connect::table::{PRUNE_CONSUMERS, QUEUE_RETENTION, QUEUES};
+use lambda_inbox_connect::table::PRUNE_CONSUMERS;
 use lambda_inbox_store::{PruneReport, Pruner};
 use lambda_runtime::LambdaEvent;
 use serde::{Deserialize, Serialize};
@@ -82,16 +81,8 @@ pub async fn prune(event: LambdaEvent<Value>) -> Result<PruneAnswer, FunctionErr
 /// Checks that keys are kept for as long as any queue, stream or other source can redeliver their
 /// messages. Also fails if the retention period of a queue or stream cannot be read.
 async fn check_sources(settings: &FunctionSettings) -> Result<(), FunctionError> {
-    let mut lifetimes: Vec<Lifetime> = settings
-        .queue_retention
-        .iter()
-        .map(|(consumer, queue)| Lifetime {
-            consumer: consumer.clone(),
-            origin: QUEUE_RETENTION.to_string(),
-            queue: *queue,
-            dead_letters: Duration::ZERO,
-        })
-        .collect();
+    let mut lifetimes = settings.configured_lifetimes();
+    lifetimes.extend(Lifetime::assumed_default(&lifetimes));
     #[cfg(feature = "sqs")]
     lifetimes.extend(crate::sqs::fetch_queue_lifetimes(settings).await?);
     #[cfg(not(feature = "sqs"))]
@@ -108,19 +99,6 @@ async fn check_sources(settings: &FunctionSettings) -> Result<(), FunctionError>
         });
     }
     lifetimes.extend(non_sqs_lifetimes.iter().cloned());
-    // A lifetime is how long a source can redeliver a message. An entry without a consumer is the
-    // default for all consumers that have no entry. If there is no such default, assume
-    // conservatively that they read an SQS queue with the maximum retention period.
-    if !lifetimes.iter().any(|lifetime| lifetime.consumer.is_none()) {
-        lifetimes.push(Lifetime {
-            consumer: None,
-            origin: format!(
-                "assuming the SQS maximum, because neither {QUEUES} nor {QUEUE_RETENTION} applies"
-            ),
-            queue: RETENTION_MAX,
-            dead_letters: Duration::ZERO,
-        });
-    }
     check_retention(&settings.retention, &lifetimes).map_err(|too_short| {
         match non_sqs_lifetimes.contains(&too_short.lifetime) {
             true => RecordsOutliveKeys(Box::new(too_short)).into(),

@@ -10,7 +10,9 @@
 //! how to configure a dead-letter queue redrive" and "Amazon SQS visibility timeout".
 
 use crate::duration::show;
+use crate::queues::RETENTION_MAX;
 use lambda_inbox_connect::facts::VISIBILITY_MAX;
+use lambda_inbox_connect::table::{QUEUES, SOURCE_RETENTION};
 use lambda_inbox_store::{Consumer, GRACE, Retention};
 use std::time::Duration;
 
@@ -32,6 +34,21 @@ impl Lifetime {
     /// Returns the sum of both retention periods and the maximum visibility timeout.
     pub fn total(&self) -> Duration {
         self.queue + self.dead_letters + VISIBILITY_MAX
+    }
+
+    /// Returns the lifetime to assume if `lifetimes` has no entry for all consumers: that of an SQS
+    /// queue with the maximum retention period. This function is public for `inboxctl`.
+    #[doc(hidden)]
+    pub fn assumed_default(lifetimes: &[Self]) -> Option<Self> {
+        let has_default = lifetimes.iter().any(|lifetime| lifetime.consumer.is_none());
+        (!has_default).then(|| Self {
+            consumer: None,
+            origin: format!(
+                "assuming the SQS maximum, because neither {QUEUES} nor {SOURCE_RETENTION} applies"
+            ),
+            queue: RETENTION_MAX,
+            dead_letters: Duration::ZERO,
+        })
     }
 }
 

@@ -129,6 +129,31 @@ impl FunctionSettings {
         self.source_retention.iter().map(lifetime).collect()
     }
 
+    /// Returns a lifetime for each source in the settings, without calling AWS. The lifetime is
+    /// zero if only AWS knows it. This method is public for `inboxctl`.
+    #[doc(hidden)]
+    pub fn configured_lifetimes(&self) -> Vec<Lifetime> {
+        let mut lifetimes = self.declared_lifetimes();
+        let mut add = |consumer: &Option<Consumer>, setting: Setting, queue| {
+            lifetimes.push(Lifetime {
+                consumer: consumer.clone(),
+                origin: setting.to_string(),
+                queue,
+                dead_letters: Duration::ZERO,
+            });
+        };
+        for (consumer, retention) in &self.queue_retention {
+            add(consumer, QUEUE_RETENTION, *retention);
+        }
+        for (consumer, _) in &self.queues {
+            add(consumer, QUEUES, Duration::ZERO);
+        }
+        for (consumer, _) in &self.streams {
+            add(consumer, STREAMS, Duration::ZERO);
+        }
+        lifetimes
+    }
+
     /// Adds the streams and source retentions from a prune's input to those from the environment.
     /// The input has the same syntax as the variables, so it is parsed in the same way.
     pub(crate) fn add_sources(

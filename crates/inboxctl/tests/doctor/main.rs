@@ -15,6 +15,7 @@ mod faults;
 mod folder;
 mod notifications;
 mod output;
+mod prune;
 mod readers;
 mod redis;
 mod streams;
@@ -108,6 +109,15 @@ fn the_projects_own_template_is_healthy_with_each_kind_of_queue() {
             0,
         ),
         (vec!["BatchSize=1000", "FunctionTimeout=300"], 0),
+        (vec!["KeyRetentionDays=14", "DeadLetterRetentionDays=10"], 0),
+        (
+            vec![
+                "SourceQueue=fifo",
+                "KeyRetentionDays=14",
+                "DeadLetterRetentionDays=10",
+            ],
+            0,
+        ),
         (vec![queue], 1),
         (vec![&both], 1),
     ] {

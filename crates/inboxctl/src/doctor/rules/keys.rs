@@ -103,20 +103,23 @@ const PRUNE_VARIABLES: [&str; 6] = [
     "LAMBDA_INBOX_PRUNE_FORCE",
 ];
 
+/// Returns [`PRUNE_VARIABLES`], and the variables that list a prune's consumers and other sources.
+fn all_prune_variables() -> impl Iterator<Item = &'static str> {
+    let others = [PRUNE_CONSUMERS.name, STREAMS.name, SOURCE_RETENTION.name];
+    PRUNE_VARIABLES.into_iter().chain(others)
+}
+
 impl Function {
     /// Returns whether this is a prune function, which deletes old keys.
     pub(crate) fn is_prune_function(&self) -> bool {
-        let is_set = |name: &&str| self.environment.get(name).value().is_some();
+        let is_set = |name: &str| self.environment.get(name).value().is_some();
         match &self.binary {
             // Prefer the binary name, because the other lambda-inbox functions may also be
             // configured with the prune's variables.
             Some(binary) if binary.starts_with("lambda-inbox-") => binary == "lambda-inbox-prune",
             // A consumer on Redis or DynamoDB also uses `LAMBDA_INBOX_RETENTION`.
             _ if self.is_on_redis_or_dynamodb() => false,
-            _ => PRUNE_VARIABLES
-                .iter()
-                .chain(&[PRUNE_CONSUMERS.name, STREAMS.name, SOURCE_RETENTION.name])
-                .any(is_set),
+            _ => all_prune_variables().any(is_set),
         }
     }
 }
@@ -179,6 +182,47 @@ pub(super) fn check_prunes(
             }
         }
     }
+}
+
+/// Reports each prune whose settings alone fail its retention check, so that every run fails.
+pub(super) fn check_refusals(deployment: &Deployment, report: &mut Report) {
+    for refusal in prunes_of(deployment).filter_map(refusal_to_run) {
+        let is_same_setting = |finding: &&mut Finding| {
+            (finding.code, &finding.subject, &finding.location)
+                == (refusal.code, &refusal.subject, &refusal.location)
+        };
+        match report.findings.iter_mut().find(is_same_setting) {
+            Some(finding) => finding.seen = format!("{} {}", finding.seen, refusal.seen),
+            None => report.findings.push(refusal),
+        }
+    }
+}
+
+fn refusal_to_run(prune: &Function) -> Option<Finding> {
+    let get = |variable: &str| prune.environment.get(variable);
+    if all_prune_variables().any(|variable| get(variable) == Setting::Unknown) {
+        return None;
+    }
+    let settings = FunctionSettings::read(|name| get(name).value().map(ToString::to_string));
+    let settings = settings.ok().filter(|settings| !settings.is_forced())?;
+    let mut lifetimes = settings.configured_lifetimes();
+    // Only the Rust prune has defaults. In Node and Python, the values may be options in the code.
+    if prune.binary.as_deref() == Some("lambda-inbox-prune") {
+        lifetimes.extend(Lifetime::assumed_default(&lifetimes));
+    } else if get(RETENTION.name) == Setting::Unset {
+        return None;
+    }
+    let shortfall = check_retention(settings.retention(), &lifetimes).err()?;
+    Some(Finding {
+        seen: format!(
+            "The prune refuses to run, because its key retention of {} is shorter than {} ({}).",
+            show(shortfall.kept.saturating_sub(GRACE)),
+            show(shortfall.lifetime.queue),
+            shortfall.lifetime.origin
+        ),
+        why: "Every run fails, so no keys are deleted and the table keeps growing.".to_owned(),
+        ..pruned_too_early(prune, "its source", &shortfall, false)
+    })
 }
 
 /// The name of a source whose messages outlive their keys, and the corresponding finding.

@@ -114,6 +114,10 @@ pub(crate) fn check(deployments: &[Deployment]) -> Report {
         dynamodb::check_tables(deployment, &mut report);
         keys::check_prunes(deployment, deployments, &mut report);
     }
+    // This extends the findings of `check_prunes`, which may come from another deployment.
+    for deployment in deployments {
+        keys::check_refusals(deployment, &mut report);
+    }
     report.findings.splice(..0, findings);
     report
 }
