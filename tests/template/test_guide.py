@@ -1,4 +1,4 @@
-"""The pages for operators list what the product has: the doctor's codes, the alarms, and the settings of each way to deploy."""
+"""The pages for operators list what the product has: the doctor's codes, the alarms, the deployment settings and the schema."""
 
 import json
 import pathlib
@@ -91,6 +91,32 @@ class Guide(unittest.TestCase):
         }
         for name, headings in named.items():
             self.assertEqual(set(headings) - set(re.findall(r"(?m)^#+ (.*)", page(name))), set(), name)
+
+
+class SchemaPage(unittest.TestCase):
+    sql = (ROOT / "crates/lambda-inbox-store/schema.sql").read_text()
+    text = page("../reference/schema.md")
+
+    def rows_between(self, heading: str, next_heading: str) -> list[str]:
+        section = self.text.partition(f"# {heading}\n")[2].partition(f"# {next_heading}\n")[0]
+        return re.findall(r"`(\w+)`", first_cells(section))
+
+    def test_it_has_one_row_for_each_table(self):
+        tables = re.findall(r"(?m)^CREATE TABLE lambda_inbox\.(\w+)", self.sql)
+        self.assertCountEqual(self.rows_between("Tables", "Columns of `inbox`"), tables)
+
+    def test_it_has_one_row_for_each_column_of_the_inbox(self):
+        definition = self.sql.partition("CREATE TABLE lambda_inbox.inbox (")[2].partition("PRIMARY KEY")[0]
+        self.assertEqual(self.rows_between("Columns of `inbox`", "Fingerprint lengths"), re.findall(r"(?m)^ +(\w+)", definition))
+
+    def test_it_has_one_row_for_each_function(self):
+        functions = re.findall(r"(?m)^CREATE OR REPLACE FUNCTION lambda_inbox\.(\w+)", self.sql)
+        self.assertCountEqual(self.rows_between("Functions that you can call", "Optional objects"), functions)
+
+    def test_it_names_each_sequence_and_trigger(self):
+        names = re.findall(r"(?m)^CREATE (?:SEQUENCE lambda_inbox\.|(?:CONSTRAINT )?TRIGGER )(\w+)", self.sql)
+        self.assertTrue(names)
+        self.assertEqual([name for name in names if f"`{name}`" not in self.text], [])
 
 
 if __name__ == "__main__":

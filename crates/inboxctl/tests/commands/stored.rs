@@ -213,6 +213,7 @@ async fn tables_of_version_10_take_each_command_but_skip() {
     let store = concat!(env!("CARGO_MANIFEST_DIR"), "/../lambda-inbox-store");
     let files = std::fs::read_dir(format!("{store}/migrations")).unwrap();
     let mut files = Vec::from_iter(files.map(|it| it.unwrap().path()));
+    files.retain(|path| path.extension() == Some("sql".as_ref()));
     files.sort();
     files.truncate(10);
     files.push(format!("{store}/roles/prune.sql").into());

@@ -21,6 +21,9 @@ use std::fmt;
 /// first hash is of its raw bytes, and the second is of its canonical form. A key strategy may hash
 /// something else, such as an EDI interchange with normalized line endings, or the id of a DynamoDB
 /// Streams record.
+///
+/// The stored length also determines who may commit the transaction. See "Fingerprint lengths" in
+/// `docs/reference/schema.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Fingerprint(Vec<u8>);
 

@@ -122,6 +122,7 @@ async fn tables_from_any_number_of_the_files_can_be_migrated() {
     let mut files: Vec<_> = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension() == Some("sql".as_ref()))
         .collect();
     files.sort();
     let mut script =
