@@ -8,11 +8,13 @@
 #   ConsumerFunctionMessages    the event source mapping from the queue to the consumer
 #   PruneFunction               deletes old keys every hour
 #   MigrateFunction, Tables     create and upgrade the tables, which docs/reference/schema.md describes
-#   OperateFunction             runs inboxctl's commands, and sends the outbox
+#   OperateFunction             runs commands for the inboxctl CLI, and sends the messages that handlers publish (the outbox)
 #
-# After them come the resources that only streams and brokers need, a log group and a role for each function, alarms and a dashboard.
+# Every stack also has a log group and a role for each function, alarms and a dashboard, which come last. ConsumerFunctionRecords and
+# DiscardedRecords are only for streams and brokers.
 #
-# Keys are kept for 28 days. For 60, set KeyRetentionDays=60. For 14, set KeyRetentionDays=14 and DeadLetterRetentionDays=10.
+# Keys are kept for 28 days. For 60, set KeyRetentionDays=60. For 14, set KeyRetentionDays=14 and DeadLetterRetentionDays=10, which
+# deletes DLQ messages that are older than 10 days.
 #
 # If you edit this file:
 # - Never rename a logical ID, because CloudFormation would create a second queue or mapping.
@@ -303,9 +305,9 @@ Mappings:
     "300": { Seconds: 1810 }
     "900": { Seconds: 5410 }
     "1800": { Seconds: 10810 }
-  # The number of five-minute periods that the failure alarms evaluate, for each FunctionTimeout. A failing message is retried once per
-  # visibility timeout, so Even covers three of those. Growing is for retry backoff, and covers at least 30 minutes. If your existing queue
-  # has a longer visibility timeout, increase these values, or the alarms may miss a single failing message.
+  # The number of five-minute periods that the failure alarms evaluate, for each FunctionTimeout. Even is for a fixed retry delay, and
+  # covers three visibility timeouts. Growing is for retry backoff, and also covers at least 30 minutes. If your existing queue has a
+  # longer visibility timeout, increase these values, or the alarms may miss a single failing message.
   AlarmPeriods:
     "10": { Even: 3, Growing: 6 }
     "30": { Even: 3, Growing: 6 }
@@ -520,6 +522,7 @@ Resources:
           LAMBDA_INBOX_RETENTION: &KeyRetention !Select [0, !Split [",", !Select [1, !Split [",keys=", !Sub "${SourceQueue},keys=${KeyRetentionDays}d"]]]]
           # How long SQS can redeliver a message: its time in the queue plus its time in the DLQ. This applies to a processed message too,
           # because its deletion may have failed. The prune refuses to run if keys are kept for less time.
+          # An existing queue's retention is unknown here, so the KeysOutliveExistingQueues rule requires 28 days.
           LAMBDA_INBOX_QUEUE_RETENTION: !If [IsSqs, !If [HasShortDlqRetention, 14d, 18d], !Ref AWS::NoValue]
           LAMBDA_INBOX_SOURCE_RETENTION: !If [DeclaresRetention, *SourceRetention, !Ref AWS::NoValue]
           LAMBDA_INBOX_STREAMS: !If [NamesStream, &SourceArn !Select [0, !Split [",", !Ref SourceQueue]], !Ref AWS::NoValue]
@@ -624,7 +627,7 @@ Resources:
       Environment:
         Variables:
           LAMBDA_INBOX_SCHEMA: !Ref InboxSchema
-          # Lets the doctor report keys that should have been pruned.
+          # Lets `inboxctl doctor` report keys that should have been pruned.
           LAMBDA_INBOX_RETENTION: *KeyRetention
           DATABASE_URL: !If [HasUrl, !Ref DatabaseUrl, !Ref AWS::NoValue]
           LAMBDA_INBOX_DB_HOST: *Host
@@ -694,7 +697,8 @@ Resources:
       # The next four settings handle a record that crashes the process before the inbox can park it. Without bisecting, Lambda would
       # discard that record's whole batch.
       BisectBatchOnFunctionError: !If [CanBisect, true, !Ref AWS::NoValue]
-      # AWS documents no delay between retries. At one per second, 1000 outlast parking and a failover. Slow retries can take days.
+      # AWS documents no delay between retries. At one per second, 1000 retries last long enough to park the record, even during a
+      # database failover. Slow retries can take days.
       MaximumRetryAttempts: !If [CanBisect, 1000, !Ref AWS::NoValue]
       # An expired record is not saved to the bucket, so discard it after 23 of DynamoDB's 24 hours. As a result, a new mapping also
       # discards the stream's oldest hour. Other sources can retain records for longer.
