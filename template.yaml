@@ -127,7 +127,8 @@ Parameters:
     Default: "28"
     Description: >-
       The number of days that keys are kept. A duplicate that arrives later is processed again. If SourceQueue is standard or fifo, the
-      minimum is 18, or 14 if DeadLetterRetentionDays is 10. Otherwise it is 28. A keys= option in SourceQueue overrides this value.
+      minimum is 18, or 14 if DeadLetterRetentionDays is 10. For fifo, add 4 days if you redrive the dead-letter queue. For any other
+      source, use at least 28, and at least its retention= option. A keys= option in SourceQueue overrides this value.
     ConstraintDescription: must be a whole number of days from 14 to 99999, without a unit
   DeadLetterRetentionDays:
     Type: String
