@@ -163,17 +163,17 @@ table! {
         /// The prune function reads the retention period of these queues, and checks that keys are
         /// kept at least as long: `[consumer=]queue,...`
         QUEUES = "LAMBDA_INBOX_QUEUES", Text("URLs or ARNs of SQS queues");
-        /// The retention period of any queues that are not listed in `LAMBDA_INBOX_QUEUES`:
-        /// `[consumer=]duration,...`. If you redrive DLQ messages, add the retention of the
-        /// dead-letter queue.
+        /// An alternative to `LAMBDA_INBOX_SOURCE_RETENTION` for SQS, which only the Rust prune
+        /// accepts. It has the same format and meaning. If both are set, keys must outlive both.
         QUEUE_RETENTION = "LAMBDA_INBOX_QUEUE_RETENTION", DURATION, when: "`14d`";
         /// The prune function checks that keys are kept at least as long as the records in these
         /// Kinesis or DynamoDB streams: `[consumer=]ARN,...`
         STREAMS = "LAMBDA_INBOX_STREAMS", Text("ARNs of Kinesis or DynamoDB streams");
-        /// How long any other source keeps records: `[consumer=]duration,...`. If an entry here or
-        /// in `LAMBDA_INBOX_STREAMS` has no `consumer=`, the prune function no longer assumes an
-        /// SQS queue with a 14-day retention. In that case, if you also consume from SQS, set
-        /// `LAMBDA_INBOX_QUEUES` or `LAMBDA_INBOX_QUEUE_RETENTION` too.
+        /// How long the source can redeliver a message, which for SQS includes the DLQ. The prune
+        /// refuses to run with a shorter key retention. Rust also accepts
+        /// `[consumer=]duration,...`. If an entry here or in `LAMBDA_INBOX_STREAMS` has no
+        /// `consumer=`, the Rust prune no longer assumes an SQS queue with a 14-day retention, so
+        /// with mixed sources, add an entry for your queues too.
         SOURCE_RETENTION = "LAMBDA_INBOX_SOURCE_RETENTION", DURATION;
         /// Set this to `come-back` if you redrive DLQ messages, so that the retention check
         /// includes the time that they spend in the dead-letter queue.

@@ -32,7 +32,7 @@ pub struct Overrides {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "clap", arg(long = "stream", value_name = "[CONSUMER=]ARN"))]
     streams: Vec<String>,
-    /// How long Kafka or a broker keeps records, such as 7d. The key retention must not be shorter.
+    /// How long the source can redeliver a message, such as 18d for a queue and its DLQ. The key retention must not be shorter.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "clap", arg(long, value_name = "[CONSUMER=]TIME"))]
     source_retention: Option<String>,
