@@ -137,10 +137,15 @@ class DeletedStack(unittest.TestCase):
             self.assertIn("earlier", result.stderr)
 
     def test_keys_are_not_kept_for_less_time_unnoticed(self):
-        result = self.deleted("standard,keys=100d")
-        self.assertEqual(result.returncode, 1)
-        self.assertIn("keys=28d to keys=100d", result.stderr)
-        self.assertIn("keys=28d", (ROOT / "template.yaml").read_text())
+        for source, days in [
+            ("standard,keys=100d", 100),
+            ("standard,keys=100d\nKeyRetentionDays=28", 100),
+            ("fifo\nKeyRetentionDays=60", 60),
+            ("fifo\nKeyRetentionDays=14", 28),
+        ]:
+            result = self.deleted(source)
+            expected = f"Database=db.example SourceQueue=arn:queue,arn:dead KeyRetentionDays={days}\n"
+            self.assertEqual((result.returncode, result.stdout), (0, expected), result.stderr)
 
     def test_nothing_is_printed_without_the_stack_or_a_queue(self):
         for answers, said in (({"list-stacks": ""}, "no stack orders"), ({"url-2": None}, "DeadLetterQueue")):
