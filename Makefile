@@ -16,11 +16,13 @@ endef
 ##@ Try it
 
 demo: ## Process 1,000 payments through crashes and duplicates (ARGS=--help)
+	@scripts/dev/prerequisites demo$(if $(findstring dynamodb,$(ARGS)),-dynamodb)
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
 ifeq (,$(findstring dynamodb,$(ARGS)))
-	@cargo build -p payments --bins --examples
+	@scripts/with-postgres cargo build -p payments --bins --examples
 	@scripts/with-postgres cargo run --quiet -p payments --example demo -- $(ARGS)
 else
+	@scripts/tool ministack --help >/dev/null
 	@cargo build -p payments -p payments-dynamodb --example demo --bin payments-dynamodb --example naive-dynamodb
 	@"$${CARGO_TARGET_DIR:-target}/debug/examples/demo" $(ARGS)
 endif
@@ -35,9 +37,11 @@ help: ## Show this list
 ##@ Develop
 
 test-core: ## Test the core path in Rust, Node and Python (about a minute)
+	@scripts/dev/prerequisites test
 	@scripts/with-postgres scripts/test --core
 
 test: ## Test all three languages (ALL_TESTS=on: every case; ARGS=NAME: Rust tests)
+	@scripts/dev/prerequisites test
 	@scripts/with-postgres --pgbouncer --redis scripts/test $(ARGS)
 
 format: ## Format Rust, Python, JavaScript and TypeScript

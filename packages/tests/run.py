@@ -18,6 +18,11 @@ TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
 SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_market", "test_released"]
+# These files use syntax, library functions or clients that Python 3.9 lacks.
+NEED_PYTHON_3_10 = """
+    released/ test_dynamodb test_finalizers test_hostile test_kept test_publish_errors test_sending_rules test_services
+    test_several_databases test_shared_name test_urls
+""".split()
 
 
 def all_files() -> list[str]:
@@ -30,6 +35,12 @@ def lacks_redis(file: str) -> bool:
     """A release's tests never change, so they cannot learn to skip what needs Redis."""
     has_redis = os.environ.get("REDIS_SERVER") or shutil.which("redis-server") or shutil.which("valkey-server")
     return not has_redis and file.startswith("released/") and b"redis-server" in (ROOT / file).read_bytes()
+
+
+def missing_for(file: str) -> str:
+    if sys.version_info.minor < 10 and any(word in file for word in NEED_PYTHON_3_10):
+        return "Python 3.10"
+    return "redis-server" if lacks_redis(file) else ""
 
 
 def load(file: str, loader: unittest.TestLoader) -> unittest.TestSuite:
@@ -103,8 +114,8 @@ def main() -> bool:
             parser.error(f"no file has '{word}' in its path; for a test's name, use -k {word}")
     if left_out := os.environ.get("TESTS_LEFT_OUT"):
         with open(left_out, "a") as lines:
-            lines.writelines(f"{file} needs redis-server\n" for file in files if lacks_redis(file))
-        files = [file for file in files if not lacks_redis(file)]
+            lines.writelines(f"{file} needs {missing_for(file)}\n" for file in files if missing_for(file))
+        files = [file for file in files if not missing_for(file)]
     speed_up_process_starts()
     if len(files) == 1 or given.names or given.is_verbose:
         return run_here(files, given.names, given.is_verbose)

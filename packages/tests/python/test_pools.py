@@ -93,7 +93,8 @@ class Pools(Existing):
 
         port = wire.listener.getsockname()[1]
         own = {"HOST": "127.0.0.1", "PORT": port, "OPTIONS": {"pool": {"min_size": 2}}}
-        connections.settings[alias := f"pool_{port}"] = connections.settings["default"] | own | settings
+        alias = f"pool_{port}"
+        connections.settings[alias] = connections.settings["default"] | own | settings
         self.addCleanup(connections[alias].close_pool)
         return connections[alias]
 

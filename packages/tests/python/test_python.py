@@ -52,7 +52,7 @@ class Base(DeclarativeBase):
 class Effect(Base):
     __tablename__ = "effect"
     id: Mapped[str] = mapped_column(primary_key=True)
-    amount: Mapped[int | None]
+    amount: Mapped[int] = mapped_column(nullable=True)
 
 
 class Case(unittest.TestCase):

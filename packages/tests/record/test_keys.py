@@ -1,5 +1,7 @@
 """Postgres stores the keys that tests/conformance expects, and the keys of earlier releases are still found."""
 
+from __future__ import annotations
+
 import unittest
 
 from support import Consumer, Database, record, sqs_cases

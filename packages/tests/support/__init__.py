@@ -44,9 +44,14 @@ def find_program(*names):
     for name in names:
         if found := shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin:/usr/local/bin:/opt/homebrew/bin"):
             return found
+    raise left_out_without(names[0])
+
+
+def left_out_without(prerequisite):
+    """Reports the missing prerequisite to `make test`, and returns the exception that skips the test."""
     with open(os.environ.get("TESTS_LEFT_OUT", os.devnull), "a") as left_out:
-        print(f"some tests of the packages need {names[0]}", file=left_out)
-    raise unittest.SkipTest(f"it needs {names[0]}")
+        print(f"some tests of the packages need {prerequisite}", file=left_out)
+    return unittest.SkipTest(f"it needs {prerequisite}")
 
 
 class Database:

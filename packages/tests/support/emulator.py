@@ -9,12 +9,13 @@ import pathlib
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 import uuid
 
-from support import ROOT
+from support import ROOT, left_out_without
 from support.ports import release_port, reserve_port
 
 REGION = "eu-central-1"
@@ -31,6 +32,8 @@ _creation = threading.RLock()
 
 def endpoint():
     """Starts the emulator if it is not running yet, and returns its URL."""
+    if sys.version_info.minor < 10:
+        raise left_out_without("MiniStack, which needs Python 3.10")
     if not _shared_port:
         with _creation:
             _start()

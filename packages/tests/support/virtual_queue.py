@@ -1,5 +1,7 @@
 """An SQS queue on a virtual clock, with the rules of the Rust simulator. The emulators do not follow AWS's rules for FIFO groups."""
 
+from __future__ import annotations
+
 import json
 import threading
 import uuid

@@ -2,12 +2,13 @@
 
 import json
 import shutil
+import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
 import psycopg
-from support import ROOT, Database, PgBouncer
+from support import ROOT, SERVER, Database, PgBouncer
 from support.commands import command
 
 
@@ -80,6 +81,18 @@ class WithoutSample(unittest.TestCase):
             self.assertEqual((ran.returncode, list(folder.iterdir())), (0, []), ran.stderr)
             with psycopg.connect(ran.stdout.strip()) as connection:
                 self.assertEqual(connection.execute("SELECT relname FROM pg_stat_user_tables").fetchall(), [])
+
+
+class MakeTargets(unittest.TestCase):
+    def test_they_ignore_a_sandboxs_url_but_no_other(self):
+        with tempfile.TemporaryDirectory() as folder:
+            sandbox = command("pg", "sandbox", "--no-sample", cwd=folder).stdout.strip()
+            command("pg", "sandbox", "--stop", cwd=folder)
+        self.assertIn("127.0.0.1", sandbox)
+        own = "postgresql://postgres:secret@127.0.0.1:25432/postgres"
+        for exported, used in (sandbox, ""), (own, own), (SERVER, SERVER):
+            line = ["env", f"DATABASE_URL={exported}", ROOT / "scripts/with-postgres", "sh", "-c", 'echo "$DATABASE_URL"']
+            self.assertEqual(subprocess.check_output(line, text=True).strip(), used)
 
 
 class Node(EachLanguage, unittest.TestCase):
