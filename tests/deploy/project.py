@@ -148,8 +148,6 @@ class Project:
         found_at = repository() if self.origin == "git" else packages("crates" if is_rust else "packages")
         if is_rust:
             self.add_to_path(self.inboxctl)
-            # The first command installs cargo-lambda with pip.
-            self.run(f"python3 -m venv '{self._tools}'")
         else:
             self.run(INSTALL[self.language, self.origin], TOOLS=str(self._tools), INBOX_REPO=found_at, DIST=found_at)
         # The packages must find out by themselves where they came from.
@@ -157,9 +155,15 @@ class Project:
         printed = self.run(f"{self._program} init {options}")
         self.next = [line.strip() for line in printed.splitlines() if line.startswith("  ")][-3:]
 
+    def install(self):
+        """Types the first printed command, and keeps the PATH that it leaves. As on Debian, pip needs a virtual environment."""
+        printed = self.run(f'{self.next[0]} && echo "$PATH"', PIP_REQUIRE_VIRTUALENV="true")
+        self.variables["PATH"] = printed.splitlines()[-1]
+
     def install_and_test(self):
+        self.install()
         try:
-            self.run("\n".join(self.next[:2]))
+            self.run(self.next[1])
         finally:
             self.stop_sandbox()
 

@@ -1,4 +1,4 @@
-"""Does what the numbered steps of a page say, in a project's folder."""
+"""Does what the steps of a page say, in a project's folder."""
 
 import re
 import shlex
@@ -23,9 +23,10 @@ class Step:
     output: str
 
 
-def steps_of(page: str) -> list[Step]:
+def steps_of(page: str, heading: str = r"\d") -> list[Step]:
+    """The steps of the sections whose heading starts with this pattern. By default, those are the numbered ones."""
     sections = (ROOT / "docs/guide" / page).read_text().split("\n## ")
-    return [Step(**found.groupdict("")) for section in sections if section[0].isdigit() for found in STEP.finditer(section)]
+    return [Step(**found.groupdict("")) for section in sections if re.match(heading, section) for found in STEP.finditer(section)]
 
 
 class Reader:

@@ -253,8 +253,7 @@ class Operate(Case):
             subprocess.run([ROOT / "scripts/tool", tool, "--version"], check=True, stdout=subprocess.DEVNULL)
             project.add_to_path(TARGET / "tools" / tool / "bin" / tool)
         if language == "rust":
-            install_cargo_lambda, *_ = project.next
-            project.run(install_cargo_lambda)
+            project.install()
         else:
             project.add_to_path(project.inboxctl)
         return project

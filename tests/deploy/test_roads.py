@@ -5,6 +5,7 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from certificates import CAN_MOUNT, assert_verifies_the_certificate
 from harness import ROOT, Case, aws, consumer_of, is_empty, outputs_of
 from project import IS_ARM, TARGET, Project, repository
 from reader import Reader, steps_of
@@ -12,6 +13,14 @@ from reader import Reader, steps_of
 PAGES = {"typescript": "first-function-typescript.md", "python": "first-function-python.md", "rust": "first-function-rust.md"}
 # The first deployment in an account also creates SAM's bucket, and a second one would fail meanwhile.
 FIRST_DEPLOYMENT = threading.Lock()
+# What "Clean up" must delete.
+RESOURCES = [
+    ("sqs", "list_queues", "QueueUrls"),
+    ("lambda", "list_functions", "Functions[].FunctionName"),
+    ("cloudwatch", "describe_alarms", "MetricAlarms[].AlarmName"),
+    ("sns", "list_topics", "Topics[?ends_with(TopicArn, '-alarms')].TopicArn"),
+    ("logs", "describe_log_groups", "logGroups[].logGroupName"),
+]
 
 
 class Roads(Case):
@@ -55,6 +64,19 @@ class Roads(Case):
         self.assert_books_once_and_prunes(project, queue, outputs["PruneFunctionName"])
         self.assert_the_doctor_finds_nothing(project, outputs["ConsumerFunctionName"], outputs["PruneFunctionName"])
         self.assert_is_verified(project, outputs["VerifyCommand"])
+        assert_verifies_the_certificate(self, project, outputs["ConsumerFunctionName"], queue)
+        self.cleans_up(reader)
+        if project.language == "typescript" and not CAN_MOUNT:
+            self.skipTest("all passed, but the check of Lambda's certificate file needs user namespaces")
+
+    def cleans_up(self, reader: Reader):
+        def remaining() -> set[str]:
+            return {service for service, *query in RESOURCES if any(reader.project.name in it for it in names_in(service, *query))}
+
+        delete_the_function, _needs_rds = steps_of("first-deployment.md", "Clean up")
+        self.assertEqual(len(remaining()), len(RESOURCES))
+        reader.follow(delete_the_function)
+        self.assertEqual(remaining(), set())
 
     def replace_rds(self, project: Project):
         """The emulator starts no Postgres. So database.yaml becomes a stack whose outputs name the test's own."""
@@ -78,6 +100,10 @@ class Roads(Case):
         template.write_text(template.read_text().replace('"5432"', f'"{database.port}"'))
 
 
+def names_in(service: str, operation: str, query: str) -> list[str]:
+    return [name for name in aws(service).get_paginator(operation).paginate().search(query) if name]
+
+
 def reader_in(project: Project) -> Reader:
     """A reader who has what the pages ask for: the repository's URL, and the command lines of AWS and SAM."""
     for tool in "aws", "sam":
@@ -91,6 +117,7 @@ def reader_in(project: Project) -> Reader:
         "payments": project.name,
         "DatabaseName=inbox": f"DatabaseName={project.database.name}",
         "sam deploy": "sam deploy --no-confirm-changeset",
+        "sam delete": "yes | sam delete",
         # These two save compiling.
         "cargo install": "cargo install --target-dir target",
         " --release": "",

@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -13,7 +14,7 @@ import threading
 import unittest
 
 from harness import ROOT, Case, Project, aws
-from project import IS_ARM, TARGET
+from project import IS_ARM, TARGET, repository
 
 FILES = ROOT / "tests/deploy/terraform"
 MODULE = ROOT / "deploy/terraform"
@@ -159,6 +160,20 @@ class Deployments(Case):
 class Files(unittest.TestCase):
     def test_the_module_is_formatted(self):
         run(ROOT, tofu(), "fmt", "-check", "-diff", "-recursive", MODULE, FILES)
+
+    def test_the_guides_samples_can_be_planned(self):
+        page = (ROOT / "docs/guide/deploy-with-terraform.md").read_text()
+        on_postgres, dynamodb_arguments, environment = re.findall(r"```hcl\n(.*?)```", page, re.DOTALL)
+        on_postgres = on_postgres.replace("URL", repository()).replace("COMMIT", run(ROOT, "git", "rev-parse", "HEAD").strip())
+        on_dynamodb = re.sub(r"  (database|migrate|prune) .*\n", "", on_postgres).removesuffix("}\n") + dynamodb_arguments + "}\n"
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copy(FILES / "emulator.tf", folder)
+        (folder / "code.zip").touch()
+        (folder / "existing.tf").write_text((FILES / "guide/existing.tf").read_text().replace("# environment", environment))
+        for call, resource in (on_postgres, "aws_lambda_invocation.migrate"), (on_dynamodb, "aws_dynamodb_table.keys"):
+            (folder / "inbox.tf").write_text(call)
+            run(folder, tofu(), "init")
+            self.assertIn(f"module.inbox.{resource}", run(folder, tofu(), "plan", f"-var=owner_secret_arn={SECRET}"))
 
     def test_each_project_is_formatted_and_valid(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))

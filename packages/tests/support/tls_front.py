@@ -1,5 +1,6 @@
 """A server on 127.0.0.1 that takes Postgres's TLS handshake with a certificate of a private authority, and relays to the test server."""
 
+import os
 import select
 import socket
 import ssl
@@ -11,10 +12,13 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from support import SERVER
-
 # It is a short spelling of 127.0.0.1. The packages do not know it, so they treat the server as a remote one.
 REMOTE = "127.1"
+# Another spelling of 127.0.0.1, because rustls rejects the short one as a server name.
+REMOTE_FOR_RUST = "::ffff:127.0.0.1"
+NAMES = f"IP:127.0.0.1,DNS:{REMOTE},IP:{REMOTE_FOR_RUST}"
+AUTHORITY_EXTENSIONS = ["basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign", "subjectKeyIdentifier=hash"]
+SERVER_EXTENSIONS = ["basicConstraints=CA:FALSE", f"subjectAltName={NAMES}", "authorityKeyIdentifier=keyid"]
 
 SSL_REQUEST = struct.pack("!ii", 8, 80877103)
 ASK_FOR_PASSWORD = b"R" + struct.pack("!ii", 8, 3)
@@ -26,9 +30,8 @@ class TlsFront:
     def __init__(self, as_citus=False):
         self.folder = tempfile.TemporaryDirectory()
         self.authority = str(Path(self.folder.name, "authority.pem"))
-        self._issue("authority")
-        names = f"subjectAltName=IP:127.0.0.1,DNS:{REMOTE}"
-        self._issue("server", "-CA", "authority.pem", "-CAkey", "authority.key", "-addext", names, "-addext", "basicConstraints=CA:FALSE")
+        self._issue("authority", AUTHORITY_EXTENSIONS, "-signkey", "authority.key")
+        self._issue("server", SERVER_EXTENSIONS, "-CA", "authority.pem", "-CAkey", "authority.key", "-set_serial", "2")
         if as_citus:
             # Citus signs its certificate itself, and makes it valid for no time at all.
             self._openssl("req", "-new", "-key", "server.key", "-subj", "/CN=citus-auto-ssl", "-out", "server.csr")
@@ -41,10 +44,12 @@ class TlsFront:
         self.passwords = None
         threading.Thread(target=self._accept, daemon=True).start()
 
-    def _issue(self, name, *more):
-        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
-        extension = [] if more else ["-addext", "keyUsage=keyCertSign"]
-        self._openssl("req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *extension, *more)
+    def _issue(self, name, extensions, *signer):
+        """Only OpenSSL 3 can do this in one step, and macOS has LibreSSL."""
+        Path(self.folder.name, "extensions").write_text("\n".join(extensions))
+        self._openssl("ecparam", "-genkey", "-name", "prime256v1", "-noout", "-out", f"{name}.key")
+        self._openssl("req", "-new", "-key", f"{name}.key", "-subj", f"/CN={name}", "-out", f"{name}.csr")
+        self._openssl("x509", "-req", "-sha256", "-in", f"{name}.csr", "-extfile", "extensions", "-out", f"{name}.pem", *signer)
 
     def _openssl(self, *arguments):
         subprocess.run(["openssl", *arguments], cwd=self.folder.name, capture_output=True, check=True)
@@ -70,7 +75,7 @@ class TlsFront:
         client.sendall(b"E" + struct.pack("!i", 4 + len(REFUSAL)) + REFUSAL)
 
     def _relay(self, client):
-        address = urlsplit(SERVER)
+        address = urlsplit(os.environ["DATABASE_URL"])
         with socket.create_connection((address.hostname, address.port or 5432)) as server:
             while data := (side := select.select([client, server], [], [])[0][0]).recv(65536):
                 (server if side is client else client).sendall(data)

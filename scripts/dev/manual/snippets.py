@@ -1,6 +1,7 @@
 """Checks that the code on a page comes from a file, or that a test runs it. The line before a block says which:
 
 <!-- from: PATH -->     The block's lines are in that file, in this order. Indentation and empty lines do not count.
+                        The README must show the whole file, because its quickstarts run that file.
 <!-- run by: PATH -->   That test names the page, and runs the block itself.
 """
 
@@ -34,6 +35,8 @@ def fault_of(code: str, page: Path, kind: str, file: Path) -> str | None:
         return f"there is no file {file}"
     if kind == "run by":
         return None if page.stem in file.read_text() else f"{file} does not name this page"
+    if page == README and code != file.read_text():
+        return f"this block must be an exact copy of {file}"
     # `in` consumes the iterator up to the line that it finds.
     remaining = map(str.strip, file.read_text().splitlines())
     for line in filter(None, map(str.strip, code.splitlines())):
