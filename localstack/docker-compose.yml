@@ -1,6 +1,7 @@
-# The examples on LocalStack, for machines with Docker. Pack the functions first, for Linux:
+# The examples on LocalStack, for machines with Docker. This file is untested. Pack the functions first, for Linux:
 #
-#   make package ARGS="--examples --arch x86_64" && docker compose -f localstack/docker-compose.yml up
+#   export ARCH=x86_64
+#   make package ARGS="--examples --arch $ARCH" && docker compose -f localstack/docker-compose.yml up
 #
 # ARCH is arm64 on Apple silicon and Graviton, else x86_64 (the default).
 services:
