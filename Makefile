@@ -16,11 +16,10 @@ endef
 ##@ Try it
 
 demo: ## Process 1,000 payments through crashes and duplicates (ARGS=--help)
-	@scripts/dev/prerequisites demo$(if $(findstring dynamodb,$(ARGS)),-dynamodb)
+	@scripts/dev/prerequisites demo
 	@[ -e "$${CARGO_TARGET_DIR:-target}/debug/examples/demo" ] || echo "The first build takes some minutes; the demo itself takes half of one."
 ifeq (,$(findstring dynamodb,$(ARGS)))
-	@scripts/with-postgres cargo build -p payments --bins --examples
-	@scripts/with-postgres cargo run --quiet -p payments --example demo -- $(ARGS)
+	@scripts/with-postgres sh -c 'cargo build -p payments --bins --examples && exec "$$@"' sh cargo run --quiet -p payments --example demo -- $(ARGS)
 else
 	@scripts/tool ministack --help >/dev/null
 	@cargo build -p payments -p payments-dynamodb --example demo --bin payments-dynamodb --example naive-dynamodb

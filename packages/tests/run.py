@@ -20,7 +20,7 @@ ROOT = TESTS.parents[1]
 SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_market", "test_released"]
 # These files use syntax, library functions or clients that Python 3.9 lacks.
 NEED_PYTHON_3_10 = """
-    released/ test_dynamodb test_finalizers test_hostile test_kept test_publish_errors test_sending_rules test_services
+    released/ test_dynamodb test_finalizers test_hostile test_kept test_pools test_publish_errors test_sending_rules test_services
     test_several_databases test_shared_name test_urls
 """.split()
 
@@ -38,7 +38,7 @@ def lacks_redis(file: str) -> bool:
 
 
 def missing_for(file: str) -> str:
-    if sys.version_info.minor < 10 and any(word in file for word in NEED_PYTHON_3_10):
+    if sys.version_info < (3, 10) and any(word in file for word in NEED_PYTHON_3_10):
         return "Python 3.10"
     return "redis-server" if lacks_redis(file) else ""
 

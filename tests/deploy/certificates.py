@@ -37,6 +37,8 @@ def assert_verifies_the_certificate(case: Case, project: Project, consumer: str,
     case.assertFalse(is_processed("unknown"))
     case.wait_for(consumer, "The refusal of the certificate", lambda: REFUSALS[project.language] in logs(consumer))
     case.assertTrue(is_processed("configured", LAMBDA_INBOX_DB_CA=front.authority), logs(consumer))
+    other_name = {"LAMBDA_INBOX_DB_HOST": "localhost", "LAMBDA_INBOX_DB_TLS": "verify-full"}
+    case.assertFalse(is_processed("other-name", LAMBDA_INBOX_DB_CA=front.authority, **other_name))
     if project.language == "typescript" and CAN_MOUNT:
         path = f"{node_as_on_lambda(front.authority).parent}:{project.variables['PATH']}"
         case.assertTrue(is_processed("from-the-runtime", PATH=path), logs(consumer))

@@ -118,6 +118,7 @@ class Project:
             folders.insert(0, str(self._tools / "bin"))
             # Only the compiled dependencies are kept from one run to the next.
             (TARGET / "deploy-rust").mkdir(exist_ok=True)
+            shutil.rmtree(TARGET / "deploy-rust/venv", ignore_errors=True)
             (self.folder / "target").symlink_to(TARGET / "deploy-rust")
         else:
             folders = [it for it in folders if not shutil.which("cargo", path=it)]

@@ -38,7 +38,7 @@ class Prerequisites(unittest.TestCase):
     def test_one_command_installs_all_that_a_target_needs(self):
         for name in "cc", "python3", "ps":
             (self.bin / name).unlink()
-        for name, script in {"rustc": "echo rustc 1.63.0", "rustup": "", "npm": "", "cargo": "echo compiling"}.items():
+        for name, script in {"rustc": "echo rustc 1.63.0", "rustup": "", "npm": "", "apt-get": "", "cargo": "echo compiling"}.items():
             self.replace(name, script)
         for target, packages in {"demo": "build-essential", "test": "build-essential python3-venv procps"}.items():
             ran = self.type("make", target)
@@ -51,10 +51,13 @@ class Prerequisites(unittest.TestCase):
         (self.bin / "python3.12").symlink_to(PYTHON)
         self.assertEqual(self.type("scripts/dev/python").stdout.strip(), PYTHON)
 
-    def test_a_failed_install_shows_its_error_and_the_next_one_starts_cleanly(self):
+    def test_a_failed_install_shows_its_error_and_another_pythons_environment_is_replaced(self):
+        tools = self.folder / "tools"
+        for name in "bin", "lib/python3.8", "emulator":
+            (tools / name).mkdir(parents=True)
+        (tools / "pyvenv.cfg").write_text(f"home = {Path(PYTHON).parent}\ninclude-system-site-packages = false\n")
+        (tools / "bin/python3").symlink_to(PYTHON)
+        for name in "pip", "typos":
+            (tools / "bin" / name).touch(0o755)
         self.assertIn("No matching distribution found for typos", self.type("scripts/tool", "typos").stderr)
-        leftover, other_environment = self.folder / "tools/lib/leftover", self.folder / "tools/emulator"
-        leftover.touch()
-        other_environment.mkdir()
-        self.assertNotEqual(self.type("scripts/tool", "typos").returncode, 0)
-        self.assertEqual((leftover.exists(), other_environment.exists()), (False, True))
+        self.assertEqual([name for name in ("bin/typos", "lib/python3.8", "emulator") if (tools / name).exists()], ["emulator"])

@@ -32,7 +32,7 @@ def is_ours_function(value):
 def is_ours(value):
     """Whether it is a function of the package, or an object of one of its classes, or one of its subclasses of a driver's class."""
     if isinstance(value, list):
-        return any(map(is_ours, value))
+        return any(is_ours(item) for item in value if item is not value)
     if isinstance(value, type):
         return value.__name__ == getattr(value.__base__, "__name__", None) and any(map(is_ours_function, vars(value).values()))
     function = getattr(value, "func", value) if type(value).__name__ == "partial" else value

@@ -1,6 +1,7 @@
 """What only Python has: signals, event loops, sessions, and hooks of Django."""
 
 import asyncio
+import functools
 import json
 import os
 import subprocess
@@ -18,7 +19,7 @@ import sqlalchemy
 from python import still_clock
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, sessionmaker
-from support import ROOT, TESTS, Database, record
+from support import ROOT, TESTS, Database, left_out_without, record
 
 sys.path.insert(0, str(ROOT / "packages/python"))
 from lambda_inbox import Permanent, create_inbox, exactly_once
@@ -199,8 +200,10 @@ class ShortForm(Case):
         self.assertEqual((outcome, is_stored), ("failed", False))
         self.assertIn("await inbox.publish", reason)
 
-    @unittest.skipIf(sys.version_info < (3, 11), "it has no TaskGroup")
     def test_the_error_within_a_group_of_tasks_counts(self):
+        if sys.version_info < (3, 11):
+            raise left_out_without("Python 3.11")
+
         async def fails():
             raise Permanent("never")
 
@@ -314,10 +317,11 @@ class ReleasedForm(Case):
 class Nothing(Case):
     def test_it_does_not_acknowledge_a_message_whose_forgotten_task_claims_it_and_rolls_back_during_the_batch(self):
         tasks, batch = [], [record(), record()]
-        second_runs = asyncio.Event()
+        # On Python 3.9, an event belongs to the loop in which it is created.
+        second_runs = functools.cache(asyncio.Event)
 
         async def forgotten(claim):
-            await second_runs.wait()
+            await second_runs().wait()
             with closing(psycopg.connect(self.database.url)) as connection:
                 await claim(connection.execute)
 
@@ -325,7 +329,7 @@ class Nothing(Case):
         async def handler(_, claim):
             claim.nothing()
             if tasks:
-                second_runs.set()
+                second_runs().set()
                 await tasks[0]
             else:
                 tasks.append(asyncio.ensure_future(forgotten(claim)))

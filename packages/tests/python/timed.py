@@ -12,7 +12,8 @@ from lambda_inbox import create_inbox, exactly_once
 
 form, options, pools = sys.argv[1], json.loads(sys.argv[2]), []
 logging.basicConfig()
-logging.getLogger().handlers[0].setFormatter(logging.Formatter("%(message)s %(reason)s", defaults={"reason": ""}))
+logging.getLogger().handlers[0].setFormatter(logging.Formatter("%(message)s %(reason)s"))
+logging.getLogger().handlers[0].addFilter(lambda record: vars(record).setdefault("reason", "") or True)
 
 
 async def pool():

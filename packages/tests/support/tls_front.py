@@ -45,7 +45,7 @@ class TlsFront:
         threading.Thread(target=self._accept, daemon=True).start()
 
     def _issue(self, name, extensions, *signer):
-        """Only OpenSSL 3 can do this in one step, and macOS has LibreSSL."""
+        """Signs with `x509 -req`, because the LibreSSL of macOS has no `req -CA`."""
         Path(self.folder.name, "extensions").write_text("\n".join(extensions))
         self._openssl("ecparam", "-genkey", "-name", "prime256v1", "-noout", "-out", f"{name}.key")
         self._openssl("req", "-new", "-key", f"{name}.key", "-subj", f"/CN={name}", "-out", f"{name}.csr")

@@ -3,7 +3,6 @@
 import functools
 import itertools
 import os
-import shutil
 import subprocess
 import time
 import unittest
@@ -11,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 from postgres.test_exactly_once_clients import NODE, PYTHON
-from support import ACCOUNT, ALL_CASES, ROOT, Consumer, Database, PgBouncer, record
+from support import ACCOUNT, ALL_CASES, ROOT, Consumer, Database, PgBouncer, find_program, record
 from support.commands import DRIVERS, command
 
 FILES = sorted((ROOT / "migrations").glob("*.sql"))
@@ -94,7 +93,7 @@ class Migrate(unittest.TestCase):
 
     def test_psql_runs_the_script_twice(self):
         database, script = self.database(), command("pg", "migrate", "--print").stdout
-        psql = shutil.which("psql") or f"{os.environ['POSTGRES_BIN']}/psql"
+        psql = find_program("psql", f"{os.environ.get('POSTGRES_BIN')}/psql")
         for before in 0, LATEST:
             said = subprocess.check_output([psql, "-XqAt", "-v", "ON_ERROR_STOP=1", database.url], input=script, text=True)
             self.assertEqual(said.split()[-1], f"{before}|{LATEST}")
