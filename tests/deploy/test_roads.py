@@ -117,7 +117,8 @@ def reader_in(project: Project) -> Reader:
         "payments": project.name,
         "DatabaseName=inbox": f"DatabaseName={project.database.name}",
         "sam deploy": "sam deploy --no-confirm-changeset",
-        "sam delete": "yes | sam delete",
+        # SAM cannot parse the URL of a nested template in the emulator's S3.
+        "sam delete": "delete_stack",
         # These two save compiling.
         "cargo install": "cargo install --target-dir target",
         " --release": "",
@@ -125,4 +126,5 @@ def reader_in(project: Project) -> Reader:
     reader = Reader(project, changes if IS_ARM else changes | {"--arm64": "--x86-64"})
     # For SQS and RDS, version 1 of the command line ignores this variable, and would call AWS itself.
     reader.type('aws() { command aws --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }')
+    reader.type('delete_stack() { aws cloudformation delete-stack "$@"; aws cloudformation wait stack-delete-complete "$@"; }')
     return reader
