@@ -18,9 +18,9 @@ from python import still_clock
 from python.existing import Existing, create_inbox, put, run
 from python.short_clients import Django
 from python.test_python import Effect
-from sqlalchemy import create_engine, event, text
+from sqlalchemy import __version__, create_engine, event, text
 from sqlalchemy.orm import Session, sessionmaker
-from support import record
+from support import left_out_without, record
 
 ONCE = "CREATE TEMP TABLE staged (id text) ON COMMIT DELETE ROWS"
 
@@ -248,6 +248,9 @@ class Kept(Existing):
             self.assertEqual((seen.outcomes, seen.rows, len(failures)), (["processed"] * 3, ["a", "b"], 2), driver)
 
     def test_a_hook_of_sqlalchemy_skips_nested_commits_with_one_warning_on_each_path(self):
+        if __version__.startswith("2.0."):
+            raise left_out_without("SQLAlchemy 2.1, which needs Python 3.11")
+
         def handler(message, tx):
             with tx.begin_nested():
                 tx.add(Effect(id=message.body))

@@ -98,7 +98,7 @@ class Pools(Existing):
         self.addCleanup(connections[alias].close_pool)
         return connections[alias]
 
-    def functions(self):
+    def functions(self, is_relayed=False):
         """Yields the name, the function and the relay of each pool. Asynchronous pools need the inbox's event loop, so it creates them."""
         sizes = {"pool_size": 2, "max_overflow": 0}
 
@@ -119,7 +119,8 @@ class Pools(Existing):
             wire, made, is_async = self.wire(), [], name.startswith("async")
 
             def create_and_keep():
-                made.append(create(wire.url))
+                # psycopg2 holds the GIL while it cancels a query, so it would wait forever for the relay's thread.
+                made.append(create(wire.url if is_relayed else self.database.url))
                 return made[-1]
 
             inbox = create_inbox("payments", create_and_keep if is_async else create_and_keep())
@@ -148,7 +149,7 @@ class Pools(Existing):
     def test_after_an_outage(self):
         nobody_listens = self.enter(socket.socket())
         nobody_listens.bind(("127.0.0.1", 0))
-        for name, function, wire in self.functions():
+        for name, function, wire in self.functions(is_relayed=True):
             with self.subTest(name):
                 self.assert_full(function)
                 wire.lead_to(f"postgresql://127.0.0.1:{nobody_listens.getsockname()[1]}")
