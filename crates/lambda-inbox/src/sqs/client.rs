@@ -66,12 +66,16 @@ mod tests {
 
     #[test]
     fn a_queues_url_has_the_domain_of_its_partition() {
-        for expected in [
+        // A developer's shell may point to an emulator, which replaces the domain.
+        let on_emulator = aws::endpoint_from_env(SERVICE)
+            .map(|endpoint| format!("{}/111122223333/orders", endpoint.trim_end_matches('/')));
+        for on_aws in [
             "https://sqs.us-gov-east-1.amazonaws.com/111122223333/orders",
             "https://sqs.cn-northwest-1.amazonaws.com.cn/111122223333/orders",
             "https://sqs.eusc-de-east-1.amazonaws.eu/111122223333/orders",
         ] {
-            assert_eq!(url(&Address::parse(expected).unwrap()), expected);
+            let expected = on_emulator.as_deref().unwrap_or(on_aws);
+            assert_eq!(url(&Address::parse(on_aws).unwrap()), expected);
         }
     }
 }

@@ -152,10 +152,11 @@ async fn an_effect_in_a_foreign_table_happens_twice_if_the_session_ends_between_
         .await
         .unwrap();
     let (name, password) = (far.database.name(), url.password().unwrap_or_default());
+    let user = url.username();
     let foreign = format!(
         "CREATE EXTENSION postgres_fdw;
          CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '{port}', dbname '{name}');
-         CREATE USER MAPPING FOR CURRENT_USER SERVER far OPTIONS (password '{password}');
+         CREATE USER MAPPING FOR CURRENT_USER SERVER far OPTIONS (user '{user}', password '{password}');
          CREATE FOREIGN TABLE far_effect (message_id text) SERVER far OPTIONS (table_name 'effect');
          CREATE RULE copy AS ON INSERT TO effect DO ALSO INSERT INTO far_effect VALUES (NEW.message_id)"
     );
