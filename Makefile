@@ -116,7 +116,7 @@ soak: ## Check that warm functions don't grow through 3,000 batches with faults 
 	@cargo build --quiet --workspace --all-features --example with_postgres --bin torture-consumer
 	@scripts/with-postgres "$${CARGO_TARGET_DIR:-target}/debug/examples/with_postgres" scripts/dev/soak $(ARGS)
 
-bench: ## Compare all three languages with hand-written code (about nine minutes)
+bench: ## Compare all three languages with hand-written code (about 12 minutes)
 	@scripts/with-postgres cargo run --quiet --profile release-bench -p lambda-inbox-benches -- $(ARGS)
 
 ##@ Build and release
