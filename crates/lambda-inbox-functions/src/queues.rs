@@ -56,7 +56,7 @@ pub enum QueueError {
     /// SQS could not be reached, or the request timed out.
     #[error(
         "SQS at {endpoint} does not answer requests for queue {queue}; in a private subnet, add a \
-         VPC endpoint for sqs, or set LAMBDA_INBOX_SOURCE_RETENTION"
+         VPC endpoint for sqs, or replace LAMBDA_INBOX_QUEUES with LAMBDA_INBOX_SOURCE_RETENTION"
     )]
     Unreachable {
         /// The queue's name.
@@ -69,8 +69,8 @@ pub enum QueueError {
     /// SQS rejected the request, or it failed without a timeout or a connection error.
     #[error(
         "SQS rejected the request for queue {queue}; check the queue's address, and grant the \
-         function's role sqs:GetQueueAttributes and sqs:GetQueueUrl on it, or set \
-         LAMBDA_INBOX_SOURCE_RETENTION"
+         function's role sqs:GetQueueAttributes and sqs:GetQueueUrl on it, or replace \
+         LAMBDA_INBOX_QUEUES with LAMBDA_INBOX_SOURCE_RETENTION"
     )]
     Refused {
         /// The queue's name.
@@ -80,8 +80,9 @@ pub enum QueueError {
     },
     /// The function was built without the AWS SDK.
     #[error(
-        "this function was built without the feature sqs and cannot query SQS; set \
-         LAMBDA_INBOX_SOURCE_RETENTION to the combined retention of the queue and its DLQ"
+        "this function was built without the feature sqs and cannot query SQS; unset \
+         LAMBDA_INBOX_QUEUES, and set LAMBDA_INBOX_SOURCE_RETENTION to the combined retention of \
+         the queue and its DLQ"
     )]
     NotBuiltIn,
 }
