@@ -7,7 +7,7 @@ use crate::chain::{chain, sources};
 use crate::error::ConnectError;
 use crate::rotation::{Retries, Retry};
 use crate::secret::Secret;
-use crate::table::{AWS_LAMBDA_RUNTIME_API, DB_HOST, DB_NAME, DB_USER};
+use crate::table::{AWS_LAMBDA_INITIALIZATION_TYPE, DB_HOST, DB_NAME, DB_USER};
 use crate::target::{Attempt, PORT_DEFAULT, Target};
 use aws_credential_types::provider::error::CredentialsError;
 use aws_sdk_secretsmanager::Client;
@@ -63,7 +63,7 @@ impl SecretLogin {
     /// Creates the SDK client, which loads the system's certificate authorities, so that the first
     /// invocation doesn't have to. This sends no request and reads no credentials.
     pub(crate) fn prepare_on_lambda(&self) {
-        if AWS_LAMBDA_RUNTIME_API.in_env().is_some() {
+        if AWS_LAMBDA_INITIALIZATION_TYPE.in_env().is_some() {
             self.client();
         }
     }

@@ -202,6 +202,8 @@ table! {
         AWS_LAMBDA_MAX_CONCURRENCY = "AWS_LAMBDA_MAX_CONCURRENCY", NUMBER;
         /// Set by Lambda, and used to detect whether the code is running there.
         AWS_LAMBDA_RUNTIME_API = "AWS_LAMBDA_RUNTIME_API", Exact("a host and a port");
+        /// Set by Lambda. If it is set, the database login is prepared while the function starts.
+        AWS_LAMBDA_INITIALIZATION_TYPE = "AWS_LAMBDA_INITIALIZATION_TYPE", Exact("any value");
         /// The region to use if a URL or ARN does not include one.
         AWS_REGION = "AWS_REGION", Exact("a region");
         /// The region to use for queues if `AWS_REGION` is unset.

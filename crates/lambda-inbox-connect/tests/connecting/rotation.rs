@@ -120,7 +120,7 @@ async fn on_lambda_the_authorities_are_loaded_at_the_start_and_nothing_is_sent()
     let variables = [
         ("LAMBDA_INBOX_DB_SECRET_ARN", arn),
         ("AWS_ENDPOINT_URL_SECRETS_MANAGER", &endpoint),
-        ("AWS_LAMBDA_RUNTIME_API", "unused"),
+        ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand"),
         ("SSL_CERT_FILE", "certs/rds-ca-bundle.pem"),
         // The SDK warns about this folder when it loads the authorities.
         ("SSL_CERT_DIR", "no-such-folder"),
