@@ -149,7 +149,7 @@ pub const STEPS: &[(Step, Actor)] = &[
     (Step::RetentionEnds, World),
     (Step::GraceEnds, Code("lambda-inbox-store/src/prune/retention.rs", "with_grace")),
     (Step::Prune, Code("lambda-inbox-store/src/prune/delete.rs", "delete_expired_keys")),
-    (Step::LookUp, Code("lambda-inbox-store/src/inspect/by_id.rs", "booked")),
+    (Step::LookUp, Code("lambda-inbox-store/src/inspect/by_id.rs", "find_processed")),
     (Step::DeleteBooked(Last), Code("lambda-inbox-functions/src/redrive/message.rs", "choose_action")),
     (Step::DeleteBooked(More), Code("lambda-inbox-functions/src/redrive/message.rs", "choose_action")),
     (Step::SendBack(Last), Code("lambda-inbox-functions/src/redrive/message.rs", "send_back")),
