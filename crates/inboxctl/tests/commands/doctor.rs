@@ -93,7 +93,7 @@ async fn older_tables_get_a_warning_if_the_release_supports_them() {
         );
         let files = std::fs::read_dir(folder)
             .unwrap()
-            .map(|it| it.unwrap().path())
+            .map(|entry| entry.unwrap().path())
             .filter(|path| path.extension() == Some("sql".as_ref()));
         let files = std::collections::BTreeSet::from_iter(files);
         world.sql("CREATE SCHEMA lambda_inbox").await;
