@@ -137,8 +137,13 @@ class DeletedStack(unittest.TestCase):
             self.assertIn("earlier", result.stderr)
 
     def test_keys_are_not_kept_for_less_time_unnoticed(self):
+        result = self.deleted("standard,keys=100d")
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("keys=28d to keys=100d", result.stderr)
+        self.assertIn("KeyRetentionDays=100", result.stdout)
+
+    def test_the_retention_is_passed_as_a_parameter(self):
         for source, days in [
-            ("standard,keys=100d", 100),
             ("standard,keys=100d\nKeyRetentionDays=28", 100),
             ("fifo\nKeyRetentionDays=60", 60),
             ("fifo\nKeyRetentionDays=14", 28),
