@@ -18,11 +18,8 @@ TESTS = Path(__file__).resolve().parent
 ROOT = TESTS.parents[1]
 # These files start first, so that the run does not end by waiting for one of them.
 SLOWEST = ["test_bad_days", "test_migrate", "test_parking", "test_transactions", "test_hostile", "test_market", "test_released"]
-# These files use syntax, library functions or clients that Python 3.9 lacks.
-NEED_PYTHON_3_10 = """
-    released/ test_dynamodb test_finalizers test_hostile test_kept test_pools test_publish_errors test_sending_rules test_services
-    test_several_databases test_shared_name test_urls
-""".split()
+# These files use syntax or packages that Python 3.9 lacks.
+NEED_PYTHON_3_10 = ["released/0.1", "released/0.3", "test_dynamodb", "test_hostile", "test_pools", "test_services"]
 
 
 def all_files() -> list[str]:

@@ -27,7 +27,8 @@ class PublishErrors(unittest.TestCase):
         programs = [["node", TESTS / "node/publish-errors.js"], [sys.executable, TESTS / "python/publish_errors.py"]]
         for process in [subprocess.Popen([*program, cases], env=variables, stdout=subprocess.PIPE) for program in programs]:
             for client, errors in json.loads(process.communicate()[0]).items():
-                for (*_, sqlstate, fix), (found, text) in zip(CASES, errors, strict=True):
+                self.assertEqual(len(errors), len(CASES), client)
+                for (*_, sqlstate, fix), (found, text) in zip(CASES, errors):
                     with self.subTest(client=client, sqlstate=sqlstate):
                         self.assertEqual(found, sqlstate)
                         self.assertIn(fix, text)

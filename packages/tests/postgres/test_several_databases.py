@@ -90,7 +90,8 @@ class SeveralDatabases(unittest.TestCase):
 
     def test_the_guide_shows_only_code_of_the_example(self):
         for language, ending in ("ts", "ts"), ("python", "py"):
-            for snippet, name in zip(snippets(language), ["bank", "router"], strict=True):
+            bank, router = snippets(language)
+            for snippet, name in (bank, "bank"), (router, "router"):
                 self.assertIn(snippet, (EXAMPLE / f"{name}.{ending}").read_text())
 
     def test_a_claim_in_another_database_is_named_and_a_rollback_is_not_taken_for_one(self):

@@ -128,7 +128,8 @@ class Checks(SideBySide):
     @for_each
     def test_on_citus_it_warns_until_the_script_has_run(self, like):
         scripts = "tests/citus/stand_in.sql", "crates/lambda-inbox-store/citus_two_phase.sql"
-        for function, script, count in zip(self.deploy(like, "f", "f"), scripts, (1, 0), strict=True):
+        before, after = self.deploy(like, "f", "f")
+        for function, script, count in zip((before, after), scripts, (1, 0)):
             function.sql((ROOT / script).read_text())
             self.assertEqual(function.deliver(message()) + function.deliver(message()), [])
             self.assertEqual(function.logged().count("citus_two_phase.sql"), count)
@@ -141,7 +142,8 @@ class Checks(SideBySide):
         first.sql("SELECT lambda_inbox.prune('{payments}', '28 days', '7 days'), lambda_inbox.check_prune('{payments}', 'hourly')")
         first.sql("SELECT lambda_inbox.publish('arn:aws:sqs:eu-west-1:111122223333:next', 'unsent')")
         first.sql("UPDATE lambda_inbox.outbox SET published_at = now() - interval '1 hour'")
-        for function, expected in zip(later, ([], [("hourly", True)]), strict=True):
+        second, third = later
+        for function, expected in (second, []), (third, [("hourly", True)]):
             function.sql("UPDATE lambda_inbox.inbox_retention SET reported_at = reported_at - interval '1 hour'")
             function.deliver(message())
             for gauge in "lambda_inbox.prune.parked_records", "lambda_inbox.outbox.oldest":

@@ -28,7 +28,7 @@ async def error_of(client, before, destination):
             await run(before)
             await Outbox(log=print).publish(run, destination, BODY)
     except OutboxError as error:
-        return error.sqlstate, "".join(traceback.format_exception(error)) + repr([error.__context__, vars(error)])
+        return error.sqlstate, traceback.format_exc() + repr([error.__context__, vars(error)])
 
 
 async def errors_of(name):

@@ -131,7 +131,8 @@ class Finalizers(Existing):
         kept = []
         self.assertEqual(self.handle(self.connecting(), handler).outcomes, ["poison"])
         self.assertEqual(self.handle(self.connecting(), reraise).outcomes, ["failed"])
-        self.assertRegex("".join(traceback.format_exception(kept[0])), "in handler\n.*\n.* in in_a_variable\n +raise ValueError")
+        printed = "".join(traceback.TracebackException.from_exception(kept[0]).format())
+        self.assertRegex(printed, "in handler\n.*\n.* in in_a_variable\n +raise ValueError")
 
     def test_a_server_side_cursor_is_not_closed_in_a_later_message(self):
         def export(tx):
@@ -169,7 +170,7 @@ class Finalizers(Existing):
 
         async def read(tx):
             rows = pages(tx)
-            await anext(rows)
+            await rows.__anext__()
             raise ValueError("a page is invalid")
 
         async def handler(message, tx):

@@ -7,7 +7,6 @@ import time
 import weakref
 from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
-from itertools import pairwise
 from types import SimpleNamespace
 from unittest import mock
 
@@ -66,7 +65,7 @@ class Kept(Existing):
                 sessions = []
                 self.assertEqual(self.handle(connect, handler, *records("abcd")).rows, ["northb", "northd"])
                 # Each failure costs the connection, and no other message does.
-                self.assertEqual([earlier == later for earlier, later in pairwise(sessions)], [False, True, False])
+                self.assertEqual([earlier == later for earlier, later in zip(sessions, sessions[1:])], [False, True, False])
 
     def test_a_failed_message_that_has_not_used_tx_as_a_key_keeps_its_connection(self):
         def handler(message, tx):

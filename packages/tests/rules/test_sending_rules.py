@@ -64,7 +64,8 @@ class SendingRules(unittest.TestCase):
 
     def test_each_pause_has_the_length_of_its_case(self):
         for language, answers in all_pauses(PAUSES["cases"]).items():
-            for case, found in zip(PAUSES["cases"], answers, strict=True):
+            self.assertEqual(len(answers), len(PAUSES["cases"]), language)
+            for case, found in zip(PAUSES["cases"], answers):
                 with self.subTest(language=language, case=case["name"]):
                     expected = {place: it["pause"] for place, it in enumerate(case["failed"]) if it["pause"]}
                     self.assertEqual(found.keys(), expected.keys())

@@ -32,7 +32,7 @@ _creation = threading.RLock()
 
 def endpoint():
     """Starts the emulator if it is not running yet, and returns its URL."""
-    if sys.version_info < (3, 10):  # noqa: UP036 - most tests also run on 3.9
+    if sys.version_info < (3, 10):
         raise left_out_without("MiniStack, which needs Python 3.10")
     if not _shared_port:
         with _creation:

@@ -50,7 +50,9 @@ class Cases(unittest.TestCase):
     def test_a_url_is_read_as_in_the_other_languages(self):
         for way, code in ("pg", READ_IN_NODE), ("psycopg", READ_IN_PYTHON):
             ran = run_code(way, code, json.dumps([case["url"] for case in CASES]))
-            for case, printed in zip(CASES, ran.stdout.split("\f")[:-1], strict=True):
+            outputs = ran.stdout.split("\f")[:-1]
+            self.assertEqual(len(outputs), len(CASES), ran.stderr)
+            for case, printed in zip(CASES, outputs):
                 with self.subTest(case["name"], way=way):
                     log, _, last = printed.rpartition("\n")
                     if "refused" in case:
