@@ -4,11 +4,15 @@ import os
 import re
 import shutil
 import signal
+import subprocess
+import time
 import unittest
 from pathlib import Path
+from unittest import mock
 
 import psutil
 import psycopg
+from lambda_inbox_localstack.processes import signal_tree
 from project import ROOT, Project, temporary_folder
 
 TOOL = "lambda-inbox-localstack"
@@ -131,6 +135,18 @@ class Tool(unittest.TestCase):
                 self.read_until(tool, step)
                 self.assert_cleans_up(tool, os.kill, number)
                 self.assertEqual(databases(), before)
+
+    def test_a_cancelled_script_does_not_continue_on_a_busy_machine(self):
+        def send_slowly(process, number):
+            os.kill(process.pid, number)
+            time.sleep(0.5)
+
+        line = "sh -c 'echo Sleeping; exec sleep 600'; echo Continued"
+        with subprocess.Popen(line, shell=True, stdout=subprocess.PIPE, text=True) as script:
+            self.read_until(script, "Sleeping")
+            with mock.patch.object(psutil.Process, "send_signal", send_slowly):
+                signal_tree(script.pid, signal.SIGTERM)
+            self.assertEqual((script.stdout.read(), script.wait()), ("", -signal.SIGTERM))
 
     def assert_cleans_up(self, tool, kill, number):
         started = psutil.Process(tool.pid).children(recursive=True)

@@ -48,7 +48,9 @@ def signal_tree(pid: int, number: int) -> None:
     """Sends a signal to a process and all of its descendants."""
     with suppress(psutil.Error):
         root = psutil.Process(pid)
-        for process in *root.children(recursive=True), root:
+        descendants = root.children(recursive=True)
+        # Parents come first, or a shell could run its next command and report success. Our own process has to be last.
+        for process in [*descendants, root] if pid == os.getpid() else [root, *descendants]:
             with suppress(psutil.Error):
                 process.send_signal(number)
 
