@@ -15,10 +15,10 @@ def machine_of(program: Path) -> int:
 
 
 class Builds(unittest.TestCase):
-    def build(self, project: Project, options: str = ""):
+    def build(self, project: Project):
         project.init("sam", "sqs")
         project.install()
-        project.run(project.next[2].removesuffix(" && sam deploy --guided") + options)
+        project.run(project.next[2].removesuffix(" && sam deploy --guided"))
 
     def test_python_is_built_for_the_templates_runtime(self):
         project = Project("python", "git", self.addCleanup)
@@ -31,13 +31,15 @@ class Builds(unittest.TestCase):
 
     @unittest.skipIf(IS_ARM, "the toolchain is for x86-64")
     def test_the_release_build_of_rust_has_each_function(self):
-        # With the user's own toolchain, Cargo Lambda would ask rustup to add a target. This one is a patch release below our minimum.
+        # With the user's own toolchain, Cargo Lambda would ask rustup to add a target.
         subprocess.run([ROOT / "scripts/dev/arm64", "--install"], check=True)
         project = Project("rust", "git", self.addCleanup)
         del project.variables["CARGO_BUILD_TARGET"], project.variables["CARGO_LAMBDA_COMPILER"]
         without_rustup = [it for it in project.variables["PATH"].split(os.pathsep) if not it.endswith(".cargo/bin")]
         project.variables["PATH"] = os.pathsep.join([str(TARGET / "arm64/toolchain/bin"), *without_rustup])
+        # conda-forge's cross-compiler is a patch release below our minimum, and Cargo Lambda doesn't pass on --ignore-rust-version.
+        project.variables["RUSTC_OVERRIDE_VERSION_STRING"] = "1.94.1"
         project.run("rm -rf target/lambda")
-        self.build(project, " --ignore-rust-version")
+        self.build(project)
         built = {it.parent.name: machine_of(it) for it in project.folder.glob("target/lambda/*/bootstrap")}
         self.assertEqual(built, dict.fromkeys([project.name, "migrate", "prune", "operate"], ELF_MACHINE_ARM64))
