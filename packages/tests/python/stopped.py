@@ -42,9 +42,11 @@ class Stopper:
             self.seen.add(point)
             self.point = point
             sys.setprofile(None)
+            # A real signal's handler gets the interrupted frame, whereas raise_signal would give it ours.
+            handle = signal.getsignal(signal.SIGALRM)
             # On Redis the first signal only begins a moment of grace.
-            signal.raise_signal(signal.SIGALRM)
-            signal.raise_signal(signal.SIGALRM)
+            handle(signal.SIGALRM, frame)
+            handle(signal.SIGALRM, frame)
 
 
 def arm(record):

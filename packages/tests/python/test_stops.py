@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext, suppress
 from types import SimpleNamespace
@@ -15,11 +16,12 @@ import psycopg2
 from psycopg_pool import ConnectionPool
 from python import still_clock
 from python.test_python import BOOKED, Case
-from support import ROOT, TESTS, record
+from support import ROOT, TESTS, left_out_without, record
 from support.redis_server import Server
 
 sys.path.insert(0, str(ROOT / "packages/python"))
 from lambda_inbox import Stopped, create_inbox, exactly_once, once_on_redis
+from lambda_inbox._core.ground.deadline import Deadline
 
 # Neither `claim` nor `query` shows the connection here, so we cannot close it.
 HIDDEN = """
@@ -109,6 +111,27 @@ class Stops(Case):
             for name, ran in zip(cases, threads.map(lambda it: self.python("stopped.py", *it), cases.items())):
                 with self.subTest(name):
                     self.assertRegex(ran.stdout, r"\A[1-9]\d* stops\n\Z", ran.stderr[-2000:])
+
+    def test_a_stop_leaves_no_lock_locked_and_ends_a_wait_for_one(self):
+        if sys.version_info < (3, 10):
+            raise left_out_without("Python 3.10")
+        lock = threading.Lock()
+
+        async def count():
+            counted = 0
+            while True:
+                with lock:
+                    counted += 1
+
+        def stop():
+            with self.assertRaises(TimeoutError):
+                Deadline(0, is_async=False).run(count()).send(None)
+
+        for _ in range(20):
+            stop()
+            self.assertFalse(lock.locked())
+        with lock:
+            stop()
 
     def test_the_process_ends_if_handlers_only_fail_after_a_stop(self):
         ran = self.python("-c", HIDDEN, AWS_LAMBDA_FUNCTION_NAME="payments")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import opcode
 import signal
 import threading
 import traceback
@@ -18,6 +19,9 @@ GRACE = 0.25
 
 # The least time for any work, in seconds. A stop that came at once would land in the book-keeping of a pool.
 LEAST = 0.05
+
+# How often a stop is delayed by a millisecond at the start of a `with`. After that, the work must be waiting there for a lock.
+ENTER_RETRIES = 50
 
 
 class Stopped(KeyboardInterrupt):
@@ -161,16 +165,19 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
         yield stops
         return
 
-    has_ended = False
+    has_ended, retries = False, 0
 
     def stop(_: int, frame: FrameType | None) -> None:
-        nonlocal grace
+        nonlocal grace, retries
         # A stop in the cleanup below would leave the timer running.
         if has_ended or (repeats_in and not repeats_in.cr_running):
             return
         if grace:
             clock.set_alarm(grace, GRACE if repeats_in else 0)
             grace = 0
+        elif retries < ENTER_RETRIES and _is_entering_with(frame):
+            clock.set_alarm(0.001, GRACE if repeats_in else 0)
+            retries += 1
         elif repeats_in and not _prepare_stop(frame, repeats_in):
             clock.set_alarm(LEAST, GRACE)
         else:
@@ -190,6 +197,14 @@ def _stopped_after(seconds: float, grace: float = 0, repeats_in: Any = None, cle
             clock.set_alarm(0)
             # Python cannot restore a handler that was installed from C.
             signal.signal(signal.SIGALRM, signal.SIG_IGN if own_handler is None else own_handler)
+
+
+def _is_entering_with(frame: FrameType | None) -> bool:
+    """Python 3.14 handles signals right after a built-in `__enter__`. An exception there skips `__exit__`, so a lock would stay locked."""
+    if frame is None or "LOAD_SPECIAL" not in opcode.opmap:
+        return False
+    load_enter = bytes([opcode.opmap["LOAD_SPECIAL"], 0])
+    return frame.f_code.co_code[: frame.f_lasti].endswith(load_enter)
 
 
 def _prepare_stop(innermost: FrameType | None, work: Any) -> bool:
