@@ -20,7 +20,7 @@ GRACE = 0.25
 # The least time for any work, in seconds. A stop that came at once would land in the book-keeping of a pool.
 LEAST = 0.05
 
-# How often a stop is delayed by a millisecond at the start of a `with`. After that, the work must be waiting there for a lock.
+# How many times a stop is delayed by 1 ms at the start of a `with`. After that, we assume that the work waits for a lock, and stop it.
 ENTER_RETRIES = 50
 
 
@@ -203,6 +203,7 @@ def _is_entering_with(frame: FrameType | None) -> bool:
     """Python 3.14 handles signals right after a built-in `__enter__`. An exception there skips `__exit__`, so a lock would stay locked."""
     if frame is None or "LOAD_SPECIAL" not in opcode.opmap:
         return False
+    # The argument 0 selects `__enter__`.
     load_enter = bytes([opcode.opmap["LOAD_SPECIAL"], 0])
     return frame.f_code.co_code[: frame.f_lasti].endswith(load_enter)
 
