@@ -1,0 +1,16 @@
+"""Runs the programs in released/ that need the LocalStack tool. CI chooses tests by the words Quick and Tool in their names."""
+
+import sys
+
+from project import ROOT
+
+sys.path.append(str(ROOT / "released/0.1.7/packages/localstack"))
+import test_bakery_stack
+
+
+class QuickOptionsOfReleasedTool(test_bakery_stack.Options):
+    pass
+
+
+class StackOfReleasedTool(test_bakery_stack.Stack):
+    pass
