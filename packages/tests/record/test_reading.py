@@ -10,19 +10,21 @@ import re
 import subprocess
 import sys
 import traceback
+import tracemalloc
 import unittest
 import uuid
 
 import psycopg
 from aws_lambda_powertools.utilities.data_classes import KinesisStreamEvent, SQSEvent, event_source
 from aws_lambda_powertools.utilities.parser import envelopes, event_parser, models
-from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, field_validator
+from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError, field_validator
 from support import MODULES, ROOT, TESTS, Database
 from support.events import encode, kafka, kinesis
 
 sys.path.insert(0, str(ROOT / "packages/python"))
 
 from lambda_inbox import Permanent, create_inbox
+from lambda_inbox._core.ground.errors import first_line
 from lambda_inbox._core.key.may_differ import RANGES
 from lambda_inbox._core.key.strategy import Custom, DeduplicationId, JsonPointer
 from lambda_inbox._core.outcome.verdict import judge
@@ -166,6 +168,32 @@ class Reading(unittest.TestCase):
             places = self.refusal(message, schema).removeprefix("Permanent: the body does not fit the schema: ").split(", ")
             self.assertCountEqual(places, ["/orderId (uuid_parsing)", "/cards/*/1 (int_type)", "/* (extra_forbidden)"])
         self.assertRegex(self.refusal(first(sqs("{}")), Order.model_validate), r"^Permanent.*/orderId \(missing\)")
+
+    def peak_memory(self, function):
+        """The function's result, and the most bytes that Python held for it. pydantic's own memory is not counted."""
+        tracemalloc.start()
+        try:
+            return function(), tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    def test_very_many_invalid_fields_are_only_counted(self):
+        def order(cards):
+            return first(sqs(json.dumps({"orderId": str(uuid.uuid4()), "cards": {"visa": [None] * cards}})))
+
+        self.assertRegex(self.refusal(order(1000), Order), r"/cards/\*/2 \(int_type\), and 997 more$")
+        message = order(30_000)
+        refusal, peak = self.peak_memory(lambda: self.refusal(message, Order))
+        self.assertLess(peak, 3_000_000)
+        self.assertEqual(refusal, "Permanent: the body does not fit the schema: 30000 errors, which are too many to list")
+
+    def test_the_reason_for_a_handlers_own_validation_error_takes_little_memory(self):
+        for count in 1, 30_000:
+            with self.assertRaises(ValidationError) as raised:
+                TypeAdapter(list[int]).validate_python([None] * count)
+            reason, peak = self.peak_memory(lambda: first_line(raised.exception))
+            self.assertLess(peak, 1_000_000)
+            self.assertEqual(reason, "ValidationError: " + str(raised.exception).splitlines()[0])
 
     def test_a_strict_model_reads_json_and_only_a_broken_validator_is_retried(self):
         id = uuid.uuid4()

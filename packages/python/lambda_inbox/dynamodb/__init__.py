@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from decimal import Decimal
 from json import JSONDecoder
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._core.batch.invocation import Invocation
-from .._core.ground.function import function_of, is_async_def
+from .._core.ground.function import function_of, is_async_def, signature_of
 from .._core.ground.json import refuse_constant
 from .._core.key.expiring import kept_ms
 from .._core.record.inbox_message import InboxMessage, message_for
@@ -80,7 +79,7 @@ class DynamoDBInbox(Generic[T]):
         fails, the handler runs again, up to three times in total.
         """
         try:
-            inspect.signature(handler, follow_wrapped=False).bind("message")
+            signature_of(handler).bind("message")
         except TypeError:
             raise TypeError(
                 "on DynamoDB a handler takes one message, and returns its writes; Lambda's context is message.context"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from typing import Any
 
 FIX = (
     "the inbox cannot be used: run the migrations (`python -m lambda_inbox migrate`), check the schema's name and grant the "
@@ -91,6 +92,11 @@ def is_disconnect(error: BaseException | None) -> bool:
     return could_not_connect(error) or any(isinstance(it, OSError) for it in _chain(error))
 
 
+def is_validation_error(error: BaseException) -> bool:
+    """Whether it is the ValidationError of pydantic 2."""
+    return type(error).__module__.startswith("pydantic_core") and hasattr(error, "errors")
+
+
 def first_line(error: BaseException) -> str:
     """Databases and pydantic quote values in the other lines. If a value itself is refused, the first line quotes it too."""
     error = real_error(error)
@@ -100,7 +106,7 @@ def first_line(error: BaseException) -> str:
     if quotes:
         error = next((it for it in reversed(_chain(error)) if sqlstate(it)), getattr(error, "orig", None) or error)
     try:
-        text = str(error)
+        text = _headline(error) if is_validation_error(error) else str(error)
     except Exception:  # noqa: BLE001 - a handler can raise anything, and its record must still be parked
         text = "(no message)"
     # pg8000 prints all fields of the server's error in one line. So does `repr` with the other drivers.
@@ -129,6 +135,12 @@ def name_the_fix(error: BaseException, fix: str = FIX) -> None:
     elif error.args:
         reason = str(error.args[0]).partition("\n")[0]
         error.args = (f"{fix}: {reason}", *error.args[1:])
+
+
+def _headline(validation_error: Any) -> str:
+    """The first line of pydantic's message. The whole message has three more lines for each invalid field, and can be huge."""
+    count = validation_error.error_count()
+    return f"{count} validation error{'' if count == 1 else 's'} for {validation_error.title}"
 
 
 def _fields(error: BaseException) -> dict[str, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Callable
 from functools import wraps
 from typing import Any
@@ -26,6 +27,16 @@ def function_of(handler: Any, run_async: Callable[[Any, Any], Any], loop: Callab
     del function.__wrapped__
     vars(function)["run_async"] = run_async
     return function
+
+
+def signature_of(function: Any) -> inspect.Signature:
+    """From Python 3.14, annotations may use names that are defined later, or only for the type checker."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        # Format.STRING would reject some valid annotations, such as those with a comprehension.
+        return inspect.signature(function, follow_wrapped=False, annotation_format=Format.FORWARDREF)
+    return inspect.signature(function, follow_wrapped=False)
 
 
 def is_async_def(handler: Any) -> bool:

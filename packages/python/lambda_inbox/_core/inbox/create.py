@@ -19,7 +19,7 @@ from ..ground import clock
 from ..ground.deadline import application_alarm_suspended
 from ..ground.driver import _finish
 from ..ground.errors import Unusable, first_line, sqlstate
-from ..ground.function import function_of, is_async_def
+from ..ground.function import function_of, is_async_def, signature_of
 from ..ground.place import place_of
 from ..ground.threads import within
 from ..key.key import system_attribute
@@ -331,7 +331,7 @@ class _InboxCommits(Form):
 
 def _takes(function: Any, count: int) -> bool:
     try:
-        inspect.signature(function, follow_wrapped=False).bind(*range(count))
+        signature_of(function).bind(*range(count))
     except TypeError:
         return False
     return True
@@ -340,7 +340,7 @@ def _takes(function: Any, count: int) -> bool:
 def _check(handler: Any, is_bulk: bool) -> None:
     first, gets, decorator = ("messages", "a list of messages", "bulk_handler") if is_bulk else ("message", "one message", "handler")
     try:
-        signature = inspect.signature(handler, follow_wrapped=False)
+        signature = signature_of(handler)
         signature.bind("message", "tx")
     except TypeError:
         fix = "" if is_bulk else "; with join=True, the second one is optional"

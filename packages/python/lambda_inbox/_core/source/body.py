@@ -6,6 +6,7 @@ import inspect
 import json as json_module
 from typing import Any, Protocol
 
+from ..ground.errors import is_validation_error
 from ..ground.json import decoded, refuse_constant, without_bom
 from .envelope import envelope_around, is_offloaded
 from .item import Permanent, Record, text_of
@@ -85,8 +86,8 @@ def _validated(body: Any, text: str | None, schema: Any) -> Any:
         )
         # pydantic reports what does not fit. If a validator raises something else, a service may be down, so the message is retried.
         failure = RuntimeError(reason) if validate else Permanent(reason)
-        if type(error).__module__.startswith("pydantic_core") and hasattr(error, "errors"):
+        if is_validation_error(error):
             from .schema_error import misfit
 
-            failure = Permanent(f"the body does not fit the schema: {misfit(error.errors(), schema)}")
+            failure = Permanent(f"the body does not fit the schema: {misfit(error, schema)}")
     raise failure

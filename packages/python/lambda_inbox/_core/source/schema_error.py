@@ -8,8 +8,14 @@ from typing import Any
 
 ERRORS_SHOWN = 3
 
+# pydantic can only list all of its errors at once, which takes about 700 bytes for each.
+ERRORS_READ_MAX = 1000
 
-def misfit(errors: list[dict[str, Any]], schema: Any) -> str:
+
+def misfit(validation_error: Any, schema: Any) -> str:
+    if (count := validation_error.error_count()) > ERRORS_READ_MAX:
+        return f"{count} errors, which are too many to list"
+    errors = validation_error.errors()
     names = _names_in(getattr(schema, "__pydantic_core_schema__", None) or getattr(schema, "core_schema", None))
     places = []
     for error in errors[:ERRORS_SHOWN]:
@@ -17,7 +23,7 @@ def misfit(errors: list[dict[str, Any]], schema: Any) -> str:
         known = names | set(error["loc"][-1:]) if error["type"] == "missing" else names
         place = "".join(f"/{step if isinstance(step, int) or step in known else '*'}" for step in error["loc"])
         places.append((place or "the whole body") + (f" ({error['type']})" if re.fullmatch("[a-z_]{1,40}", error["type"]) else ""))
-    return ", ".join(places) + (f", and {len(errors) - ERRORS_SHOWN} more" if len(errors) > ERRORS_SHOWN else "")
+    return ", ".join(places) + (f", and {count - ERRORS_SHOWN} more" if count > ERRORS_SHOWN else "")
 
 
 def _names_in(core_schema: Any) -> set[str]:
