@@ -36,7 +36,7 @@ def before_each_instruction(action):
             seen.add(instruction)
             action()
         frame.f_trace_opcodes = True
-        return trace if frame.f_globals["__name__"] == "lambda_inbox._core.ground.tasks" else None
+        return trace if frame.f_globals.get("__name__") == "lambda_inbox._core.ground.tasks" else None
 
     # Python 3.12 only reports instructions if a frame has asked for them before tracing starts.
     sys._getframe().f_trace_opcodes = True
