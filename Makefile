@@ -94,7 +94,7 @@ test-valkey: ## Run the Rust tests for Redis on Valkey
 test-pgbouncer: ## Run the pooler tests on a PgBouncer that tracks prepared statements
 	@scripts/dev/with-tracking-pgbouncer scripts/with-postgres scripts/test --rust --profile pgbouncer $(ARGS)
 
-test-runtimes: ## Test the packages on the Node and Python that generated projects deploy
+test-runtimes: ## Test the packages on the deployed Node and Python (RUNTIMES=oldest: a smoke test)
 	$(run-package-tests)
 
 test-last-release: ## Run the last release's package tests against the current code (ARGS=FILE)
