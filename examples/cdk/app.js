@@ -2,7 +2,7 @@
 //
 //   make package                            zips of the functions, in target/functions/arm64
 //   cd examples/cdk && npm install
-//   npx cdk deploy --all
+//   npx --no-install cdk deploy --all
 //
 // LAMBDA_INBOX_FUNCTIONS names another folder with payments.zip. For x86_64, its path must contain "x86_64".
 

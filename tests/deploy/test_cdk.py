@@ -39,7 +39,7 @@ class Cdk(Case):
     def works(self, source: str, origin: str, store: str = "postgres") -> Project:
         project = self.init("typescript", "cdk", source, origin, store)
         self.fill_in(project)
-        project.run("npx cdk bootstrap")
+        project.run("npx --no-install cdk bootstrap")
         project.run(project.next[2])
         self.assert_synthesised_well(project, source)
         mapping = aws("lambda").get_event_source_mapping(UUID=self.find(project, "Consumer", "AWS::Lambda::EventSourceMapping"))
@@ -61,8 +61,8 @@ class Cdk(Case):
 
     def test_typescript_on_kinesis_from_the_packages(self):
         project = self.works("kinesis", "packages")
-        self.assertIn("Set alarmTopicArn in cdk.json", project.run("! npx cdk synth --context alarmTopicArn= 2>&1"))
-        silent = project.run("npx cdk synth --strict --context alarmTopicArn=none")
+        self.assertIn("Set alarmTopicArn in cdk.json", project.run("! npx --no-install cdk synth --context alarmTopicArn= 2>&1"))
+        silent = project.run("npx --no-install cdk synth --strict --context alarmTopicArn=none")
         self.assertEqual(("AWS::CloudWatch::Alarm" in silent, "AlarmActions" in silent), (True, False))
         self.assertEqual(outputs_of(project.name)["DiscardedRecordsBucket"], self.find(project, "InboxDiscarded", "AWS::S3::Bucket"))
 
@@ -85,7 +85,9 @@ class Cdk(Case):
                 else:
                     (project.folder / "node_modules").symlink_to(installed)
                 self.fill_in(project)
-                project.run(f"mkdir -p dist target/lambda/{project.folder.name} && npx cdk synth --build true --quiet --strict")
+                project.run(
+                    f"mkdir -p dist target/lambda/{project.folder.name} && npx --no-install cdk synth --build true --quiet --strict"
+                )
                 self.assert_synthesised_well(project, source)
 
     def test_operate_zip_adds_the_function_with_the_architecture_in_its_name(self):
@@ -95,7 +97,7 @@ class Cdk(Case):
         project.run(f"mkdir -p target/lambda/{project.name} && touch lambda-inbox-operate-x86_64.zip")
 
         def synthesized(options: str) -> dict:
-            return json.loads(project.run(f"npx cdk synth --build true --json --strict {options}"))
+            return json.loads(project.run(f"npx --no-install cdk synth --build true --json --strict {options}"))
 
         self.assertNotIn("Operate", str(synthesized("")))
         template = synthesized("--context operateZip=lambda-inbox-operate-x86_64.zip")

@@ -17,7 +17,7 @@ VERSION = subprocess.check_output([ROOT / "scripts/dev/version"], text=True).str
 README = (ROOT / "README.md").read_text()
 GUIDE = (ROOT / "docs/guide/installing.md").read_text()
 ADDRESS = re.search("export INBOX_REPO=.*", README)[0]
-COMMANDS = {"Node": "npx lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
+COMMANDS = {"Node": "npx --no-install lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
 SAMPLES = {"Node": "index.js", "Python": "index.py", "Rust": "src/main.rs"}
 SHOWN_IN = {"Node": "packages/node/README.md", "Python": "packages/python/README.md", "Rust": "README.md"}
 IMPORTS = {"Node": "node -e \"require('lambda-inbox/testing')\"", "Python": "python -c 'import lambda_inbox.testing'"}

@@ -69,7 +69,7 @@ class Generated(Case):
         self.assertIn("1 passed", project.run(project.command))
         self.assert_finds(project, ("package.json", "--outdir=dist", "--outdir=dist && no-such-step", "no-such-step.*not found"))
         self.assertEqual(project.run("ls dist"), "release.js\n")
-        project.run("npx tsc")
+        project.run("npx --no-install tsc")
         self.enterContext(project.edited("src/handler.ts", ", strict: true", ""))
         self.assert_finds(
             project,

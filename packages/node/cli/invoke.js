@@ -22,7 +22,9 @@ const WORDS = { duplicate: 'duplicate skipped', duplicates: 'duplicate skipped' 
  */
 async function invoke(file, name) {
   const event = read(file);
-  if (!process.env.DATABASE_URL) console.error('note: DATABASE_URL is not set; for the sandbox: export DATABASE_URL=$(npx lambda-inbox sandbox)');
+  if (!process.env.DATABASE_URL) {
+    console.error('note: DATABASE_URL is not set; for the sandbox: export DATABASE_URL=$(npx --no-install lambda-inbox sandbox)');
+  }
   const handler = await load(name);
   const response = await handler(event, { ...lambdaContext(), printOutcome });
   const failed = response?.batchItemFailures?.length;

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 'use strict';
 
-// The command line: `npx lambda-inbox`.
+// The command line: `npx --no-install lambda-inbox`.
 
 const { spawnSync } = require('node:child_process');
 const { existsSync, readFileSync } = require('node:fs');
@@ -11,7 +11,7 @@ const { init } = require('./init');
 const { invoke } = require('./invoke');
 const { citusScript, migrate, script } = require('./migrate');
 
-const HELP = `Usage: npx lambda-inbox COMMAND
+const HELP = `Usage: npx --no-install lambda-inbox COMMAND
 
   init [FOLDER]         generate a project with a handler, a test and a deployment
     --name NAME         the consumer's name (default: the folder's name)
@@ -99,7 +99,7 @@ function sandbox(args) {
   const [script, sample] = ['sandbox.sh', 'sample.js'].map((name) => readFileSync(`${__dirname}/${name}`, 'utf8'));
   const isModule = existsSync('package.json') && /"type"\s*:\s*"module"/.test(readFileSync('package.json', 'utf8'));
   const files = values['no-sample'] ? [] : [isModule ? 'index.cjs' : 'index.js', sample];
-  const words = ['-c', script, 'npx lambda-inbox sandbox', values.stop ? 'stop' : 'start', ...files];
+  const words = ['-c', script, 'npx --no-install lambda-inbox sandbox', values.stop ? 'stop' : 'start', ...files];
   const { error, status } = spawnSync('bash', words, { stdio: 'inherit' });
   if (error) throw new Error('the sandbox needs bash (on Windows, use WSL)');
   return status === 0 ? 0 : 3;
@@ -107,7 +107,7 @@ function sandbox(args) {
 
 /** @type {(problem: string) => number} */
 function usage(problem) {
-  console.error(`error: ${problem}\nFor the commands and options, run \`npx lambda-inbox --help\`.`);
+  console.error(`error: ${problem}\nFor the commands and options, run \`npx --no-install lambda-inbox --help\`.`);
   return 2;
 }
 

@@ -7,7 +7,7 @@ const { first, literal, schema } = require('../core/ground/sql');
 /** @import { Run } from './connection.js' */
 
 /** No such schema, table or function. */
-const MIGRATE = '; run the migrations (`npx lambda-inbox migrate`), and check the name of the schema';
+const MIGRATE = '; run the migrations (`npx --no-install lambda-inbox migrate`), and check the name of the schema';
 
 /** @type {Record<string, string>} */
 const FIXES = {

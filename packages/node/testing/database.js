@@ -9,13 +9,15 @@ const { unquoted } = require('../core/connection/url');
 const { schemaName } = require('../migrate/script');
 
 const PREFIX = 'lambda_inbox_test_';
+const NO_SERVER =
+  'tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(npx --no-install lambda-inbox sandbox)`';
 
 /**
  * See index.d.ts.
  * @type {typeof import('./index.js').createDatabase}
  */
 async function createDatabase(server = process.env.DATABASE_URL) {
-  if (!server) throw new Error('tests need a Postgres: set DATABASE_URL, for example with `export DATABASE_URL=$(npx lambda-inbox sandbox)`');
+  if (!server) throw new Error(NO_SERVER);
   const name = `${PREFIX}${crypto.randomBytes(8).toString('hex')}`;
   // The scheme and the parameters stay, because the user's own client may read them.
   const url = unquoted(server).replace(/^([\w+]+:\/\/[^/?]*)[^?]*/, `$1/${name}`);

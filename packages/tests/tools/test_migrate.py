@@ -165,7 +165,7 @@ class Migrate(unittest.TestCase):
 
     def test_without_tables_each_client_names_the_command(self):
         database = self.database()
-        for language, clients, program in ("node", NODE, "npx lambda-inbox"), ("python", PYTHON, "python -m lambda_inbox"):
+        for language, clients, program in ("node", NODE, "npx --no-install lambda-inbox"), ("python", PYTHON, "python -m lambda_inbox"):
             for client in clients:
                 with self.subTest(client):
                     consumer = Consumer(language, client, database.url)

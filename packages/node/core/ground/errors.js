@@ -3,8 +3,8 @@
 // Reads errors. Recognises that the inbox's tables are missing, or that the role may not use them.
 
 const FIX =
-  "the inbox cannot be used: run the migrations (`npx lambda-inbox migrate`), check the schema's name and grant the role USAGE on " +
-  'the schema, SELECT and INSERT on its inbox table and EXECUTE on its functions';
+  "the inbox cannot be used: run the migrations (`npx --no-install lambda-inbox migrate`), check the schema's name and grant the role " +
+  'USAGE on the schema, SELECT and INSERT on its inbox table and EXECUTE on its functions';
 
 const AUTHORITY_FIX =
   "the database's certificate authority is unknown: name its PEM file in LAMBDA_INBOX_DB_CA if you use lambda-inbox/connect, or else " +

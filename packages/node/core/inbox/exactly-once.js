@@ -26,8 +26,8 @@ const OFFER = { name: 'exactlyOnce', known: POSTGRES_OPTIONS, defaultMismatch: '
 const ASK_EVERY_MS = 600_000;
 
 const OLD_TABLES =
-  'the inbox cannot compare bodies: run the migrations (`npx lambda-inbox migrate`), and grant the role EXECUTE on the functions ' +
-  'claim_message and look_up';
+  'the inbox cannot compare bodies: run the migrations (`npx --no-install lambda-inbox migrate`), and grant the role EXECUTE on ' +
+  'the functions claim_message and look_up';
 
 /**
  * See index.d.ts. Done is what has committed, as the inbox's table tells, whatever the handler says.

@@ -12,8 +12,8 @@ const { activeTraceparent, untraced } = require('../ground/trace-context');
 /** @import { PublishOptions } from '../../types/outbox.js' */
 
 const FIX =
-  "run the migrations (`npx lambda-inbox migrate`), check the schema's name, and grant the role SELECT, INSERT and UPDATE on the " +
-  'table outbox and USAGE on the sequence outbox_position';
+  "run the migrations (`npx --no-install lambda-inbox migrate`), check the schema's name, and grant the role SELECT, INSERT and " +
+  'UPDATE on the table outbox and USAGE on the sequence outbox_position';
 
 /** No such schema, table, function or column; no right. */
 const NEEDS_FIX = ['3F000', '42P01', '42883', '42703', '42501'];

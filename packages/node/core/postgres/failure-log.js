@@ -15,7 +15,7 @@ const { bytes, literal, schema } = require('../ground/sql');
 const FAILURE_LOG_MS = 1000;
 
 const FAILURE_LOG_FIX =
-  'run the migrations (`npx lambda-inbox migrate`), grant the role INSERT on inbox_failure, or disable the failure log';
+  'run the migrations (`npx --no-install lambda-inbox migrate`), grant the role INSERT on inbox_failure, or disable the failure log';
 
 /**
  * Nothing depends on it: if it cannot be written, the response stays the same.

@@ -11,7 +11,7 @@ const { queryWithRetry } = require('./look-up');
 
 const MISSING =
   "the inbox_commit trigger on the inbox's table was dropped or disabled, so messages could be lost: if the table was restored, " +
-  'disable the event source mapping and recover its keys; otherwise run `npx lambda-inbox migrate`';
+  'disable the event source mapping and recover its keys; otherwise run `npx --no-install lambda-inbox migrate`';
 
 /**
  * Makes a check that asks until it has once found the trigger. To save a round trip, it also returns the result of `accessSql`.

@@ -39,8 +39,8 @@ const CLOCK_TOLERANCE_SECONDS = 60;
 const PLACES = { parked: 'parked', stored: 'stored', due: 'stored' };
 
 const FIX =
-  'this source needs the table inbox_parked; run the migrations (`npx lambda-inbox migrate`), and grant the role SELECT, INSERT, ' +
-  'UPDATE and DELETE on it';
+  'this source needs the table inbox_parked; run the migrations (`npx --no-install lambda-inbox migrate`), and grant the role ' +
+  'SELECT, INSERT, UPDATE and DELETE on it';
 
 /** The table of parked records, for one invocation. */
 class Parking {
