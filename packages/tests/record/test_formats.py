@@ -48,6 +48,9 @@ class Formats(unittest.TestCase):
     def test_each_record_that_version_24_has_kept_runs_once(self) -> None:
         self.each_record_runs_once("24.sql", STORED)
 
+    def test_each_record_that_version_25_has_kept_runs_once(self) -> None:
+        self.each_record_runs_once("25.sql", STORED)
+
     def each_record_runs_once(self, dump: str, stored_events: list[dict]) -> None:
         stored = 2 * len(stored_events)
         for language, client in PACKAGES:

@@ -18,6 +18,7 @@ const VERSION_10: &str = include_str!("../../formats/10.sql");
 const VERSION_18: &str = include_str!("../../formats/18.sql");
 const VERSION_23: &str = include_str!("../../formats/23.sql");
 const VERSION_24: &str = include_str!("../../formats/24.sql");
+const VERSION_25: &str = include_str!("../../formats/25.sql");
 const INVOICES: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
 const TABLES: [&str; 8] = [
     "inbox",
@@ -66,6 +67,11 @@ async fn a_database_of_version_24_opens_whole() {
 }
 
 #[tokio::test]
+async fn a_database_of_version_25_opens_whole() {
+    opens_whole(VERSION_25, &TABLES).await;
+}
+
+#[tokio::test]
 async fn each_record_that_version_10_has_kept_runs_once() {
     each_record_runs_once(&World::on(restore(VERSION_10).await).await, &[]).await;
 }
@@ -83,6 +89,11 @@ async fn each_record_that_version_23_has_kept_runs_once_and_in_order() {
 #[tokio::test]
 async fn each_record_that_version_24_has_kept_runs_once_and_in_order() {
     each_record_runs_once_and_in_order(VERSION_24).await;
+}
+
+#[tokio::test]
+async fn each_record_that_version_25_has_kept_runs_once_and_in_order() {
+    each_record_runs_once_and_in_order(VERSION_25).await;
 }
 
 async fn each_record_runs_once_and_in_order(dump: &str) {
@@ -113,6 +124,11 @@ async fn what_version_23_has_published_is_sent_in_order_and_keeps_its_ids() {
 #[tokio::test]
 async fn what_version_24_has_published_is_sent_in_order_and_keeps_its_ids() {
     published_messages_keep_their_order_and_ids(VERSION_24).await;
+}
+
+#[tokio::test]
+async fn what_version_25_has_published_is_sent_in_order_and_keeps_its_ids() {
+    published_messages_keep_their_order_and_ids(VERSION_25).await;
 }
 
 async fn published_messages_keep_their_order_and_ids(dump: &str) {
