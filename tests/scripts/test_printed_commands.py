@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # Users don't see the tests' commands, and the bundles only repeat the templates.
 NOT_PRINTED = [":!released", ":!tests", ":!packages/tests", ":!*/templates.json"]
 
-NPX = re.compile(r"\bnpx (?!--no-install )[^`\n]+")
+NPX = re.compile(r"\bnpx (?!--no-install\b)[^`\n]+")
 INSTALLERS = (
     r"(?:npm|pnpm|yarn|bun) (?:install|i|add|exec|dlx)|bunx|pip3? install|pipx (?:install|run)|uvx|uv (?:add|tool install|tool run)"
     r"|poetry add|cargo (?:add|install|binstall)"
