@@ -13,7 +13,7 @@ from support import INBOX, ROOT, TESTS, Database
 from support.commands import PATHS
 from support.environment import Environment
 
-from soak.growth import ALLOWANCE, keeps_growing, lows_of, measure
+from soak.growth import ALLOWANCE, RUST_ALLOWANCE, keeps_growing, lows_of, measure
 from soak.traffic import REFUSED, SCHEMA, Traffic
 
 BATCHES = 3000
@@ -76,7 +76,8 @@ def soak(name: str) -> bool:
             print(f"-- {name}\n{log.read_text()[-3000:]}\nFAILED: {error}", flush=True)
             return False
     lows = {resource: lows_of(values) for resource, values in samples.items()}
-    growing = [resource for resource in lows if keeps_growing(lows[resource], ALLOWANCE[resource])]
+    allowance = RUST_ALLOWANCE if name == "rust" else ALLOWANCE
+    growing = [resource for resource in lows if keeps_growing(lows[resource], allowance[resource])]
     lines = [f"-- {name}: " + ", ".join(f"{count} {fault}" for fault, count in faults.items())]
     lines += [f"{resource:12}" + "".join(f"{low:8}" for low in lows[resource]) for resource in lows]
     lines += [f"FAILED: {resource} kept growing" for resource in growing]

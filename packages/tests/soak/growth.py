@@ -5,8 +5,9 @@ from pathlib import Path
 
 PARTS = 10
 # The growth within three parts that still counts as flat. The packages remember up to 10,000 failed ids, which adds about 300 KB.
-# Rust leaks about 10 KB for each connection in `begin_and_raise_depth`, which adds about 950 KB.
 ALLOWANCE = {"memory (KB)": 1500, "heap (KB)": 1500, "descriptors": 2, "threads": 2}
+# Rust has no garbage collector, so this only allows for the allocator's noise. Three parts have at least 90 new connections.
+RUST_ALLOWANCE = ALLOWANCE | {"memory (KB)": 100}
 
 
 def measure(pid: int) -> dict[str, int]:

@@ -1,8 +1,10 @@
 //! With a network, speed is the number of round trips. Timings are never asserted; these are.
 
-use crate::support::{MINUTE, World, many, one, store_effect};
-use lambda_inbox::sqlx::{Connection, PgConnection};
+use crate::support::{MINUTE, World, invoke, many, one, store_effect};
+use lambda_inbox::sqlx::{self, Connection, PgConnection};
+use lambda_inbox::{Message, handler_fn};
 use lambda_inbox_testkit::event::{Record, event};
+use std::process::Command;
 use std::time::Duration;
 
 /// Sends `ids` over a warm connection and counts.
@@ -93,27 +95,70 @@ async fn only_a_suspect_beside_another_message_that_has_come_back_costs_a_look_u
     }
 }
 
-/// No pings, and one round trip to set up a connection.
-#[tokio::test]
-async fn a_first_message_takes_one_round_trip_more_for_its_connection() {
-    let world = World::new().await;
+/// Counts the round trips of a new inbox's first message, without those of the login.
+async fn first_message_round_trips(world: &World, id: &str, delay: Duration) -> u64 {
     let proxy = world.proxy().await;
     // What is sent in a row counts as one.
-    proxy.set_delay(Duration::from_millis(250));
+    proxy.set_delay(delay);
     let _connection = PgConnection::connect_with(&proxy.options(&world.database.options()))
         .await
         .unwrap();
     let connecting = proxy.round_trips();
     proxy.reset_round_trips();
 
-    let service = world
-        .inbox_behind(&proxy)
-        .build()
-        .unwrap()
-        .text_handler(store_effect);
-    let answer = world.deliver(&service, MINUTE, many(["m-1"])).await;
-    assert_eq!(answer, Ok(vec![]));
+    let inbox = world.inbox_behind(&proxy).build().unwrap();
+    let service = inbox.text_handler(store_effect);
+    assert_eq!(world.deliver(&service, MINUTE, one(id)).await, Ok(vec![]));
+    proxy.round_trips() - connecting
+}
 
+/// Reruns a test in a process of its own, unless it already has one, as it does with nextest.
+/// Returns whether it has done so.
+fn reruns_alone(test: &str) -> bool {
+    if std::env::args().any(|argument| argument == "--exact") {
+        return false;
+    }
+    let (_, module) = module_path!().split_once("::").unwrap();
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", &format!("{module}::{test}")])
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("ok. 1 passed"), "{printed}");
+    true
+}
+
+/// The fast set-up leaks memory, so a process uses it only 100 times. The soak measures the memory.
+#[tokio::test]
+async fn the_first_100_connections_are_set_up_in_one_round_trip() {
+    if reruns_alone("the_first_100_connections_are_set_up_in_one_round_trip") {
+        return;
+    }
+    let world = World::new().await;
+    for number in 1..100 {
+        let service = world.inbox().build().unwrap().text_handler(store_effect);
+        let answer = invoke(&service, MINUTE, one(&format!("m-{number}"))).await;
+        assert_eq!(answer, Ok(vec![]));
+    }
     // The set-up with BEGIN and PREPARE, claim, effect, settle, and one more for the effect's first use.
-    assert_eq!(proxy.round_trips(), connecting + 4 + 1);
+    let fast = first_message_round_trips(&world, "m-100", Duration::from_millis(250)).await;
+    assert_eq!(fast, 4 + 1);
+    let slow = first_message_round_trips(&world, "m-101", Duration::from_millis(50)).await;
+    assert_eq!(slow, fast + 15);
+
+    // The slow set-up also keeps a failed `begin()` from ending the message's transaction.
+    let handler = handler_fn(async |message: &Message<String>, tx| {
+        assert!(
+            sqlx::raw_sql("SELECT 1 / 0")
+                .execute(&mut *tx)
+                .await
+                .is_err()
+        );
+        assert!(tx.begin().await.is_err());
+        store_effect(message, tx).await
+    });
+    let service = world.inbox().build().unwrap().text_handler(handler);
+    let answer = world.deliver(&service, MINUTE, one("m-102")).await;
+    assert_eq!(answer, Ok(vec!["m-102".to_owned()]));
+    assert_eq!((world.keys().await, world.effects().await), (101, 101));
 }
