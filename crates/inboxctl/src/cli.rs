@@ -18,7 +18,6 @@ use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, RedriveInput, Reopen};
 use lambda_inbox_store::{citus_script, migration_script};
-use std::io::stdout;
 use std::process::ExitCode;
 
 /// Set up, check and operate lambda-inbox consumers.
@@ -33,7 +32,8 @@ use std::process::ExitCode;
     after_help = "Commands connect to DATABASE_URL. If this machine cannot reach the database, use --function to run
 them in the deployed lambda-inbox-operate function.
 
-Exit codes: 0 success, 1 doctor or verify found a problem, 2 invalid arguments, 3 the command failed"
+Exit codes: 0 success, 1 doctor or verify found a problem, 2 invalid arguments, 3 the command failed,
+141 success, but the output's pipe was closed"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -234,12 +234,15 @@ impl Command {
             Self::Init(command) => command.run(common),
             Self::Sandbox(command) => command.run(common),
             Self::Completions { shell } => {
+                // `generate` panics if it cannot write.
+                let mut script = Vec::new();
                 clap_complete::generate(
                     shell,
                     &mut Cli::with_visible_options(),
                     "inboxctl",
-                    &mut stdout(),
+                    &mut script,
                 );
+                print!("{}", String::from_utf8(script)?);
                 Ok(ExitCode::SUCCESS)
             }
         }

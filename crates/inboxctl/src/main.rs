@@ -1,5 +1,9 @@
 //! `inboxctl`, the command-line tool that sets up, checks and operates lambda-inbox consumers.
 
+// This module comes first, because its macros apply only to the modules after it.
+#[macro_use]
+mod output;
+
 mod aws;
 mod call;
 mod cli;
@@ -14,7 +18,7 @@ mod redis;
 mod ui;
 mod verify;
 
-use std::io::{IsTerminal, stderr};
+use std::io::{ErrorKind, IsTerminal, stderr};
 use std::process::ExitCode;
 
 #[tokio::main]
@@ -22,12 +26,23 @@ async fn main() -> ExitCode {
     let cli = cli::Cli::from_arguments();
     init_logging();
     aws::configure_clients();
-    match cli.command.run(&cli.common).await {
+    match cli.command.run(&cli.common).await.and_then(check_stdout) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {}", lambda_inbox_connect::chain(&*error));
             ExitCode::from(call::EXIT_FAILURE)
         }
+    }
+}
+
+/// Returns the exit code of a command, which is a success only if its output was written too.
+fn check_stdout(code: ExitCode) -> Result<ExitCode, call::Error> {
+    match output::stdout_error() {
+        Some(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(format!("cannot write to standard output: {error}").into())
+        }
+        Some(_) if code == ExitCode::SUCCESS => Ok(output::EXIT_CLOSED_PIPE.into()),
+        _ => Ok(code),
     }
 }
 
@@ -37,6 +52,9 @@ fn init_logging() {
     if !stderr().is_terminal() {
         tracing_subscriber::fmt()
             .with_writer(stderr)
+            // The subscriber would report a closed standard error with the standard `eprintln!`,
+            // which panics.
+            .log_internal_errors(false)
             .with_target(false)
             .with_ansi(false)
             // Hide warnings from `aws_config`, which only repeat our own errors, and from the Redis

@@ -1,6 +1,8 @@
 //! Decodes a file that may not be UTF-8. Windows PowerShell saves files as UTF-16, while EDI
 //! systems and older editors often use Latin-1.
 
+use std::io::{Write, stderr};
+
 /// Decodes the contents of the file `name`, and removes any byte order mark. Prints a note on
 /// standard error if it has to assume Latin-1.
 pub fn decode(bytes: &[u8], name: &str) -> Result<String, String> {
@@ -34,7 +36,9 @@ fn utf8_or_latin1(bytes: &[u8], name: &str) -> String {
         text.extend(chunk.invalid().iter().copied().map(char::from));
     }
     if text.as_bytes() != bytes {
-        eprintln!(
+        // Unlike `eprintln!`, this does not panic if standard error is a closed pipe.
+        let _ = writeln!(
+            stderr(),
             "note: {name} is not UTF-8 and was read as Latin-1; if it has another encoding, convert it to UTF-8"
         );
     }

@@ -14,10 +14,11 @@ tables='CREATE TABLE account (id bigint PRIMARY KEY, balance bigint NOT NULL); I
 home=/tmp/lambda-inbox-sandbox-$UID-$(pwd -P | cksum | cut -d ' ' -f 1)
 data=$home/server/data
 
-say() { printf '%s\n' "$*" >&2; }
+# If standard error is a closed pipe, SIGPIPE ends only the subshell.
+say() { (printf '%s\n' "$*" >&2) || true; }
 has() { command -v "$1" >/dev/null; }
 fail() {
-    tail -n 5 "$home/log" >&2
+    tail -n 5 "$home/log" >&2 || true
     remove
     say "error: $*"
     exit 3
@@ -146,5 +147,6 @@ else
         say "Postgres is running$account. To delete it: $0 --stop"
     fi
     [ ! -t 1 ] || say "To use it: export DATABASE_URL=\$($command)"
-    cat "$home/url"
+    # If standard output is a closed pipe, exit with 141. Without `exit`, bash may replace itself with cat, and die of the signal.
+    cat "$home/url" || exit
 fi

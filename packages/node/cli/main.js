@@ -39,7 +39,11 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
 
 Set LAMBDA_INBOX_SCHEMA to use a schema other than lambda_inbox.
 The sandbox downloads PostgreSQL if it finds none. To use your own, set POSTGRES_BIN to its folder.
-Exit codes: 0 success, 1 a message would be redelivered, 2 invalid arguments, 3 the command failed`;
+Exit codes: 0 success, 1 a message would be redelivered, 2 invalid arguments, 3 the command failed,
+141 success, but the output's pipe was closed`;
+
+/** Shells report the same code for SIGPIPE. */
+const EXIT_CLOSED_PIPE = 141;
 
 /** The commands that only inboxctl has. */
 const OF_INBOXCTL = [
@@ -102,7 +106,7 @@ function sandbox(args) {
   const words = ['-c', script, 'npx --no-install lambda-inbox sandbox', values.stop ? 'stop' : 'start', ...files];
   const { error, status } = spawnSync('bash', words, { stdio: 'inherit' });
   if (error) throw new Error('the sandbox needs bash (on Windows, use WSL)');
-  return status === 0 ? 0 : 3;
+  return status === 0 || status === EXIT_CLOSED_PIPE ? status : 3;
 }
 
 /** @type {(problem: string) => number} */
@@ -119,7 +123,20 @@ function fail(error) {
   return error?.name === 'LambdaInbox.Incomplete' ? 1 : 3;
 }
 
+// A command whose output is lost, as with `| head`, still runs to its end. So it never leaves a change half done, and its exit code
+// still reports a failure.
+/** @type {NodeJS.ErrnoException | undefined} */
+let stdoutError;
+process.stdout.on('error', (error) => (stdoutError ??= error));
+process.stderr.on('error', () => {});
+
+/** @type {(code: number) => never} */
+function exit(code) {
+  if (stdoutError && stdoutError.code !== 'EPIPE') process.exit(fail(stdoutError));
+  process.exit(code || (stdoutError ? EXIT_CLOSED_PIPE : 0));
+}
+
 run(process.argv[2], process.argv.slice(3))
   .catch(fail)
-  // Open connections would keep the process alive.
-  .then((code) => process.stdout.write('', () => process.exit(code)));
+  // Open connections would keep the process alive. A stream emits its error only after it has called the callback.
+  .then((code) => process.stdout.write('', () => setImmediate(exit, code)));

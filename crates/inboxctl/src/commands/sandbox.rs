@@ -2,6 +2,7 @@
 //! script, which the Node and Python packages use too.
 
 use crate::call::{Common, EXIT_FAILURE, Error};
+use crate::output::EXIT_CLOSED_PIPE;
 use crate::print;
 use clap::Args;
 use std::process::{Command, ExitCode, Stdio};
@@ -49,6 +50,9 @@ impl Sandbox {
             .stderr(Stdio::inherit())
             .output()
             .map_err(|error| format!("the sandbox needs bash (on Windows, use WSL): {error}"))?;
+        if output.status.code() == Some(EXIT_CLOSED_PIPE.into()) {
+            return Ok(ExitCode::from(EXIT_CLOSED_PIPE));
+        }
         if !output.status.success() {
             return Ok(ExitCode::from(EXIT_FAILURE));
         }

@@ -2,6 +2,7 @@
 
 use crate::call::{Common, Error};
 use crate::commands::parked::{self, WithParked};
+use crate::output::stdout_error;
 use crate::print::{self, format_count, format_time, table};
 use lambda_inbox_functions::inspect::{Count, Status, StatusRequest};
 use std::io::{IsTerminal, stdout};
@@ -45,7 +46,7 @@ pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error>
                 );
             }
         }
-        if !watch {
+        if !watch || stdout_error().is_some() {
             return Ok(ExitCode::SUCCESS);
         }
         tokio::time::sleep(REFRESH_INTERVAL).await;

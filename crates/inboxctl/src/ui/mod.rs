@@ -6,6 +6,7 @@ mod queries;
 mod server;
 
 use crate::call::{Common, Error, NO_DATABASE, describe_database, has_database};
+use crate::output::stdout_error;
 use crate::print::escape_for_terminal;
 use crate::redis;
 use clap::{Args, ValueEnum};
@@ -134,6 +135,9 @@ impl Ui {
                 "The page for {} is at\n\n  {url}\n\nPress Ctrl-C to stop.",
                 app.data_source_name()
             ),
+        }
+        if stdout_error().is_some() {
+            return Ok(ExitCode::SUCCESS);
         }
         if !app.options.no_open && open::that_detached(&url).is_err() {
             eprintln!("Could not open a browser. Open the address manually.");

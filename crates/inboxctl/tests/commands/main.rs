@@ -7,6 +7,8 @@
 )]
 
 mod account;
+#[cfg(unix)]
+mod closed_pipe;
 mod doctor;
 mod dynamodb;
 mod function;

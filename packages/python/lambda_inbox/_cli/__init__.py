@@ -12,6 +12,7 @@ from .._core.ground.migration_script import citus_script, schema_name
 from ..migrate import migrate, migration_script, migration_statement
 from .init import add_init_options, init
 from .invoke import invoke
+from .output import EXIT_CLOSED_PIPE, tolerate_closed_pipe
 from .prune import prune
 
 PROGRAM = "python -m lambda_inbox"
@@ -23,6 +24,12 @@ OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "park
 
 
 def main() -> int:
+    stdout = tolerate_closed_pipe("stdout")
+    tolerate_closed_pipe("stderr")
+    return _run() or (EXIT_CLOSED_PIPE if stdout and stdout.has_lost_data else 0)
+
+
+def _run() -> int:
     if len(sys.argv) > 1 and sys.argv[1] in OF_INBOXCTL:
         print(
             f'error: "{sys.argv[1]}" is part of inboxctl, which works for all languages: run `inboxctl {sys.argv[1]}`; '
@@ -63,7 +70,8 @@ def _parser() -> argparse.ArgumentParser:
         PROGRAM,
         epilog="Set LAMBDA_INBOX_SCHEMA to use a schema other than lambda_inbox. "
         "The sandbox downloads PostgreSQL if it finds none. To use your own, set POSTGRES_BIN to its folder. "
-        "Exit codes: 0 success, 1 a message would be redelivered, 2 invalid arguments, 3 the command failed",
+        "Exit codes: 0 success, 1 a message would be redelivered, 2 invalid arguments, 3 the command failed, "
+        "141 success, but the output's pipe was closed",
     )
     parser.add_argument("-V", "--version", action="version", version=f"lambda-inbox {VERSION}", help="print the version")
     commands = parser.add_subparsers(title="commands", dest="command", required=True)
@@ -109,6 +117,7 @@ def _parser() -> argparse.ArgumentParser:
 def _write(text: str) -> None:
     """Writes bytes, because on Windows a text stream would change the line ends and the encoding of the SQL."""
     sys.stdout.buffer.write(text.encode())
+    sys.stdout.buffer.flush()
 
 
 def _migrate() -> str:
@@ -122,5 +131,5 @@ def _sandbox(arguments: argparse.Namespace) -> int:
         raise RuntimeError("the sandbox needs bash (on Windows, use WSL)")
     text, sample = (Path(__file__).with_name(name).read_text("utf-8") for name in ("sandbox.sh", "sample.py"))
     files = [] if arguments.no_sample else ["index.py", sample]
-    failed = subprocess.call(["bash", "-c", text, f"{PROGRAM} sandbox", "stop" if arguments.stop else "start", *files])
-    return 3 if failed else 0
+    code = subprocess.call(["bash", "-c", text, f"{PROGRAM} sandbox", "stop" if arguments.stop else "start", *files])
+    return code if code in (0, EXIT_CLOSED_PIPE) else 3

@@ -3,7 +3,6 @@
 use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::report::Report;
 use crate::print::{escape_for_terminal, pluralize};
-use anstream::println;
 use clap::builder::styling::{AnsiColor, Style};
 
 const DIM: Style = Style::new().dimmed();
@@ -16,13 +15,13 @@ pub(crate) fn report(report: &Report, checked: &[String]) {
         print_finding(finding);
     }
     for (title, lines) in report.remarks() {
-        println!("{DIM}{title}:{DIM:#}");
+        anstream::println!("{DIM}{title}:{DIM:#}");
         for line in lines {
-            println!("{DIM}  {}{DIM:#}", escape_for_ci(&line));
+            anstream::println!("{DIM}  {}{DIM:#}", escape_for_ci(&line));
         }
-        println!();
+        anstream::println!();
     }
-    println!("{}", summary(report, checked));
+    anstream::println!("{}", summary(report, checked));
 }
 
 fn print_finding(finding: &Finding) {
@@ -34,19 +33,19 @@ fn print_finding(finding: &Finding) {
     let style = colour.on_default().bold();
     let subject = escape_for_ci(&finding.subject);
     let code = finding.code;
-    println!("{style}{label}{style:#} {BOLD}{subject}{BOLD:#} {DIM}{code}{DIM:#}");
+    anstream::println!("{style}{label}{style:#} {BOLD}{subject}{BOLD:#} {DIM}{code}{DIM:#}");
     if let (Some(file), Some(line)) = (&finding.location.file, finding.location.line) {
-        println!("  {DIM}{}:{line}{DIM:#}", escape_for_ci(file));
+        anstream::println!("  {DIM}{}:{line}{DIM:#}", escape_for_ci(file));
     }
-    println!(
+    anstream::println!(
         "  {}\n  {}\n",
         escape_for_ci(&finding.seen),
         escape_for_ci(&finding.why)
     );
     for line in finding.fix.lines() {
-        println!("    {}", escape_for_ci(line));
+        anstream::println!("    {}", escape_for_ci(line));
     }
-    println!();
+    anstream::println!();
 }
 
 /// Escapes text from a template so that it stays on one line and cannot act as a CI command. CI
