@@ -208,8 +208,9 @@ table! {
         AWS_REGION = "AWS_REGION", Exact("a region");
         /// The region to use for queues if `AWS_REGION` is unset.
         AWS_DEFAULT_REGION = "AWS_DEFAULT_REGION", Exact("a region");
-        /// The trace header for published messages, if neither the incoming message nor the
-        /// invocation's context has one.
+        /// The invocation's trace header, if its context has none. A published message gets this
+        /// header if the incoming message has none, and otherwise only its `Lineage`, in a batch of
+        /// one.
         TRACE_ID = "_X_AMZN_TRACE_ID", Exact("a trace header");
         /// The endpoint of an emulator. Service-specific variables such as `AWS_ENDPOINT_URL_SQS`
         /// are also supported.

@@ -17,6 +17,7 @@ const { processSqsBatch } = require('./service');
 async function route(engine, event) {
   const { settings, context, spans } = engine.invocation;
   const { messages, isStream } = read(event, settings.reading);
+  engine.invocation.batchSize = messages.length;
 
   return spans.batch(messages, async () => {
     // The test helper `deliver` checks that the function is connected to the test's database.

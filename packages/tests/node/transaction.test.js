@@ -332,6 +332,26 @@ test('a published message has the trace of its own invocation, if these run at o
   assert.deepEqual(rows.map(({ body, trace }) => `${body} ${trace}`).sort(), ['a Root=a', 'b Root=b']);
 });
 
+test('a batch of one forwards the raised count by which Lambda stops a loop', async (t) => {
+  const inbox = createInbox('looping', shop.pool);
+  const queue = 'arn:aws:sqs:eu-central-1:111122223333:looping';
+  const single = inbox.handler(async (_, tx) => void (await inbox.publish(tx, queue, 'again')));
+  const bulk = inbox.bulkHandler(async (messages, tx) => {
+    for (const causedBy of messages) await inbox.publish(tx, queue, 'again', { causedBy });
+  });
+  t.after(() => delete process.env._X_AMZN_TRACE_ID);
+  for (const { name, batch_size: size, record, invocation, published } of require('../../../tests/conformance/traces/lineage.json')) {
+    for (const [handler, isInContext] of [[single, false], [single, true], [bulk, false], [bulk, true]]) {
+      const event = { Records: Array.from({ length: size }, () => sqsEvent({}).Records[0]) };
+      if (record !== null) for (const { attributes } of event.Records) attributes.AWSTraceHeader = record;
+      process.env._X_AMZN_TRACE_ID = isInContext ? '' : invocation;
+      await handler(event, isInContext ? { xRayTraceId: invocation } : {});
+      const rows = await shop.database.query(`DELETE FROM lambda_inbox.outbox WHERE destination = '${queue}' RETURNING trace`);
+      assert.deepEqual(rows.map(({ trace }) => trace), Array(size).fill(published), name);
+    }
+  }
+});
+
 test('idempotencyKey can be copied and assigned like the other properties of a message', async () => {
   const seen = [];
   const handler = inboxOn(shop.pool).handler(async (message) => {

@@ -264,7 +264,8 @@ fn estimated_size(body: &str, attributes: &str) -> usize {
 /// relay run. In a test, check the result with `SELECT destination, body FROM lambda_inbox.outbox`.
 ///
 /// The X-Ray trace header is forwarded to queues, but not to topics. Lambda uses it to stop a
-/// recursive loop after about 16 invocations.
+/// recursive loop after about 16 invocations, but may miss a loop whose batches have several
+/// messages.
 ///
 /// Control characters are accepted, so that a customer's data cannot make your transaction fail.
 /// SQS rejects such a message later, and it is then parked (set aside for an operator).

@@ -72,6 +72,8 @@ struct HandlerCall {
     is_direct: bool,
     /// The message that is being handled, if the transaction has only one.
     message: Option<(Arc<Entry>, Arc<RawRecord>)>,
+    /// The number of records in the invocation's event.
+    batch_size: usize,
     id_scheme: OutboxIds,
     is_bulk: bool,
     /// How many messages the handler has published so far in each series.
@@ -121,6 +123,7 @@ impl Scope {
         published: &Arc<Published>,
         claim: &mut Claim,
         message: Option<(Arc<Entry>, Arc<RawRecord>)>,
+        batch_size: usize,
         id_scheme: OutboxIds,
         is_bulk: bool,
     ) -> Self {
@@ -128,6 +131,7 @@ impl Scope {
             connection_address: memory_address(claim.connection()),
             is_direct: claim.pooler() == Pooler::None,
             message,
+            batch_size,
             id_scheme,
             is_bulk,
             counts: Mutex::default(),
@@ -196,15 +200,23 @@ impl Scope {
 
     /// Returns the trace header of the handled message, or else that of the invocation.
     ///
-    /// The header must be forwarded, because it carries the invocation count for Lambda's recursive
-    /// loop detection. If a handler keeps publishing to its own queue, each message has a new key,
-    /// so only Lambda can stop the loop.
+    /// Lambda's recursive loop detection counts invocations in the `Lineage` field, which it raises
+    /// only in the invocation's header. So that field is copied, but only for a batch of one. AWS
+    /// does not document the count of a batch that mixes several chains of messages, and another
+    /// chain's count could stop a workflow that is not a loop.
     pub(super) fn trace(&self) -> Option<String> {
-        let message = self.call.as_ref().and_then(|call| call.message.as_ref());
-        let header = message.and_then(|(_, raw)| raw.trace_header.clone());
-        let header = header.or_else(|| INVOCATION_TRACE.try_with(Clone::clone).ok()?);
-        let header = header.or_else(|| TRACE_ID.in_env());
-        header.filter(|header| !header.is_empty())
+        let invocation = INVOCATION_TRACE.try_with(Clone::clone).ok().flatten();
+        let invocation = invocation.or_else(|| TRACE_ID.in_env());
+        let call = self.call.as_deref();
+        let record = call.and_then(|call| call.message.as_ref()?.1.trace_header.as_deref());
+        let Some(record) = record.filter(|header| !header.is_empty()) else {
+            return invocation.filter(|header| !header.is_empty());
+        };
+        let is_batch_of_one = call.is_some_and(|call| call.batch_size == 1);
+        Some(match invocation.as_deref().and_then(lineage) {
+            Some(raised) if is_batch_of_one => with_lineage(record, raised),
+            _ => record.to_owned(),
+        })
     }
 
     /// Records the id of a published message, so that it can be sent after the commit.
@@ -232,4 +244,18 @@ impl HandlerCall {
 
 fn memory_address(connection: &PgConnection) -> usize {
     std::ptr::from_ref(connection).addr()
+}
+
+/// Returns the `Lineage` field of a trace header, including its name.
+fn lineage(header: &str) -> Option<&str> {
+    let mut fields = header.split(';').map(str::trim);
+    fields.find(|field| field.starts_with("Lineage="))
+}
+
+/// Replaces the `Lineage` field of a trace header, or appends it if there is none.
+fn with_lineage(header: &str, field: &str) -> String {
+    match lineage(header) {
+        Some(old) => header.replacen(old, field, 1),
+        None => format!("{};{field}", header.trim_end_matches(';')),
+    }
 }

@@ -172,7 +172,15 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         } else {
             None
         };
-        Scope::new(&batch.published, claim, only_message, scheme, self.is_bulk)
+        let batch_size = batch.records.len();
+        Scope::new(
+            &batch.published,
+            claim,
+            only_message,
+            batch_size,
+            scheme,
+            self.is_bulk,
+        )
     }
 
     /// Calls the user's handler and returns its result, unless one of its

@@ -21,6 +21,7 @@ const { isBeforeClaim } = require('../record/state');
  * @property {Settings} settings
  * @property {Log} log
  * @property {any} context Lambda's. The command `invoke` adds `printOutcome`, and the test helper also `lambdaInbox`.
+ * @property {number} [batchSize] The number of records in the event, once it has been read.
  * @property {number} time How long it may take.
  * @property {number} ends
  * @property {import('./turns.js').Progress} progress

@@ -3,6 +3,7 @@
 // What a bulk handler gets, and how it names a message: as one that has failed, or as the cause of a publication.
 
 const { decode } = require('../source/body');
+const { traceHeaderFor } = require('../outbox/outbox');
 const { messageOf, origins } = require('../record/inbox-message');
 const { BulkError } = require('./error');
 const { setValues } = require('./sql');
@@ -28,24 +29,24 @@ class Origin {
   #published = {};
 
   /**
-   * @param {string} consumer
+   * @param {Invocation} invocation
    * @param {Message} message
    */
-  constructor(consumer, message) {
-    this.consumer = consumer;
+  constructor(invocation, message) {
+    this.invocation = invocation;
     this.message = message;
   }
 
   /** @returns {string | undefined} */
   get trace() {
-    return /** @type {any} */ (this.message.record.attributes)?.AWSTraceHeader;
+    return traceHeaderFor(this.invocation, this.message.record);
   }
 
   /** Counts a publication, and returns the first arguments of publish_for. @param {string} destination */
   count(destination) {
     const earlier = this.#published[destination] ?? 0;
     this.#published[destination] = earlier + 1;
-    return `${setValues(this.consumer, [this.message])}, ${earlier}`;
+    return `${setValues(this.invocation.consumer, [this.message])}, ${earlier}`;
   }
 }
 
@@ -56,7 +57,8 @@ class Origin {
  * @param {Parameters<typeof decode>[1]} options
  * @param {(messages: InboxMessage<any>[]) => unknown} handle
  */
-async function runSet({ consumer, context }, standIn, options, handle) {
+async function runSet(invocation, standIn, options, handle) {
+  const { consumer, context } = invocation;
   const members = standIn.members ?? [standIn];
   /** @param {[Message, unknown][]} failed */
   const errorOf = (failed) => (standIn.members ? new SomeFailed(failed) : failed[0][1]);
@@ -66,7 +68,7 @@ async function runSet({ consumer, context }, standIn, options, handle) {
   for (const member of members) {
     try {
       const given = messageOf(consumer, member, await decode(member, options), context);
-      origins.set(given.key, new Origin(consumer, member));
+      origins.set(given.key, new Origin(invocation, member));
       messages.push(given);
     } catch (error) {
       unread.push([member, error]);

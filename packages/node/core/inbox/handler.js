@@ -9,6 +9,7 @@ const { context } = require('../clients/run');
 const { hasState } = require('../ground/errors');
 const { caller } = require('../ground/place');
 const { first } = require('../ground/sql');
+const { traceHeaderFor } = require('../outbox/outbox');
 const { Writes } = require('../postgres/writes');
 const { checkResult } = require('./result');
 
@@ -42,9 +43,7 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
       /** @param {unknown} name */
       const note = (name) => void (asked = isStronger(levelOf(name), asked) ? String(levelOf(name)) : asked);
       const tx = client.watchNested?.(given, { note, queries }) ?? given;
-      const trace = !isBulk && /** @type {any} */ (message.record.attributes)?.AWSTraceHeader;
-      // On Managed Instances only the context has the trace of the invocation.
-      const published = publications.open(run, tx, trace || invocation.context?.xRayTraceId || undefined);
+      const published = publications.open(run, tx, traceHeaderFor(invocation, isBulk ? undefined : message.record));
       queries.onLate = () => {
         const place = caller();
         run.committed.then((hasCommitted) => hasCommitted && run.warn(LATE, place));

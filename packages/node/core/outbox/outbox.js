@@ -89,4 +89,24 @@ function checkClient(client, option) {
   }
 }
 
-module.exports = { Outbox };
+const LINEAGE = /(?<=^|;| )Lineage=[^; ]*/;
+
+/**
+ * Returns the X-Ray header for what a message's handler publishes: the record's header, or else the invocation's.
+ *
+ * Lambda's recursive loop detection counts invocations in the `Lineage` field, which it raises only in the invocation's header. So that
+ * field is copied, but only for a batch of one. AWS does not document the count of a batch that mixes several chains of messages, and
+ * another chain's count could stop a workflow that is not a loop.
+ * @type {(invocation: { context: any, batchSize?: number }, record?: { attributes?: any }) => string | undefined}
+ */
+function traceHeaderFor({ context, batchSize }, record) {
+  // On Managed Instances, only the context has the invocation's header.
+  const invocationHeader = context?.xRayTraceId || process.env._X_AMZN_TRACE_ID;
+  const header = record?.attributes?.AWSTraceHeader;
+  if (!header || typeof header !== 'string') return invocationHeader;
+  const raised = batchSize === 1 && LINEAGE.exec(invocationHeader ?? '')?.[0];
+  if (!raised) return header;
+  return LINEAGE.test(header) ? header.replace(LINEAGE, () => raised) : `${header.replace(/;+$/, '')};${raised}`;
+}
+
+module.exports = { Outbox, traceHeaderFor };

@@ -16,6 +16,7 @@ async def route(engine: PostgresEngine, event: object) -> dict[str, Any]:
     """Parses an event into messages with their keys, and processes them within the batch's span."""
     invocation = engine.invocation
     messages, is_stream = read_event(event, invocation.settings.reading)
+    invocation.batch_size = len(messages)
 
     with invocation.spans.batch(messages):
         # The test helper `deliver` checks that the function is connected to the test's database.

@@ -1,11 +1,14 @@
 //! Messages for other services are stored with the effect, or not at all.
 
 use crate::support::{MINUTE, World, many, one, store_effect};
+use lambda_inbox::lambda_runtime::{Context, LambdaEvent};
 use lambda_inbox::outbox::{self, Outgoing};
 use lambda_inbox::sqlx::{self, PgConnection, Row};
-use lambda_inbox::{HandlerError, Message, Outcome};
+use lambda_inbox::{HandlerError, InboxEvent, Message, Outcome};
 use lambda_inbox_testkit::event::{Record, event};
+use serde_json::Value;
 use std::time::Duration;
+use tower::ServiceExt;
 
 const QUEUE: &str = "https://sqs.eu-central-1.amazonaws.com/111122223333/invoices";
 const FIFO: &str = "arn:aws:sqs:eu-central-1:111122223333:invoices.fifo";
@@ -175,17 +178,31 @@ async fn attribute_names_and_sizes_are_held_against_what_the_destination_takes()
 }
 
 #[tokio::test]
-async fn a_published_message_keeps_the_count_by_which_lambda_stops_a_loop() {
+async fn a_batch_of_one_forwards_the_raised_count_by_which_lambda_stops_a_loop() {
+    let cases = include_str!("../../../../../tests/conformance/traces/lineage.json");
+    let cases: Vec<Value> = serde_json::from_str(cases).unwrap();
     let world = World::new().await;
     let service = world.inbox().build().unwrap().text_handler(tell_the_next);
-    let record = Record::new("x").trace_header("Root=1-a-b;Lineage=15:0a1b2c3d:14;Sampled=1");
-    world
-        .deliver(&service, MINUTE, event([record.to_value()]))
-        .await
-        .unwrap();
-    let trace = sqlx::query_scalar("SELECT trace FROM lambda_inbox.outbox");
-    let trace: String = trace.fetch_one(&mut *world.shared().await).await.unwrap();
-    assert_eq!(trace, "Root=1-a-b;Lineage=15:0a1b2c3d:14;Sampled=1");
+    for (number, case) in cases.iter().enumerate() {
+        let batch_size = case["batch_size"].as_u64().unwrap();
+        let records = (0..batch_size).map(|position| {
+            let record = Record::new(format!("{number}-{position}"));
+            match case["record"].as_str() {
+                Some(header) => record.trace_header(header),
+                None => record,
+            }
+        });
+        let event = InboxEvent::from_json(event(records).to_string()).unwrap();
+        let mut context = Context::default();
+        context.xray_trace_id = case["invocation"].as_str().map(str::to_owned);
+        let invocation = service.clone().oneshot(LambdaEvent::new(event, context));
+        invocation.await.unwrap();
+
+        let traces = sqlx::query_scalar("DELETE FROM lambda_inbox.outbox RETURNING trace");
+        let traces: Vec<String> = traces.fetch_all(&mut *world.shared().await).await.unwrap();
+        let expected = vec![case["published"].as_str().unwrap(); batch_size as usize];
+        assert_eq!(traces, expected, "{}", case["name"]);
+    }
 }
 
 /// The outbox may send a message twice, and SQS then gives the second copy another MessageId.

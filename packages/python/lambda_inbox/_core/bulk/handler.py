@@ -10,6 +10,7 @@ from typing import Any
 from ..batch.invocation import Invocation
 from ..ground.errors import real_error
 from ..key.key import system_attribute
+from ..outbox.outbox import trace_header_for
 from ..record.inbox_message import InboxMessage, _LazyMessage, message_for, origin_of
 from ..record.messages import Message
 from .sql import set_values
@@ -39,11 +40,12 @@ class Origin:
 
     def __init__(self, invocation: Invocation, message: Message):
         self.consumer, self.context, self.message = invocation.consumer, invocation.context, message
+        self._batch_size = invocation.batch_size
         self._published: dict[str, int] = {}
 
     @property
     def trace(self) -> str:
-        return system_attribute(self.message.record, "AWSTraceHeader")
+        return trace_header_for(system_attribute(self.message.record, "AWSTraceHeader"), self._batch_size)
 
     def count(self, destination: str) -> str:
         """Counts a publication, and returns the first arguments of publish_for."""

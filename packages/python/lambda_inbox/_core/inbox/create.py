@@ -23,7 +23,7 @@ from ..ground.function import function_of, is_async_def, signature_of
 from ..ground.place import place_of
 from ..ground.threads import within
 from ..key.key import system_attribute
-from ..outbox.outbox import Outbox
+from ..outbox.outbox import Outbox, trace_header_for
 from ..outcome.actions import STAYS_OPEN
 from ..postgres.checks import own_names
 from ..postgres.engine import PostgresEngine
@@ -123,7 +123,7 @@ class Inbox(Generic[Body, Tx, IsAsync]):
 
         def run(message: Message, tx: Any, invocation: Invocation) -> Any:
             body = decode(message, schema=self._schema, json=self._is_json)
-            _trace.set(system_attribute(message.record, "AWSTraceHeader") or None)
+            _trace.set(trace_header_for(system_attribute(message.record, "AWSTraceHeader"), invocation.batch_size))
             return call(message_for(message, body, invocation), tx)
 
         return self._function(handler, run, PostgresEngine)

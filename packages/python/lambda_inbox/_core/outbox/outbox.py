@@ -6,6 +6,7 @@ Many functions publish nothing, so the modules that do the work are loaded at th
 from __future__ import annotations
 
 import os
+import re
 from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
@@ -17,6 +18,22 @@ if TYPE_CHECKING:
 
 # A program may publish and never call `send`. What we do not remember waits for the relay.
 REMEMBERED_MAX = 20_000
+
+LINEAGE = r"(?<![^; ])Lineage=[^; ]*"
+
+
+def trace_header_for(record_header: str, batch_size: int) -> str:
+    """Returns the X-Ray header for what a message's handler publishes. If it is empty, `publish` uses the invocation's header.
+
+    Lambda's recursive loop detection counts invocations in the `Lineage` field, which it raises only in the invocation's header. So that
+    field is copied, but only for a batch of one. AWS does not document the count of a batch that mixes several chains of messages, and
+    another chain's count could stop a workflow that is not a loop.
+    """
+    if not record_header or batch_size != 1 or not (raised := re.search(LINEAGE, os.environ.get("_X_AMZN_TRACE_ID", ""))):
+        return record_header
+    if old := re.search(LINEAGE, record_header):
+        return record_header.replace(old[0], raised[0], 1)
+    return f"{record_header.rstrip(';')};{raised[0]}"
 
 
 class Outbox:
