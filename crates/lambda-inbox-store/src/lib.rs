@@ -18,6 +18,7 @@
 //! The SQL for the inbox's tables is in this crate, which does not call the Lambda runtime or the
 //! AWS SDK. It requires PostgreSQL 14 or later, for `client_connection_check_interval`.
 
+mod calls;
 mod claim;
 mod connection;
 mod error;
@@ -31,6 +32,7 @@ mod schema;
 mod sql;
 mod tables;
 
+pub use calls::{CallAttempt, CallRecordError, CallState};
 pub use claim::{
     BoundaryViolation, CarriedOver, Claim, ClaimOrConnection, ClaimResult, Failure, FreshRow,
     Hints, Limits, Next, RowClaim, Settled, Statement, StatementError, nested,

@@ -75,6 +75,8 @@ pub(crate) struct Shared {
     slots: Arc<Semaphore>,
     /// The connections that are waiting to be reused, with the most recently used last.
     idle: Mutex<Vec<Session>>,
+    /// The connection that records [calls](crate::calls). It does not need a slot.
+    pub(crate) spare: tokio::sync::Mutex<Option<PgConnection>>,
     /// The settings that the database role needs behind a pooler but lacks. They are looked up
     /// once.
     missing_settings: OnceLock<MissingSettings>,
@@ -121,6 +123,7 @@ impl Store {
                 insert_strategy: InsertStrategy::default(),
                 slots: Arc::new(slots),
                 idle: Mutex::default(),
+                spare: tokio::sync::Mutex::default(),
                 missing_settings: OnceLock::new(),
             }),
         }
@@ -146,6 +149,9 @@ impl Store {
     pub fn forget_connections(&self) {
         let sessions = std::mem::take(&mut *self.shared.lock_idle());
         drop(sessions);
+        if let Ok(mut spare) = self.shared.spare.try_lock() {
+            *spare = None;
+        }
         self.shared.route.connector.forget();
     }
 
@@ -181,8 +187,8 @@ impl Store {
         Ok(())
     }
 
-    /// Opens an extra connection, which does not count towards the connection limit and is never
-    /// reused. Use it for work that must not delay messages.
+    /// Opens an extra connection, which does not count towards the connection limit and never
+    /// holds a claim. Use it for work that must not delay messages.
     ///
     /// # Errors
     /// `StoreError` at `Stage::Connect` if no connection is made within five seconds.
@@ -242,6 +248,12 @@ impl fmt::Debug for Slot {
 }
 
 impl Slot {
+    /// Returns the store that this slot belongs to.
+    pub fn store(&self) -> Store {
+        let shared = Arc::clone(&self.shared);
+        Store { shared }
+    }
+
     /// Returns an idle connection, or opens a new one if there is none.
     ///
     /// An idle connection may have died. If its first statement fails and [`Connection::is_reused`]

@@ -143,7 +143,7 @@ impl Run<'_> {
 
     /// Stops the run unless there is time for another batch, which is assumed to take up to twice
     /// as long as the slowest batch so far.
-    fn check_time_left(&self) -> Result<(), EarlyExit> {
+    pub(super) fn check_time_left(&self) -> Result<(), EarlyExit> {
         let time_left = self.time_left();
         if time_left.is_zero() || time_left < self.slowest_batch * 2 {
             return Err(EarlyExit::Stopped(Stopped::Deadline));

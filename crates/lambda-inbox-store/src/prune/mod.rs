@@ -7,6 +7,7 @@
 //! The prune runs concurrently with claims: it deletes in short transactions, it skips locked rows,
 //! and it takes no table lock that a claim would wait for. `run.rs` has the steps of a run.
 
+mod calls;
 mod declared;
 mod delete;
 mod partitions;

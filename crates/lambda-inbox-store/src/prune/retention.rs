@@ -189,6 +189,13 @@ impl RetentionParams {
         }
     }
 
+    /// Returns the longest retention of any consumer that is pruned.
+    pub(super) fn longest_seconds(&self) -> f64 {
+        let of_others = self.prunes_all.then_some(self.default_seconds);
+        let all = self.seconds.iter().copied().chain(of_others);
+        all.reduce(f64::max).unwrap_or(self.default_seconds)
+    }
+
     /// Returns whether this consumer's keys are pruned.
     pub(super) fn prunes(&self, consumer: &str) -> bool {
         self.prunes_all || self.consumers.iter().any(|name| name == consumer)

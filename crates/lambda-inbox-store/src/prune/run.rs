@@ -79,16 +79,19 @@ impl<'a> Run<'a> {
         self.wait_for_other_runs().await?;
         let synced = self.sync_retentions().await;
         synced.map_err(|error| self.classify_error(error))?;
-        match time_ordered::exists(self.connection, self.schema).await {
-            Ok(false) => {}
-            Ok(true) => match self.maintain_partitions().await {
+        let is_time_ordered = time_ordered::exists(self.connection, self.schema).await;
+        let is_time_ordered = is_time_ordered.map_err(|error| self.classify_error(error))?;
+        if is_time_ordered {
+            match self.maintain_partitions().await {
                 Ok(()) => {}
                 Err(error) if error.is_timeout_or_deadlock() => return Err(self.classify_timeout()),
                 Err(error) => return Err(EarlyExit::Failed(error.into())),
-            },
-            Err(error) => return Err(self.classify_error(error)),
+            }
         }
         self.delete_expired_keys().await?;
+        if is_time_ordered {
+            self.delete_expired_results().await?;
+        }
         self.prune_failure_log_and_outbox().await
     }
 

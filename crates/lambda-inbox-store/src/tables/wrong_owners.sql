@@ -13,18 +13,20 @@ WITH inbox AS (
         relowner, owner, false
     FROM pg_class, inbox
     WHERE relnamespace = schema AND relkind IN ('r', 'p', 'S') AND relname IN (
-        'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'inbox_retention', 'inbox_two_phase', 'migration', 'outbox',
-        'outbox_position', 'outbox_salt')
+        'inbox_call', 'inbox_failure', 'inbox_flush', 'inbox_parked', 'inbox_reader', 'inbox_retention', 'inbox_two_phase', 'migration',
+        'outbox', 'outbox_position', 'outbox_salt')
     UNION ALL
     SELECT 'FUNCTION', format('%s.%s', schema::regnamespace, signature), proowner, owner, false
     FROM pg_proc, inbox, format('%s(%s)', proname, oidvectortypes(proargtypes)) AS signature
     WHERE pronamespace = schema AND signature IN (
+        'begin_call(text, text, text, uuid, double precision, uuid)',
         'check_consumer(text, text, text, text[])',
         'check_prune(text[], text)',
         'claim(text, text, text, timestamp with time zone, text, interval)',
         'claim_message(text, text, text, bytea, timestamp with time zone, text, interval, interval, text, boolean)',
         'claim_set(text, jsonb, interval, interval)',
         'commit_in_two_phases()',
+        'end_call(text, text, text, uuid, bytea)',
         'failed_before(text, uuid[])',
         'find_unsent(text, text)',
         'flush()',
@@ -38,6 +40,7 @@ WITH inbox AS (
         'lane_of(text, text)',
         'last_commit(text)',
         'let_only_the_inbox_commit(regclass)',
+        'lock_call(text, text, text)',
         'lock_unsent(uuid[], xid8[], interval)',
         'log_failure(text, bytea, bytea, bytea, text, text, bytea, integer)',
         'look_up(text, text, text, bytea)',
@@ -58,6 +61,7 @@ WITH inbox AS (
         'place_published()',
         'prove(text, boolean)',
         'prune(text[], interval, interval, integer, text)',
+        'prune_calls(text[], timestamp with time zone, integer)',
         'prune_figures(text[])',
         'prune_log(text, interval, text[], integer, text)',
         'prune_turns(text[], text)',
@@ -66,6 +70,7 @@ WITH inbox AS (
         'readable(bytea)',
         'refuse_other_commits()',
         'release_records(uuid[], uuid[])',
+        'resolve_call(uuid, boolean, text)',
         'seconds_of(text, interval)',
         'session_waits()',
         'shared_names(text)',
@@ -75,6 +80,7 @@ WITH inbox AS (
         'take_due(text, bigint)',
         'take_from(bytea, text, bigint, boolean, bigint, boolean)',
         'take_records(text, bigint, boolean, bigint, boolean)',
+        'unknown_calls(text, uuid, integer)',
         'waiting_in(text, bigint, bigint, integer)',
         'waiting_sources(text)',
         'why_unsendable(text, text, jsonb, text, integer, integer)')

@@ -60,6 +60,7 @@ async fn the_bookkeeping_stays_out_of_the_users_own() {
         tables,
         [
             "inbox_x.inbox",
+            "inbox_x.inbox_call",
             "inbox_x.inbox_failure",
             "inbox_x.inbox_parked",
             "inbox_x.inbox_reader",

@@ -46,7 +46,7 @@ pub(crate) struct Batch {
     /// The tracing span of the batch, which is the parent of each message's span.
     pub(crate) span: Span,
     /// Decides whether a handler may start, and when it is stopped.
-    pub(crate) timekeeper: Timekeeper,
+    pub(crate) timekeeper: Arc<Timekeeper>,
     /// The maximum number of messages that run at once.
     pub(crate) worker_count: usize,
     /// What the handlers have written to the outbox.
@@ -73,7 +73,7 @@ impl Batch {
         let allows_long_turns = turns::allows_long_turns(rolls_back, is_sqs, &receive_counts);
         Self {
             worker_count: turns::worker_count(is_sqs, &receive_counts, settings.connections.get()),
-            timekeeper: Timekeeper::new(deadline.clone(), allows_long_turns),
+            timekeeper: Arc::new(Timekeeper::new(deadline.clone(), allows_long_turns)),
             span: span::batch_span(&settings.consumer, &records),
             published: Published::new(settings.table.schema.clone()),
             settings,

@@ -160,13 +160,30 @@ impl Snapshot {
     }
 }
 
+/// Returns whether a handler may start a call with `once`. If time runs out during a call, its
+/// outcome is unknown.
+///
+/// The call needs twice the duration of the invocation's longest call. Until one has been measured,
+/// it needs as much time as was used before its handler started, because the handler would otherwise
+/// have more than twice the time at the start of a later invocation.
+pub(crate) fn may_start_call(
+    total: Duration,
+    time_left: Duration,
+    used_before_handler: Duration,
+    longest_call: Option<Duration>,
+) -> bool {
+    let needed = longest_call.map_or(used_before_handler, |longest| longest * 2);
+    !time_left.is_zero() && time_left >= needed.max(total / MINIMUM_TURN_DIVISOR)
+}
+
 /// Returns whether a batch starts fewer messages and lets each run longer, instead of sharing the
 /// time among all of them. `docs/reference/time.md` calls this "patient mode".
 ///
 /// For SQS, this mode applies if stopping a handler does not roll back its work, as on Redis. It
 /// also applies if the highest receive count is [overdue](is_overdue), because a slow message might
 /// otherwise never finish. For a stream, it applies from a record's third attempt onward, because a
-/// third timeout can get the record parked (set aside in a table).
+/// third timeout can get the record parked (set aside in a table). Any batch also enters this mode
+/// when a handler starts a call with `once`.
 pub(crate) fn allows_long_turns(rolls_back: bool, is_sqs: bool, receive_counts: &[u32]) -> bool {
     let highest = receive_counts.iter().copied().max().unwrap_or_default();
     if is_sqs {

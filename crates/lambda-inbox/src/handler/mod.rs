@@ -65,7 +65,7 @@ use std::future::Future;
 ///
 /// Effects outside of the transaction, such as HTTP requests and writes on other connections,
 /// happen at least once. Pass the message's [`idempotency_key`](Message::idempotency_key) to remote
-/// services.
+/// services, or call a service that has no such keys through [`once`](crate::once()).
 ///
 /// # Traps
 /// - **Do not let a `timeout` or `select!` cancel a transaction from `connection.begin()`.** If the

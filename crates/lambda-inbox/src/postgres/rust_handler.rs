@@ -15,6 +15,7 @@ use crate::handler::body::Decode;
 use crate::handler::message::Message;
 use crate::handler::nested::NestedCalls;
 use crate::handler::{BulkError, Handler};
+use crate::once::Calls;
 use crate::outbox::Scope;
 use crate::outcome::Verdict;
 use futures_util::FutureExt;
@@ -63,14 +64,19 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         // Handle: run the user's code in that transaction, and roll back unless it succeeds.
         let turn = worker.batch.timekeeper.begin_turn();
         let is_reused_session = claim.has_reused_session();
-        if let Err(fault) = self.handle(worker, set, &messages, &mut claim, turn).await {
-            return Err(failed::roll_back(worker, claim, fault, turn).await);
-        }
-
-        // Settle: verify that the transaction is intact, and commit the key together with the
-        // handler's writes.
-        let settled = worker.settle(claim, set).await;
-        apply_settled(worker, set, settled, is_reused_session)
+        let calls = Calls::new(worker.store(), worker.batch, turn, self.is_bulk);
+        let handled = self.handle(worker, set, &messages, &mut claim, turn, &calls);
+        let result = match handled.await {
+            Err(fault) => Err(failed::roll_back(worker, claim, fault, turn).await),
+            // Settle: verify that the transaction is intact, and commit the key together with the
+            // handler's writes.
+            Ok(()) => {
+                let settled = worker.settle(claim, set).await;
+                apply_settled(worker, set, settled, is_reused_session)
+            }
+        };
+        calls.finish(worker.batch).await;
+        result
     }
 
     /// Decodes the bodies and claims the keys. Records that must not run, such as poison messages,
@@ -138,7 +144,7 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
     }
 
     /// Runs the handler until it returns, panics or times out. Its time limit (its *turn*) leaves
-    /// time for the records that are still waiting.
+    /// time for the records that are still waiting, unless a call is running when the turn ends.
     async fn handle(
         &self,
         worker: &Worker<'_>,
@@ -146,17 +152,23 @@ impl<T: Send + Sync + 'static, H: Send + Sync> RustHandler<T, H> {
         messages: &[Message<T>],
         claim: &mut Claim,
         turn: Turn,
+        calls: &Arc<Calls>,
     ) -> Result<(), Fault<BulkError>> {
         let batch = worker.batch;
         let outbox = self.outbox_scope(batch, set, claim);
         // The async block ensures that a panic before the handler's first await is caught too.
         let work = async {
             if !messages.is_empty() {
-                outbox.enter(self.call_and_check(messages, claim)).await?;
+                let handler = outbox.enter(self.call_and_check(messages, claim));
+                Arc::clone(calls).enter(handler).await?;
             }
             Ok(())
         };
-        supervise(|| worker.stop_time(set, turn), work).await?;
+        let stop_time = || match calls.is_any_running() {
+            true => batch.timekeeper.latest_stop_time(turn),
+            false => worker.stop_time(set, turn),
+        };
+        supervise(stop_time, work).await?;
         if !messages.is_empty() {
             batch.timekeeper.record_success(turn);
         }

@@ -143,6 +143,10 @@ impl<'a> Worker<'a> {
         }
     }
 
+    pub(super) fn store(&self) -> Store {
+        self.slot.store()
+    }
+
     /// Stores a connection for the next set. If it is `None`, the next set obtains another
     /// connection.
     pub(crate) fn return_connection(&mut self, connection: Option<Connection>) {

@@ -12,6 +12,7 @@ mod engines;
 mod handlers;
 mod keys;
 mod observability;
+mod once;
 mod outbox;
 mod records;
 mod scheduling;

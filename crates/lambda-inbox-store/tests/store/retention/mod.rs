@@ -6,4 +6,4 @@ mod functions;
 mod layout;
 mod partitions;
 mod prune;
-mod support;
+pub(crate) mod support;

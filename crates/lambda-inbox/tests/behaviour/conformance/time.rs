@@ -28,8 +28,48 @@ fn each_file_has_its_test() {
     names.sort();
     assert_eq!(
         names,
-        ["hold.json", "order.json", "patience.json", "turns.json"]
+        [
+            "calls.json",
+            "hold.json",
+            "order.json",
+            "patience.json",
+            "turns.json"
+        ]
     );
+}
+
+#[test]
+fn calls_start_as_the_cases_say() {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Case {
+        name: String,
+        given: Given,
+        starts: bool,
+    }
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Given {
+        time: u64,
+        elapsed: u64,
+        handler_started: u64,
+        longest_call: Option<u64>,
+    }
+    let time = Duration::from_millis;
+    for Case {
+        name,
+        given,
+        starts,
+    } in cases("calls.json")
+    {
+        let may_start = turns::may_start_call(
+            time(given.time),
+            time((given.time - 1000).saturating_sub(given.elapsed)),
+            time(given.handler_started),
+            given.longest_call.map(time),
+        );
+        assert_eq!(may_start, starts, "{name}");
+    }
 }
 
 #[test]

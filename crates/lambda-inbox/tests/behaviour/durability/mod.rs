@@ -2,4 +2,4 @@
 
 mod one_flush;
 mod remote_tables;
-mod synchronous_standby;
+pub(crate) mod synchronous_standby;

@@ -17,13 +17,14 @@ use serde_json::Value;
 use std::time::{Duration, SystemTime};
 use tokio::time::sleep;
 
-const WAITING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+pub(crate) const WAITING: &str =
+    "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 
 /// Each of these ends with its name.
 type Askers<'a> = FuturesUnordered<LocalBoxFuture<'a, String>>;
 
 /// A primary whose own default is not to wait. So the tests can change it while it has no standby.
-async fn primary() -> Option<(Cluster, World)> {
+pub(crate) async fn primary() -> Option<(Cluster, World)> {
     if is_left_out("pg_basebackup") {
         return None;
     }
@@ -33,7 +34,7 @@ async fn primary() -> Option<(Cluster, World)> {
     Some((cluster, world))
 }
 
-async fn require_a_standby(world: &World) {
+pub(crate) async fn require_a_standby(world: &World) {
     sql(
         world,
         "ALTER SYSTEM SET synchronous_standby_names = 'walreceiver'",
@@ -50,7 +51,7 @@ async fn require_a_standby(world: &World) {
     sql(world, "CHECKPOINT").await;
 }
 
-async fn until(world: &World, count: &'static str, least: usize) {
+pub(crate) async fn until(world: &World, count: &'static str, least: usize) {
     while world.count(count).await < i64::try_from(least).unwrap() {
         sleep(Duration::from_millis(20)).await;
     }

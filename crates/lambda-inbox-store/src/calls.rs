@@ -1,0 +1,214 @@
+//! Records calls to services that have no idempotency keys. The rules are in the SQL functions
+//! `begin_call` and `end_call`, which the Rust, Node and Python libraries share.
+//!
+//! A record must survive the rollback of its message, so it is written on the store's *spare*
+//! connection. That connection is opened on first use, and is held only for one query at a time.
+
+use crate::connection::Store;
+use crate::error::StoreError;
+use crate::key::Consumer;
+use crate::sql::literal::Arguments;
+use crate::sql::template::Template;
+use lambda_inbox_connect::sqlstate;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use sqlx::{AssertSqlSafe, PgConnection, Row};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+
+/// How long to wait for one response, because an idle connection may have died silently. It is
+/// longer than the SQL functions' lock timeout.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// `end_call` stores an empty result in place of one that is longer than this.
+const RESULT_BYTES_MAX: usize = 512;
+
+/// One attempt to make a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CallAttempt {
+    consumer: Consumer,
+    /// What the call does, such as `charge`.
+    pub name: String,
+    /// What the call is for, such as an order's ID.
+    pub id: String,
+    attempt: String,
+}
+
+impl CallAttempt {
+    /// Creates an attempt with a new random ID.
+    pub fn new(consumer: Consumer, name: String, id: String) -> Self {
+        Self {
+            consumer,
+            name,
+            id,
+            attempt: Uuid::now_v7().to_string(),
+        }
+    }
+
+    fn arguments(&self) -> Arguments {
+        Arguments::default()
+            .text(Some(self.consumer.as_str()))
+            .text(Some(&self.name))
+            .text(Some(&self.id))
+    }
+}
+
+/// What [`Store::begin_call`] has decided.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum CallState {
+    /// The attempt is on disk and on the synchronous standbys, so the call may be made.
+    Call,
+    /// The service has already acted.
+    Done {
+        /// The stored result.
+        result: String,
+    },
+    /// The call must not be made now.
+    Retry {
+        /// The explanation for the log.
+        reason: String,
+    },
+    /// An earlier attempt has ended without a result.
+    Unknown {
+        /// The ID of that attempt.
+        attempt: String,
+        /// The explanation for the log, which names the commands that resolve the call.
+        reason: String,
+    },
+}
+
+#[derive(Deserialize)]
+struct Ended {
+    result: Option<String>,
+}
+
+impl Store {
+    /// Looks up a call, and records the attempt if `has_time` is true and the call may be made.
+    /// `replaces` is an earlier attempt on which the service is known not to have acted.
+    ///
+    /// # Errors
+    /// [`CallRecordError`]. After an error or a cancellation, the attempt may have been recorded.
+    pub async fn begin_call(
+        &self,
+        call: &CallAttempt,
+        has_time: bool,
+        check_after: Duration,
+        replaces: Option<&str>,
+        until: Instant,
+    ) -> Result<CallState, CallRecordError> {
+        let arguments = call
+            .arguments()
+            .text(has_time.then_some(&call.attempt))
+            .text(Some(&check_after.as_secs_f64().to_string()))
+            .text(replaces);
+        self.query_on_spare("begin_call(?1, ?2, ?3, ?4, ?5, ?6)", &arguments, until)
+            .await
+    }
+
+    /// Stores a call's result, or deletes the attempt if `result` is `None`. Returns the result that
+    /// the table has now, which differs if the call already had one or `result` cannot be stored.
+    ///
+    /// # Errors
+    /// [`CallRecordError`]. It is safe to repeat the query.
+    pub async fn end_call(
+        &self,
+        call: &CallAttempt,
+        result: Option<&str>,
+        until: Instant,
+    ) -> Result<Option<String>, CallRecordError> {
+        let mut arguments = call.arguments().text(Some(&call.attempt));
+        if let Some(result) = result {
+            // One extra byte is enough to show that a result is too long.
+            let length = result.len().min(RESULT_BYTES_MAX + 1);
+            arguments = arguments.bytes(&result.as_bytes()[..length]);
+        }
+        let ended: Ended = self
+            .query_on_spare("end_call(?1, ?2, ?3, ?4, ?5)", &arguments, until)
+            .await?;
+        Ok(ended.result)
+    }
+
+    /// Calls an SQL function in its own transaction, and parses its JSON result. Both functions are
+    /// idempotent, so a failed query is repeated once on a new connection.
+    async fn query_on_spare<T: DeserializeOwned>(
+        &self,
+        function: &str,
+        arguments: &Arguments,
+        until: Instant,
+    ) -> Result<T, CallRecordError> {
+        let schema = self.schema().quoted();
+        let sql = Template(format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SELECT {schema}.{function}; COMMIT"
+        ));
+        let sql = sql.render(arguments);
+        let query = async {
+            let mut spare = self.shared.spare.lock().await;
+            let half_of_the_time = until.saturating_duration_since(Instant::now()) / 2;
+            let first_timeout = half_of_the_time.min(RESPONSE_TIMEOUT);
+            match self.query_once(&mut spare, &sql, first_timeout).await {
+                Err(CallRecordError::Query(_) | CallRecordError::NoResponse) => {
+                    self.query_once(&mut spare, &sql, RESPONSE_TIMEOUT).await
+                }
+                result => result,
+            }
+        };
+        timeout_at(until, query)
+            .await
+            .map_err(|_| CallRecordError::NoResponse)?
+    }
+
+    /// Runs `sql` on the spare connection, which is closed if the query fails or is cancelled.
+    async fn query_once<T: DeserializeOwned>(
+        &self,
+        spare: &mut Option<PgConnection>,
+        sql: &str,
+        timeout: Duration,
+    ) -> Result<T, CallRecordError> {
+        let mut connection = match spare.take() {
+            Some(connection) => connection,
+            None => self.extra_connection().await?,
+        };
+        // Unlike `fetch_one`, this also waits for the result of the COMMIT.
+        let query = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(&mut connection);
+        let rows = tokio::time::timeout(timeout, query)
+            .await
+            .map_err(|_| CallRecordError::NoResponse)??;
+        *spare = Some(connection);
+        let json = rows.first().ok_or(sqlx::Error::RowNotFound)?.try_get(0)?;
+        Ok(serde_json::from_str(json).map_err(|error| sqlx::Error::Decode(error.into()))?)
+    }
+}
+
+/// The reason why a call's attempt or result was not recorded.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum CallRecordError {
+    /// The spare connection could not be opened.
+    #[error("once needs one connection more than LAMBDA_INBOX_CONNECTIONS, but could not open it")]
+    Connect(#[from] StoreError),
+    /// The schema is older than version 26.
+    #[error("once needs version 26 of the inbox's tables, so run the migrations")]
+    NotMigrated(#[source] sqlx::Error),
+    /// The server rejected the query, or the connection broke.
+    #[error("the query that records it failed")]
+    Query(#[source] sqlx::Error),
+    /// The server did not respond in time.
+    #[error(
+        "the database did not respond in time; behind a pooler, once needs a free server \
+         connection while the message holds another"
+    )]
+    NoResponse,
+}
+
+impl From<sqlx::Error> for CallRecordError {
+    fn from(error: sqlx::Error) -> Self {
+        match sqlstate(&error).as_deref() {
+            Some("42883" | "42P01") => Self::NotMigrated(error),
+            _ => Self::Query(error),
+        }
+    }
+}
+
+lambda_inbox_connect::debug_is_text!(CallRecordError);

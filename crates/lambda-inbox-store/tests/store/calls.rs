@@ -1,0 +1,254 @@
+//! The SQL functions for calls: privileges, resolving, expiry and plans. `LARGE_TABLE_ROWS=1000000`
+//! tries a million rows.
+
+use crate::retention::support::{DAY, World, consumer, days, keeping, usual};
+use lambda_inbox_store::Retention;
+use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
+
+const FIRST: &str = "00000000-0000-4000-8000-000000000001";
+const SECOND: &str = "00000000-0000-4000-8000-000000000002";
+
+/// Calls a function, and returns its result or the SQLSTATE of its error.
+async fn call(connection: &mut PgConnection, function: &str) -> String {
+    let sql =
+        format!("SELECT coalesce(min(result::text), '') FROM lambda_inbox.{function} AS result");
+    match sqlx::raw_sql(AssertSqlSafe(sql))
+        .fetch_all(connection)
+        .await
+    {
+        Ok(rows) => rows[0].get(0),
+        Err(error) => error
+            .as_database_error()
+            .unwrap()
+            .code()
+            .unwrap()
+            .into_owned(),
+    }
+}
+
+fn begin(id: &str, attempt: &str, check_after: i32) -> String {
+    format!("begin_call('shop', 'charge', '{id}', '{attempt}', {check_after}, NULL)")
+}
+
+fn end(id: &str, attempt: &str, result: &str) -> String {
+    format!("end_call('shop', 'charge', '{id}', '{attempt}', {result})")
+}
+
+/// Adds a call whose attempt is a year old, and whose result was last used so many days ago.
+async fn add(world: &mut World, consumer: &str, id: &str, days_unused: Option<u32>) {
+    let outcome = days_unused.map_or("NULL, NULL".to_owned(), |days| {
+        format!("'ok', now() - interval '{days} days'")
+    });
+    let sql = format!(
+        "INSERT INTO lambda_inbox.inbox_call VALUES ('{consumer}', 'charge', '{id}', gen_random_uuid(), now() - interval '1 year', 120, {outcome})"
+    );
+    world.run(sql).await;
+}
+
+async fn ids(world: &mut World) -> Vec<String> {
+    world
+        .texts("SELECT id FROM lambda_inbox.inbox_call ORDER BY id")
+        .await
+}
+
+#[tokio::test]
+async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
+    let mut world = World::new().await;
+    add(&mut world, "shop", "old", Some(100)).await;
+    for (privilege, may_record, may_operate) in [
+        ("SELECT", false, false),
+        ("INSERT", true, false),
+        ("DELETE", false, true),
+    ] {
+        let options = world.database.create_role(&[]).await.unwrap();
+        let role = options.get_username();
+        let grants = format!(
+            "GRANT USAGE ON SCHEMA lambda_inbox TO \"{role}\"; GRANT {privilege} ON lambda_inbox.inbox TO \"{role}\""
+        );
+        world.run(grants).await;
+        let connection = &mut PgConnection::connect_with(&options).await.unwrap();
+        for (function, is_allowed) in [
+            (begin("a", FIRST, 0), may_record),
+            (end("b", SECOND, "NULL"), may_record),
+            ("unknown_calls()".to_owned(), may_operate),
+            (format!("resolve_call('{FIRST}', false)"), may_operate),
+        ] {
+            let is_denied = call(connection, &function).await == "42501";
+            assert_eq!(is_denied, !is_allowed, "{privilege}: {function}");
+        }
+        let pruned = call(connection, "prune_calls(NULL, now(), 10)").await;
+        assert_eq!(pruned == "1", may_operate, "{privilege}");
+    }
+    assert!(ids(&mut world).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_resolution_needs_the_current_attempt_and_waits_for_its_own_delay() {
+    let connection = &mut World::new().await;
+    let connection = &mut connection.connection;
+    call(connection, &begin("young", FIRST, 600)).await;
+    assert_eq!(
+        call(connection, &format!("resolve_call('{FIRST}', false)")).await,
+        "55006"
+    );
+    // A later deployment with a shorter delay does not check it earlier either.
+    assert!(
+        call(connection, &begin("young", SECOND, 0))
+            .await
+            .contains("retry")
+    );
+
+    call(connection, &begin("old", SECOND, 0)).await;
+    for (arguments, expected) in [
+        ("NULL", "22023"),
+        ("true, NULL", "22023"),
+        ("false, 'ch_1'", "22023"),
+        ("true, repeat('x', 513)", "22023"),
+        ("true, 'ch_1'", ""),
+        ("false", "P0002"),
+    ] {
+        let resolve = format!("resolve_call('{SECOND}', {arguments})");
+        assert_eq!(call(connection, &resolve).await, expected, "{arguments}");
+    }
+    assert!(
+        call(connection, &begin("old", FIRST, 0))
+            .await
+            .contains("ch_1")
+    );
+    assert_eq!(
+        call(connection, &begin("new", FIRST, 120_000)).await,
+        "22023"
+    );
+}
+
+#[tokio::test]
+async fn a_late_result_counts_but_a_late_refusal_deletes_no_other_attempt() {
+    let mut world = World::new().await;
+    let connection = &mut world.connection;
+    call(connection, &begin("a", FIRST, 0)).await;
+    let replace = format!("begin_call('shop', 'charge', 'a', '{SECOND}', 600, '{FIRST}')");
+    // The stricter delay of the new caller applies to the replacement too.
+    assert!(call(connection, &replace).await.contains("retry"));
+    assert!(
+        call(connection, &replace.replace("600", "0"))
+            .await
+            .contains("\"call\"")
+    );
+
+    call(connection, &end("a", FIRST, "NULL")).await;
+    assert!(call(connection, "unknown_calls()").await.contains(SECOND));
+    assert!(
+        call(connection, &end("a", FIRST, "'late'"))
+            .await
+            .contains("late")
+    );
+    assert!(
+        call(connection, &end("a", SECOND, "'later'"))
+            .await
+            .contains("\"late\"")
+    );
+    call(connection, &end("a", SECOND, "NULL")).await;
+    assert_eq!(ids(&mut world).await, ["a"]);
+}
+
+#[tokio::test]
+async fn results_expire_one_retention_after_their_last_use_in_both_layouts() {
+    for (mut world, is_keyed) in [
+        (World::new().await, true),
+        (World::time_ordered().await, false),
+    ] {
+        for (consumer, id, days_unused) in [
+            ("shop", "expired", Some(20)),
+            ("shop", "recent", Some(14)),
+            ("shop", "returned", Some(20)),
+            ("shop", "resolved", None),
+            ("shop", "unknown", None),
+            ("other", "not pruned", Some(20)),
+            ("stream", "needed by a parked record", Some(45)),
+            ("stream", "expired before it was parked", Some(70)),
+        ] {
+            add(&mut world, consumer, id, days_unused).await;
+        }
+        call(&mut world.connection, &begin("returned", FIRST, 0)).await;
+        let resolve = "SELECT lambda_inbox.resolve_call(attempt, true) FROM lambda_inbox.inbox_call WHERE id = 'resolved'";
+        world.run(resolve).await;
+        let parked = "INSERT INTO lambda_inbox.inbox_parked (id, consumer, status, source, reason, failures, first_failed_at, record) \
+                      VALUES (gen_random_uuid(), 'stream', 'parked', 'kafka:orders', '', 1, now() - interval '40 days', '')";
+        world.run(parked).await;
+        if is_keyed {
+            for name in ["shop", "other", "stream"] {
+                world.keys(name, 1, 15.0 * DAY).await;
+            }
+        }
+        let only = || keeping(Retention::default().only([consumer("shop"), consumer("stream")]));
+        world.prune(only().dry_run(true)).await;
+        assert_eq!(ids(&mut world).await.len(), 8);
+
+        world.prune(only().batch_rows(1)).await;
+        let kept = [
+            "needed by a parked record",
+            "not pruned",
+            "recent",
+            "resolved",
+            "returned",
+            "unknown",
+        ];
+        assert_eq!(ids(&mut world).await, kept, "keyed: {is_keyed}");
+
+        world
+            .prune(keeping(
+                Retention::default().consumer(consumer("other"), days(30)),
+            ))
+            .await;
+        assert_eq!(ids(&mut world).await, kept, "keyed: {is_keyed}");
+        world.prune(usual()).await;
+        assert!(!ids(&mut world).await.contains(&"not pruned".to_owned()));
+    }
+}
+
+#[tokio::test]
+async fn no_function_reads_more_because_the_table_has_grown() {
+    const READ: &str = "SELECT sum(pg_stat_get_xact_tuples_returned(oid))::int8 FROM pg_class WHERE relname LIKE 'inbox_call%'";
+    let rows: u32 = std::env::var("LARGE_TABLE_ROWS").map_or(10_000, |rows| rows.parse().unwrap());
+    let functions = [
+        begin("1", FIRST, 0),
+        begin("2", FIRST, 0),
+        begin("new", FIRST, 0),
+        end("new", FIRST, "NULL"),
+        end("new", FIRST, "'ok'"),
+        "unknown_calls(NULL, NULL, 100)".to_owned(),
+        "unknown_calls('shop', NULL, 100)".to_owned(),
+        "unknown_calls('other', NULL, 100)".to_owned(),
+        format!("unknown_calls(NULL, '{SECOND}', 100)"),
+        format!("resolve_call('{SECOND}', true)"),
+        "prune_calls('{shop}', now(), 100)".to_owned(),
+        "prune_calls(NULL, now() - interval '1 day', 100)".to_owned(),
+    ];
+    let mut world = World::new().await;
+    // The statistics and the cached plans date from when the table had a single row.
+    world
+        .run("ALTER TABLE lambda_inbox.inbox_call SET (autovacuum_enabled = off)")
+        .await;
+    add(&mut world, "shop", "only", None).await;
+    world.run("ANALYZE lambda_inbox.inbox_call").await;
+    for _ in 0..10 {
+        for function in &functions {
+            call(&mut world.connection, function).await;
+        }
+        world.run("DELETE FROM lambda_inbox.inbox_call").await;
+    }
+    let fill = format!(
+        "INSERT INTO lambda_inbox.inbox_call SELECT 'shop', 'charge', n, CASE n WHEN 3 THEN '{SECOND}' ELSE gen_random_uuid() END, now(), 0, \
+         CASE WHEN n % 2 = 0 THEN 'ok' END, CASE WHEN n % 2 = 0 THEN now() END FROM generate_series(1, {rows}) AS n"
+    );
+    world.run(fill).await;
+    for function in &functions {
+        world.run("BEGIN").await;
+        let before = world.number(READ).await;
+        call(&mut world.connection, function).await;
+        let read = world.number(READ).await - before;
+        world.run("ROLLBACK").await;
+        println!("{function}: {read} entries");
+        assert!(read <= 250, "{function} has read {read} entries");
+    }
+}

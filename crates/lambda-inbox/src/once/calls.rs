@@ -1,0 +1,252 @@
+//! The protocol of [`once`](super::once): record an attempt, make the call, and record its outcome.
+
+use super::error::OnceError;
+use super::{Once, Request};
+use crate::batch::Batch;
+use crate::batch::timekeeper::{Timekeeper, Turn};
+use crate::handler::RetryAdvice;
+use crate::settings::Settings;
+use lambda_inbox_connect::chain;
+use lambda_inbox_store::{CallAttempt, CallRecordError, CallState, Store};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+tokio::task_local! {
+    static CALLS: Arc<Calls>;
+}
+
+/// An attempt with its result, or with `None` if the service has not acted on it.
+type KnownOutcome = (CallAttempt, Option<String>);
+
+/// The calls that a handler makes during one run.
+pub(crate) struct Calls {
+    store: Store,
+    settings: Arc<Settings>,
+    timekeeper: Arc<Timekeeper>,
+    turn: Turn,
+    /// The time at which to stop waiting for the database.
+    until: Instant,
+    is_bulk: bool,
+    running_count: AtomicUsize,
+    /// The outcomes that this process knows, but the table may not. A handler's future can be
+    /// dropped at any await, so [`Calls::finish`] records them afterwards.
+    unrecorded: Mutex<Vec<KnownOutcome>>,
+}
+
+impl Calls {
+    pub(crate) fn new(store: Store, batch: &Batch, turn: Turn, is_bulk: bool) -> Arc<Self> {
+        Arc::new(Self {
+            store,
+            settings: Arc::clone(&batch.settings),
+            timekeeper: Arc::clone(&batch.timekeeper),
+            turn,
+            until: batch.deadline.settle_until(),
+            is_bulk,
+            running_count: AtomicUsize::new(0),
+            unrecorded: Mutex::default(),
+        })
+    }
+
+    /// Runs a handler, whose calls are then tracked here.
+    pub(crate) fn enter<F: Future>(self: Arc<Self>, handler: F) -> impl Future<Output = F::Output> {
+        CALLS.scope(self, handler)
+    }
+
+    /// Returns whether a call is in progress, so that stopping the handler would leave its outcome
+    /// unknown.
+    pub(crate) fn is_any_running(&self) -> bool {
+        self.running_count.load(Relaxed) > 0
+    }
+
+    /// Records the outcomes that the handler could not record, because it was stopped or the
+    /// database was unavailable.
+    pub(crate) async fn finish(&self, batch: &Batch) {
+        let unrecorded = std::mem::take(&mut *self.unrecorded());
+        for (call, result) in unrecorded {
+            let until = batch.deadline.post_commit_until();
+            // The future is boxed because it is large, and most handlers never need it.
+            let ended = Box::pin(self.store.end_call(&call, result.as_deref(), until)).await;
+            if let Err(error) = ended {
+                tracing::warn!(
+                    name = call.name,
+                    id = call.id,
+                    has_acted = result.is_some(),
+                    reason = chain(&error),
+                    "the outcome of a call was not stored, so `inboxctl calls` may list it as unknown"
+                );
+            }
+        }
+    }
+
+    /// Returns the calls of the running handler.
+    pub(super) fn current() -> Result<Arc<Self>, OnceError> {
+        match CALLS.try_with(Arc::clone) {
+            Ok(calls) if calls.is_bulk => Err(OnceError::new(
+                "once does not work in a bulk handler, so the call was not made: use a handler for \
+                 single messages",
+            )),
+            Ok(calls) => Ok(calls),
+            Err(_) => Err(OnceError::new(
+                "once only works in a handler of an inbox on Postgres, so the call was not made: \
+                 await it in the handler itself and not in a spawned task, and on Redis or \
+                 DynamoDB use the message's idempotency key",
+            )),
+        }
+    }
+
+    /// Returns the call's stored result, or makes the call if that is safe.
+    pub(super) async fn run(&self, mut once: Once<'_>) -> Result<String, OnceError> {
+        let call = CallAttempt::new(self.settings.consumer.clone(), once.name, once.id);
+        let mut checked_attempt = None;
+        loop {
+            let mut running = Running::new(self);
+            let state = self.begin(&call, once.check_after, checked_attempt.as_deref());
+            let state = state.await.map_err(|error| {
+                OnceError::new(format!("{} was not made", label(&call))).caused_by(error)
+            })?;
+            let (attempt, reason) = match state {
+                CallState::Call if self.timekeeper.may_start_call(self.turn) => {
+                    running.has_called = true;
+                    return self.make_call(&call, once.call).await;
+                }
+                // Recording the attempt took too long. The next `begin` reports the lack of time.
+                CallState::Call => {
+                    self.end(&call, None).await;
+                    continue;
+                }
+                CallState::Done { result } => return Ok(result),
+                CallState::Retry { reason } => return Err(OnceError::new(reason)),
+                CallState::Unknown { attempt, reason } => (attempt, reason),
+            };
+            // A check changes nothing at the service, so the handler may be stopped during it.
+            drop(running);
+            if checked_attempt.is_some() {
+                let reason = format!("another delivery has repeated {}", label(&call));
+                return Err(OnceError::new(reason));
+            }
+            let Some(check) = once.check.take() else {
+                return Err(OnceError::new(reason).caused_by(RetryAdvice::Never));
+            };
+            match check.await {
+                Ok(result) => return Ok(self.store_result(&call, result).await),
+                Err(error) if error.is_not_done => checked_attempt = Some(attempt),
+                Err(error) => {
+                    let reason = format!("the check of {} failed", label(&call));
+                    return Err(OnceError::new(reason).caused_by(error.source));
+                }
+            }
+        }
+    }
+
+    /// Looks up the call, and records the attempt if the call may be made.
+    async fn begin(
+        &self,
+        call: &CallAttempt,
+        check_after: Duration,
+        replaces: Option<&str>,
+    ) -> Result<CallState, CallRecordError> {
+        let has_time = self.timekeeper.may_start_call(self.turn);
+        // If the response never arrives, the attempt may be recorded although no call was made.
+        self.remember(call, None);
+        let state = self
+            .store
+            .begin_call(call, has_time, check_after, replaces, self.until)
+            .await?;
+        self.forget(call);
+        Ok(state)
+    }
+
+    /// Makes a call whose attempt is recorded, and records its outcome.
+    async fn make_call(
+        &self,
+        call: &CallAttempt,
+        request: Request<'_>,
+    ) -> Result<String, OnceError> {
+        self.timekeeper.record_call_start();
+        let error = match request.await {
+            Ok(result) => return Ok(self.store_result(call, result).await),
+            Err(error) => error,
+        };
+        let reason = if error.is_not_done {
+            self.end(call, None).await;
+            format!("the service did not act on {}", label(call))
+        } else {
+            format!("{} failed, and its outcome is unknown", label(call))
+        };
+        Err(OnceError::new(reason).caused_by(error.source))
+    }
+
+    /// Stores a result, and returns the one that later runs will get. If the database is
+    /// unavailable, the handler still continues, because its message may be able to commit.
+    async fn store_result(&self, call: &CallAttempt, result: String) -> String {
+        let Some(stored) = self.end(call, Some(&result)).await else {
+            return result;
+        };
+        if stored != result {
+            tracing::warn!(
+                name = call.name,
+                id = call.id,
+                "a call's result was replaced: either it is not text of at most 512 bytes, so an \
+                 empty result was stored, or the call already had a different result"
+            );
+        }
+        stored
+    }
+
+    /// Records an outcome, and returns the stored result. After a failure, [`Calls::finish`] tries
+    /// again and logs the error.
+    async fn end(&self, call: &CallAttempt, result: Option<&str>) -> Option<String> {
+        self.remember(call, result);
+        let stored = self.store.end_call(call, result, self.until).await.ok()?;
+        self.forget(call);
+        stored
+    }
+
+    fn remember(&self, call: &CallAttempt, result: Option<&str>) {
+        let outcome = (call.clone(), result.map(str::to_owned));
+        self.unrecorded().push(outcome);
+    }
+
+    fn forget(&self, call: &CallAttempt) {
+        self.unrecorded().retain(|(other, _)| other != call);
+    }
+
+    fn unrecorded(&self) -> MutexGuard<'_, Vec<KnownOutcome>> {
+        let unrecorded = self.unrecorded.lock();
+        unrecorded.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Marks a call as running, from before its attempt is recorded until after its outcome is.
+struct Running<'a> {
+    calls: &'a Calls,
+    started_at: Instant,
+    /// Whether the service was called. Only then does the duration say how long a call takes.
+    has_called: bool,
+}
+
+impl<'a> Running<'a> {
+    fn new(calls: &'a Calls) -> Self {
+        calls.running_count.fetch_add(1, Relaxed);
+        Self {
+            calls,
+            started_at: Instant::now(),
+            has_called: false,
+        }
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.calls.running_count.fetch_sub(1, Relaxed);
+        if self.has_called {
+            self.calls.timekeeper.record_call_end(self.started_at);
+        }
+    }
+}
+
+fn label(call: &CallAttempt) -> String {
+    format!("the call {:?} for {:?}", call.name, call.id)
+}

@@ -1,0 +1,73 @@
+//! The error that a call reports to [`once`](super::once), and the one that `once` returns.
+
+use crate::error::BoxError;
+use std::fmt;
+
+/// The error of a call or a check in [`once`](crate::once()).
+///
+/// Any error converts into it with `?`, and then means that the outcome is unknown. Only
+/// [`not_done`](Self::not_done) allows the call to be repeated.
+#[doc(alias = "NotDone")]
+pub struct CallError {
+    pub(super) is_not_done: bool,
+    pub(super) source: BoxError,
+}
+
+impl CallError {
+    /// Reports that the service has certainly not acted, as after HTTP status 429 or a search that
+    /// found nothing. Do not use it for a timeout or a 5xx status, after which the service may have
+    /// acted.
+    pub fn not_done(reason: impl Into<BoxError>) -> Self {
+        Self {
+            is_not_done: true,
+            source: reason.into(),
+        }
+    }
+}
+
+// `CallError` does not implement `Error`, because this conversion would then conflict with
+// `From<T> for T`.
+impl<E: Into<BoxError>> From<E> for CallError {
+    fn from(error: E) -> Self {
+        Self {
+            is_not_done: false,
+            source: error.into(),
+        }
+    }
+}
+
+impl fmt::Debug for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CallError")
+            .field("is_not_done", &self.is_not_done)
+            .field("source", &self.source)
+            .finish()
+    }
+}
+
+/// The reason why [`once`](crate::once()) has no result. Return it from the handler with `?`, so that
+/// the message is retried, or fails permanently if an operator must resolve the call.
+///
+/// If the call or the check failed, their error is the source.
+#[derive(thiserror::Error)]
+#[error("{message}")]
+pub struct OnceError {
+    message: String,
+    source: Option<BoxError>,
+}
+
+impl OnceError {
+    pub(super) fn new(message: impl Into<String>) -> Self {
+        Self {
+            message: message.into(),
+            source: None,
+        }
+    }
+
+    pub(super) fn caused_by(mut self, source: impl Into<BoxError>) -> Self {
+        self.source = Some(source.into());
+        self
+    }
+}
+
+lambda_inbox_connect::debug_is_text!(OnceError);

@@ -1,0 +1,114 @@
+//! `once` never repeats a call silently. The provider here is a list in memory, which records each
+//! call that it receives.
+
+mod faults;
+mod protocol;
+mod time;
+
+use crate::support::{World, ask, store_id};
+use lambda_inbox::{
+    CallError, HandlerError, InboxBuilder, InboxService, Message, handler_fn, once,
+};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// How the provider treats one request.
+#[derive(Clone, Copy)]
+enum Response {
+    /// It answers 429 without acting.
+    Refuses,
+    /// It acts, but its response is lost.
+    IsLost,
+    /// The request times out before it arrives.
+    NeverArrives,
+}
+
+#[derive(Clone, Default)]
+struct Provider {
+    charges: Arc<Mutex<Vec<String>>>,
+    /// The faults for the next requests.
+    faults: Arc<Mutex<VecDeque<Response>>>,
+}
+
+impl Provider {
+    fn with_faults(faults: &[Response]) -> Self {
+        let provider = Self::default();
+        provider.faults.lock().unwrap().extend(faults);
+        provider
+    }
+
+    async fn charge(&self, order: &str) -> Result<String, CallError> {
+        let fault = self.faults.lock().unwrap().pop_front();
+        if matches!(fault, None | Some(Response::IsLost)) {
+            self.charges.lock().unwrap().push(order.to_owned());
+        }
+        tokio::task::yield_now().await;
+        match fault {
+            None => Ok(format!("ch_{order}")),
+            Some(Response::Refuses) => Err(CallError::not_done("too many requests")),
+            Some(Response::IsLost | Response::NeverArrives) => Err("timed out".into()),
+        }
+    }
+
+    async fn find(&self, order: &str) -> Result<String, CallError> {
+        tokio::task::yield_now().await;
+        match self.charges().iter().any(|charged| charged == order) {
+            true => Ok(format!("ch_{order}")),
+            false => Err(CallError::not_done("no such charge")),
+        }
+    }
+
+    fn charges(&self) -> Vec<String> {
+        self.charges.lock().unwrap().clone()
+    }
+
+    /// A consumer that charges the order in each message's body, and stores the charge's ID.
+    fn consumer(&self, inbox: InboxBuilder, has_check: bool) -> InboxService {
+        let provider = self.clone();
+        let handler = handler_fn(async move |message: &Message<String>, tx| {
+            let order = &message.body;
+            let mut call = once("charge", order, provider.charge(order));
+            if has_check {
+                call = call.check(provider.find(order));
+            }
+            let charge_id = call.check_after(Duration::from_secs(600)).await?;
+            assert_eq!(charge_id, format!("ch_{order}"));
+            store_id(message, tx).await
+        });
+        inbox.build().unwrap().text_handler(handler)
+    }
+}
+
+impl World {
+    async fn sql(&self, sql: &str) -> String {
+        ask(&mut *self.shared().await, sql).await.unwrap()
+    }
+
+    /// Returns each row of the table of calls as `ID=RESULT`, with `?` for an unknown outcome.
+    async fn calls(&self) -> String {
+        self.sql(
+            "SELECT string_agg(id || '=' || coalesce(result, '?'), ' ' ORDER BY id) FROM lambda_inbox.inbox_call",
+        )
+        .await
+    }
+
+    async fn age_attempts(&self, seconds: u32) {
+        let sql = format!(
+            "UPDATE lambda_inbox.inbox_call SET started_at = started_at - interval '{seconds} s'"
+        );
+        self.sql(&sql).await;
+    }
+
+    /// Returns the outcome and the reason of the only message since the last call.
+    fn only_report(&self) -> (lambda_inbox::Outcome, String) {
+        let [report] = &self.reports()[..] else {
+            panic!("expected one report");
+        };
+        (report.outcome, report.reason.clone().unwrap_or_default())
+    }
+}
+
+fn failure(text: &'static str) -> Result<(), HandlerError> {
+    Err(text.into())
+}

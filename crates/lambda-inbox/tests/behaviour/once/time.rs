@@ -1,0 +1,97 @@
+//! The time limit does not interrupt calls. Only the handlers move the function's clock.
+
+use crate::support::clock::with_a_still_clock;
+use crate::support::{MINUTE, World, invoke};
+use lambda_inbox::Outcome::{Failed, NotStarted, Processed};
+use lambda_inbox::sqlx::PgConnection;
+use lambda_inbox::{HandlerError, Message, Outcome, once};
+use lambda_inbox_testkit::event::{Record, event};
+use serde_json::json;
+use tokio::time::advance;
+
+/// Takes a percentage of the function's timeout, in steps that are shorter than the settle margin.
+async fn take(percent: u32) {
+    for _ in 0..10 * percent {
+        advance(MINUTE / 1000).await;
+    }
+}
+
+/// A body lists how long the handler works before its calls, and then how long each call takes.
+async fn handler(message: &Message<Vec<u32>>, _: &mut PgConnection) -> Result<(), HandlerError> {
+    take(message.body[0]).await;
+    for (number, &percent) in message.body[1..].iter().enumerate() {
+        let call = async {
+            take(percent).await;
+            Ok("ok".to_owned())
+        };
+        once("call", format!("{}.{number}", message.message_id()), call).await?;
+    }
+    Ok(())
+}
+
+/// Delivers the messages at these positions, on their `receives`th receive.
+async fn deliver(world: &World, messages: &[(usize, &[u32])], receives: u32) -> Vec<Outcome> {
+    let records = messages.iter().map(|(position, body)| {
+        let record = Record::new(json!(body).to_string()).message_id(position.to_string());
+        record.receive_count(receives)
+    });
+    let service = world.inbox().build().unwrap().handler(handler);
+    invoke(&service, MINUTE, event(records)).await.unwrap();
+    world.outcomes()
+}
+
+#[tokio::test]
+async fn a_call_outlasts_its_turn_in_the_first_invocation_of_a_process() {
+    let world = World::new().await;
+    let messages = Vec::from_iter((0..10).map(|position| (position, &[0, 80][..])));
+    let outcomes = with_a_still_clock(deliver(&world, &messages, 1)).await;
+    assert_eq!(outcomes[0], Processed);
+    assert_eq!(outcomes[1..], [NotStarted; 9]);
+    assert_eq!(world.calls().await, "0.0=ok");
+}
+
+#[tokio::test]
+async fn a_handler_is_still_stopped_before_its_call_and_then_makes_none() {
+    let world = World::new().await;
+    let mut messages = Vec::from_iter((0..10).map(|position| (position, &[0][..])));
+    messages[0].1 = &[70, 1];
+    let outcomes = with_a_still_clock(deliver(&world, &messages, 1)).await;
+    assert_eq!(outcomes[0], Failed);
+    assert_eq!(outcomes[1..], [Processed; 9]);
+    assert_eq!(world.calls().await, "");
+}
+
+#[tokio::test]
+async fn batches_of_slow_calls_finish_without_an_unknown_outcome() {
+    let batches: [&[&[u32]]; 4] = [
+        &[&[0_u32, 30][..]; 10],
+        &[&[0, 40, 40, 40], &[0, 5]],
+        &[&[45], &[10], &[0, 60]],
+        &[&[0, 20], &[70, 20], &[0, 20]],
+    ];
+    let worlds = futures_util::future::join_all(batches.map(|_| World::new())).await;
+    with_a_still_clock(async {
+        for (world, batch) in worlds.iter().zip(batches) {
+            let mut waiting = Vec::from_iter(batch.iter().copied().enumerate());
+            for receives in 1..=22 {
+                let mut outcomes = deliver(world, &waiting, receives).await.into_iter();
+                waiting.retain(|_| outcomes.next() != Some(Processed));
+                let calls = world.calls().await;
+                assert!(!calls.contains('?'), "{batch:?}: {calls}");
+                if waiting.is_empty() {
+                    break;
+                }
+            }
+            assert!(waiting.is_empty(), "{waiting:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_call_that_never_ends_is_stopped_at_the_end_of_handler_time() {
+    let world = World::new().await;
+    let outcomes = with_a_still_clock(deliver(&world, &[(0, &[0, 200]), (1, &[0])], 1)).await;
+    assert_eq!(outcomes, [Failed, NotStarted]);
+    assert_eq!(world.calls().await, "0.0=?");
+}
