@@ -3979,7 +3979,7 @@ END $_______________________________________________________________$;
 CREATE OR REPLACE FUNCTION "lambda_inbox".unknown_calls(only_consumer text DEFAULT NULL, only_attempt uuid DEFAULT NULL, max_rows integer DEFAULT 1000)
 RETURNS TABLE (consumer text, name text, id text, attempt uuid, started_at timestamptz, running_until timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_custom_plan
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $$
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off SET jit = off AS $_______________________________________________________________$
 BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'listing calls requires the DELETE privilege on the table inbox, which the prune''s role has';
@@ -3991,7 +3991,7 @@ BEGIN
         UNION ALL
         SELECT * FROM "lambda_inbox".inbox_call AS c WHERE c.attempt = $2 AND c.result IS NULL AND (c.consumer = $1) IS NOT FALSE
     ) AS c;
-END $$;
+END $_______________________________________________________________$;
 
 -- Records what an operator has found out about an attempt. If the service has acted, `once` returns `result` from now on. If it has not,
 -- the next delivery makes the call.
