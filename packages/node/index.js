@@ -3,6 +3,7 @@
 // A function uses one of the three forms, so each is loaded when it is called. index.d.ts describes them.
 
 const { BulkError } = require('./core/bulk/error');
+const { NotDone } = require('./core/ground/errors');
 const { Permanent } = require('./core/source/item');
 const { RetryAfter } = require('./core/pause/retry');
 
@@ -15,4 +16,4 @@ const exactlyOnce = (consumer, query, handler, options) => require('./core/inbox
 /** @type {typeof import('./index.js').onceOnRedis} */
 const onceOnRedis = (consumer, client, handler, options) => require('./core/redis/create').onceOnRedis(consumer, client, handler, options);
 
-module.exports = { createInbox, exactlyOnce, onceOnRedis, BulkError, Permanent, RetryAfter };
+module.exports = { createInbox, exactlyOnce, onceOnRedis, BulkError, NotDone, Permanent, RetryAfter };

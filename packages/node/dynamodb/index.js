@@ -15,6 +15,8 @@ const OPTIONS = [
   ...['table', 'retention', 'schema', 'json', 'mismatch', 'concurrency', ...RETRY_OPTIONS, 'sqs', 'logger', 'tracer'],
 ];
 
+const NO_ONCE = 'once needs an inbox on Postgres, so the call was not made: use createInbox, or pass message.idempotencyKey to the service';
+
 /** @type {typeof import('./index.js').createDynamoDBInbox} */
 function createDynamoDBInbox(consumer, client, options = {}) {
   const settings = {
@@ -39,6 +41,9 @@ function createDynamoDBInbox(consumer, client, options = {}) {
         return new Batch(settings, context, table, run).run(event);
       };
     },
+
+    // @ts-expect-error The types omit this method, which only explains the limit to those who use plain JavaScript.
+    once: () => Promise.reject(new TypeError(NO_ONCE)),
   };
 }
 

@@ -97,6 +97,26 @@ export class BulkError extends Error {
   constructor(failed: Iterable<readonly [InboxMessage<unknown>, unknown]>);
 }
 
+/**
+ * Throw this from the call or the check of {@link Inbox.once} if the service has certainly not acted, as after HTTP status 429 or a search
+ * that found nothing. It allows the call to be repeated, so do not use it for a timeout or a 5xx status.
+ */
+export class NotDone extends Error {}
+
+export interface OnceOptions {
+  /**
+   * Asks the service about an earlier attempt whose outcome is unknown. Return the result if the service has acted, or throw `NotDone` if
+   * it has not, in which case the call is made again. Without a check, the message fails permanently until an operator has resolved the
+   * call with `inboxctl calls`.
+   */
+  check?: (() => string | PromiseLike<string>) | undefined;
+  /**
+   * How old an attempt must be before it is checked or can be resolved. Until then, its message is retried. Defaults to 120, and can be up
+   * to 43,200. It must exceed your client's timeout plus the time until the check can see a new result, or the call can be repeated.
+   */
+  checkAfterSeconds?: number | undefined;
+}
+
 export interface Inbox<Tx, Body = unknown> {
   /**
    * Creates a Lambda function for SQS, Kinesis, DynamoDB Streams, Kafka or Amazon MQ from a handler that processes one message.
@@ -130,6 +150,36 @@ export interface Inbox<Tx, Body = unknown> {
   bulkHandler(
     handle: (messages: InboxMessage<Body>[], tx: Tx) => PromiseLike<unknown> | void,
   ): (event: unknown, context?: { getRemainingTimeInMillis(): number }) => Promise<Response>;
+
+  /**
+   * Calls a service that has no idempotency keys, such as a payment or email API, and returns the call's result. If this consumer has
+   * already made the call with this `name` and `id`, it returns the stored result instead.
+   *
+   * It commits a record of the attempt on a second connection, awaits `call`, and commits the result, so the pool must be larger than
+   * `concurrency`. Await it in a handler of `inbox.handler`, and let its error end that handler. Disable your client's own retries, and
+   * give it a timeout, because on Lambda the process exits if a call is still running when the function must respond.
+   *
+   * @param name What the call does, such as `charge`.
+   * @param id What the call is for, such as an order's ID. Do not use `message.id`, which changes when a message is resent or redriven.
+   * @param call Returns a reference of up to 512 bytes, such as a charge ID, or nothing. If it throws `NotDone`, the next delivery calls
+   *   again. After any other error the outcome is unknown, so later deliveries use `check` or wait for an operator.
+   * @example
+   * export const handler = inbox.handler(async ({ body: order }, tx) => {
+   *   const check = async () => {
+   *     const found = await cards.find(order.id);
+   *     if (!found) throw new NotDone('the order has no charge');
+   *     return found;
+   *   };
+   *   const chargeId = await inbox.once('charge', order.id, () => cards.charge(order.id, order.amount), { check });
+   *   await tx.query('INSERT INTO payment (charge_id, amount) VALUES ($1, $2)', [chargeId, order.amount]);
+   * });
+   */
+  once(
+    name: string,
+    id: string | number | bigint,
+    call: () => string | void | PromiseLike<string | void>,
+    options?: OnceOptions,
+  ): Promise<string>;
 
   /**
    * Stores a message for another service in the outbox table. The message is sent, at least once, if and only if `tx` commits.

@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const { readFileSync, readdirSync } = require('node:fs');
 const { join } = require('node:path');
 const { test } = require('node:test');
-const { atOnce, messagesToPostpone, isPatient, lanesOf, mayPostpone, turnOf } = require('../../node/core/batch/turns');
+const { atOnce, messagesToPostpone, isPatient, lanesOf, mayPostpone, mayStartCall, turnOf } = require('../../node/core/batch/turns');
 const { State } = require('../../node/core/record/state');
 
 const FOLDER = join(__dirname, '../../../tests/conformance/time');
@@ -33,6 +33,11 @@ const RUNNERS = {
     const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
     const found = turnOf(Object.fromEntries(Object.entries(given).map(([name, value]) => [camel(name), value ?? undefined])));
     assert.equal(found === undefined ? null : Math.round(found), turn);
+  },
+  'calls.json'(it) {
+    const { given, starts } = only(it, 'name', 'given', 'starts');
+    const { time, elapsed } = only(given, 'time', 'elapsed', 'handler_started', 'longest_call');
+    assert.equal(mayStartCall({ time, elapsed, handlerStarted: given.handler_started, longestCall: given.longest_call ?? undefined }), starts);
   },
   'patience.json'(it) {
     const { given } = only(it, 'name', 'given', 'is_patient', 'at_once');

@@ -27,6 +27,12 @@ const consume = inbox.handler(async (message, tx) => {
   const { rowCount } = await tx.query('UPDATE account SET balance = $1', [balance]);
   if (!rowCount) throw message.receiveCount > 3 ? new Permanent('no account') : new RetryAfter(30, 'no account yet');
   await inbox.publish(tx, QUEUE, message.body, { group: message.group });
+  const chargeId: string = await inbox.once('charge', message.body.id, async (): Promise<string | undefined> => 'charge-1');
+  await inbox.once('email', chargeId, async () => {}, { check: () => '', checkAfterSeconds: 60 });
+  // @ts-expect-error A check must return a string or throw.
+  await inbox.once('email', chargeId, async () => {}, { check: async () => {} });
+  // @ts-expect-error The call must not have started yet.
+  await inbox.once('email', chargeId, Promise.resolve(''));
   // @ts-expect-error The schema has no such field.
   message.body.amount;
   // @ts-expect-error node-postgres has no such method.

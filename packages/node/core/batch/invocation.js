@@ -27,6 +27,7 @@ const { isBeforeClaim } = require('../record/state');
  * @property {import('./turns.js').Progress} progress
  * @property {F} form
  * @property {Spans} spans
+ * @property {InstanceType<typeof import('../postgres/calls.js').Calls>} [calls] Set when a handler first uses `once`.
  */
 
 /**

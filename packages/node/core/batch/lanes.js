@@ -39,6 +39,7 @@ const UNCONFIRMED_MAX = 500;
 class Lanes {
   /** @type {Message[]} */
   #unconfirmed = [];
+  #beginsPatient;
 
   /**
    * `followsSets` if the sets of a bulk handler have had part of the time. `claimsAhead` if no look-up has tested the connection of the only worker.
@@ -56,12 +57,17 @@ class Lanes {
     this.guard = invocation.form.guard;
     this.isOrdered = Boolean(parking) || messages.some(({ group }) => group !== undefined);
     const open = messages.filter((it) => isOpen(it) && !it.parking?.isBehind);
-    this.isPatient = isPatient('postgres', open);
+    this.#beginsPatient = isPatient('postgres', open);
     this.lanes = lanesOf(open)
       .map(untilPostponed)
       .filter((lane) => lane.length);
     this.firstLanes = this.lanes.splice(0, this.guard?.isShared || crashDetector ? 1 : atOnce(open, invocation.settings.concurrency));
     this.waiting = this.lanes.flat().filter(canRun).length;
+  }
+
+  /** After a call of `once`, a message starts only if it is likely to finish, because an interrupted call has an unknown outcome. */
+  get isPatient() {
+    return this.#beginsPatient || Boolean(this.invocation.progress.hasAnyCallStarted);
   }
 
   /** Runs each message that is open, and finds out which have committed. */

@@ -24,6 +24,8 @@ const OVERDUE_PER_WORKER = 10;
  * @property {number} [unstarted] How many messages follow the one that has started last.
  * @property {boolean} [hasAnyStarted]
  * @property {boolean} [wasAnyStopped]
+ * @property {boolean} [hasAnyCallStarted] Whether a handler has started a call with `once`.
+ * @property {number} [longestCall] It includes the call's two queries, and failed calls count.
  */
 
 /**
@@ -48,6 +50,17 @@ function turnOf({ time, elapsed, waiting, workers, receives, isPatient, longestS
   if (wasAnyStopped && isSuspect(receives)) turn = Math.min(turn, left / (ahead + 1));
   turn = Math.max(turn, least);
   return left - turn < needed ? left : turn;
+}
+
+/**
+ * Whether a handler may start a call with `once`. The call needs twice the duration of the longest one. Until one has been measured, it
+ * needs as much time as was used before its handler started, because a later invocation could otherwise give it more than twice the time.
+ * @type {(given: { time: number, elapsed: number, handlerStarted: number, longestCall?: number }) => boolean}
+ */
+function mayStartCall({ time, elapsed, handlerStarted, longestCall }) {
+  const left = time - RESERVE_MS - elapsed;
+  const needed = longestCall === undefined ? handlerStarted : 2 * longestCall;
+  return left > 0 && left >= Math.max(needed, time / TURNS_MAX);
 }
 
 /**
@@ -142,4 +155,4 @@ function split(messages) {
 /** @type {(messages: Message[]) => number} */
 const mostReceives = (messages) => messages.reduce((most, message) => Math.max(most, receivesOf(message)), 1);
 
-module.exports = { TURNS_MAX, atOnce, messagesToPostpone, postpone, isPatient, lanesOf, mayPostpone, mostReceives, turnOf };
+module.exports = { TURNS_MAX, atOnce, messagesToPostpone, postpone, isPatient, lanesOf, mayPostpone, mayStartCall, mostReceives, turnOf };

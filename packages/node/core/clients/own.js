@@ -36,6 +36,16 @@ function query(client, sql, ms) {
   );
 }
 
+/**
+ * Commits one statement in one round trip. On a connection that we hold, the session's default isolation level does not apply.
+ * @type {(client: Adapter<any> | Driver, sql: string, ms: number) => Promise<unknown>}
+ */
+function queryAndCommit(client, sql, ms) {
+  if (!isDriver(client)) return query(client, sql, ms);
+  const transaction = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${sql}; COMMIT`;
+  return onAConnection(client, ms, ({ run }) => run(transaction)).catch((error) => query(fallback(client, error), sql, ms));
+}
+
 /** Returns the ORM's adapter if `error` says that we cannot reach its pool, and otherwise throws. @type {(driver: Driver, error: unknown) => Adapter<any>} */
 function fallback({ adapter }, error) {
   if (error instanceof NotLent && adapter) return adapter;
@@ -102,4 +112,4 @@ function onAConnection(driver, ms, work) {
   return Promise.all([used, within(ms, connecting)]).then(([result]) => result);
 }
 
-module.exports = { ANSWER_MAX_MS, answerLimit, endAborted, inATransaction, isDriver, query };
+module.exports = { ANSWER_MAX_MS, answerLimit, endAborted, inATransaction, isDriver, query, queryAndCommit };

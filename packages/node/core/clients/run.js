@@ -4,6 +4,7 @@
 
 const { count } = require('../batch/report');
 const { AsyncLocalStorage } = require('../ground/builtin').asyncHooks;
+const { clock } = require('../ground/clock');
 const { nextTurn } = require('../ground/deadline');
 const { Violation } = require('../ground/errors');
 const { caller } = require('../ground/place');
@@ -17,6 +18,7 @@ const { writeIn } = require('./statement');
  * @property {boolean} isStrict
  * @property {boolean} joins
  * @property {boolean} [beginsWithSavepoint] Whether the last joined handler needed a savepoint for its first query, unlike a query on `tx`.
+ * @property {boolean} [usesOnce] Whether any handler has used `once`.
  * @property {boolean} hasBarePool Whether the client is a Pool, which may be below an ORM that we do not know.
  * @property {Set<string>} warned
  * @property {unknown[]} watched The parts of its client on which we see the queries outside of `tx`.
@@ -64,6 +66,9 @@ class Run {
   /** Whether it has a hook that runs after the COMMIT in its context. */
   awaitsCommit = false;
   hasWrittenOutside = false;
+  startedAt = clock.now();
+  /** Its uses of `once`. @type {{ result: Promise<string> & { isAwaited: boolean }, isSettled: boolean }[]} */
+  calls = [];
   #isInHook = false;
   #isCounted = false;
   /** @type {(hasCommitted: boolean) => void} */
@@ -72,12 +77,15 @@ class Run {
   committed = new Promise((resolve) => (this.#decide = resolve));
 
   /**
-   * @param {Rules} rules
+   * @param {{ rules: Rules, isBulk: boolean }} handler
+   * @param {import('../batch/invocation.js').Invocation} invocation
    * @param {string} messageId
    * @param {() => number} leftMs The time until the handler is stopped.
    */
-  constructor(rules, messageId, leftMs) {
+  constructor({ rules, isBulk }, invocation, messageId, leftMs) {
     this.rules = rules;
+    this.isBulk = isBulk;
+    this.invocation = invocation;
     this.messageId = messageId;
     this.leftMs = leftMs;
     if (rules.joins) lastJoined = this;

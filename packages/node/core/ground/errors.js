@@ -19,6 +19,11 @@ class Duplicate extends Error {}
 /** A handler has done something that would store only a part of its work, or store it twice. */
 class Violation extends Error {}
 
+/** See types/inbox.d.ts. */
+class NotDone extends Error {
+  name = 'NotDone';
+}
+
 /**
  * The error, and those within it. Prisma, Drizzle and Sequelize each wrap the driver's error in their own way.
  * @type {(error: any) => any[]}
@@ -158,4 +163,4 @@ function printable(id) {
   return String(id).replace(/[^ -~\xa0-\u2027\u202a-\uffff]/g, '\ufffd');
 }
 
-module.exports = { Duplicate, Violation, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };
+module.exports = { Duplicate, NotDone, Violation, chain, hasState, isDisconnect, isReadOnly, isUnknownAuthority, isUnstorable, printable, reason, sqlstate, unlisted, withFix };

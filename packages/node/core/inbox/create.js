@@ -80,7 +80,11 @@ function createInbox(consumer, db, options = {}) {
       const sendOutbox = invocation.context?.lambdaInbox ? undefined : () => send(invocation.ends);
       const canClaimAhead = isDriver(client) && !handler.needsAdapter && !isBulk;
       const checkTables = () => checkTrigger(invocation);
-      return route(new Engine(invocation, { checkTables, lookUpPolicy, canClaimAhead, sendOutbox }), event);
+      try {
+        return await route(new Engine(invocation, { checkTables, lookUpPolicy, canClaimAhead, sendOutbox }), event);
+      } finally {
+        await invocation.calls?.finish();
+      }
     };
     return async (event, context) =>
       unwatched(() => (joins ? require('../clients/join/index').oneAtATime(() => invoke(event, context)) : invoke(event, context)));
@@ -101,6 +105,8 @@ function createInbox(consumer, db, options = {}) {
         isBulk: true,
       });
     },
+
+    once: (...args) => require('./once').once(client, rules, args),
 
     publish: publications.store.bind(publications),
 

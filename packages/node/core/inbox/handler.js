@@ -36,6 +36,7 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
   return {
     rules,
     level,
+    isBulk,
     writes: new Writes(),
     async run(run, message, invocation, [given, queries = new Queries(), fence]) {
       rules.watched = watch(client, rules.joins);
@@ -50,7 +51,9 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
       };
       const work = async () => {
         const listed = checkResult(await call(message, tx, invocation), run, origin);
-        await Promise.all([...listed, ...published.filter(({ isAwaited }) => !isAwaited)]);
+        // The handler cannot have seen these calls fail.
+        const calls = run.calls.filter(({ result, isSettled }) => !isSettled || !result.isAwaited).map(({ result }) => result);
+        await Promise.all([...listed, ...calls, ...published.filter(({ isAwaited }) => !isAwaited)]);
         await queries.finish();
         if (queries.doubt) run.objectTo(queries.doubt);
       };

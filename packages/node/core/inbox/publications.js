@@ -75,4 +75,4 @@ class Publications {
   }
 }
 
-module.exports = { Publications };
+module.exports = { Publications, Watched };

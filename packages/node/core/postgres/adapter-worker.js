@@ -5,8 +5,7 @@
 const { endAborted } = require('../clients/own');
 const { first } = require('../ground/sql');
 const { actionOf } = require('../outcome/actions');
-const { RESERVE_MS } = require('../record/messages');
-const { Steps, claimSqlOf } = require('./steps');
+const { Steps, claimSqlOf, transactionMsOf } = require('./steps');
 
 /** @import { PostgresInvocation, Worker } from '../batch/invocation.js' */
 /** @import { Handler } from './steps.js' */
@@ -24,6 +23,7 @@ function adapterWorker(adapter, invocation, handler) {
     async attempt(message, limit) {
       const steps = new Steps(invocation, handler, message, limit);
       const { attempt } = steps;
+      const transactionMs = transactionMsOf(invocation, handler, limit);
       let giveUp = () => {};
       /** @type {{ error: unknown } | undefined} */
       let failure;
@@ -41,7 +41,7 @@ function adapterWorker(adapter, invocation, handler) {
         });
         const claim = async () => {
           if (handler.level) await adapter.query(`SET TRANSACTION ISOLATION LEVEL ${handler.level}`, tx);
-          return first(await adapter.query(claimSqlOf(invocation, message, limit), tx));
+          return first(await adapter.query(claimSqlOf(invocation, message, transactionMs), tx));
         };
         const handle = async () => {
           const id = await claim().catch(async (error) => {
@@ -67,7 +67,7 @@ function adapterWorker(adapter, invocation, handler) {
         /** @type {import('../clients/hooks.js').Hook[]} */
         const hooks = [];
         try {
-          await adapter.transaction(work, { timeoutMs: Math.ceil(limit + RESERVE_MS) }, hooks);
+          await adapter.transaction(work, { timeoutMs: Math.ceil(transactionMs) }, hooks);
         } catch (error) {
           if (!failure) await endAborted(adapter, error);
         }

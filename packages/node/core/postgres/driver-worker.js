@@ -8,9 +8,8 @@ const { isDisconnect } = require('../ground/errors');
 const { first } = require('../ground/sql');
 const { isPlain } = require('../key/key');
 const { actionOf } = require('../outcome/actions');
-const { RESERVE_MS } = require('../record/messages');
 const { claimFirst } = require('./first-claim');
-const { Steps, claimSqlOf } = require('./steps');
+const { Steps, claimSqlOf, transactionMsOf } = require('./steps');
 
 /** @import { Next, PostgresInvocation, Worker } from '../batch/invocation.js' */
 /** @import { Connection, Driver, Loan } from '../clients/driver.js' */
@@ -38,7 +37,7 @@ function driverWorker(driver, invocation, handler) {
   const beginSql = (message, limit, waitMs) => {
     const begin = level ? `BEGIN ISOLATION LEVEL ${level}` : 'BEGIN';
     const savepoint = sendsSavepoint(handler) ? `; SAVEPOINT ${FIRST_SAVEPOINT}` : '';
-    return `${begin}; ${claimSqlOf(invocation, message, limit, waitMs)}${savepoint}`;
+    return `${begin}; ${claimSqlOf(invocation, message, transactionMsOf(invocation, handler, limit), waitMs)}${savepoint}`;
   };
   const close = async () => {
     const connection = carried?.connection;
@@ -110,7 +109,7 @@ class Transaction {
       handle: (...lent) => steps.handle(...lent),
       commit,
       rollBack: () => rollBack(this.#take()),
-      timeoutMs: Math.ceil(limit + RESERVE_MS),
+      timeoutMs: Math.ceil(transactionMsOf(steps.invocation, steps.handler, limit)),
       hasSavepoint: sendsSavepoint(steps.handler),
       hooks,
     });

@@ -24,6 +24,7 @@ const { Late, within } = require('../ground/deadline');
  * @property {(run: InstanceType<typeof Run>, message: Message, invocation: PostgresInvocation, lent: Parameters<Handle>) => Promise<void>} run
  * @property {import('../clients/run.js').Rules} rules
  * @property {InstanceType<typeof import('./writes.js').Writes>} writes
+ * @property {boolean} isBulk
  * @property {string} [level] The option isolationLevel.
  * @property {boolean} [needsAdapter] Whether its ORM has not taken a connection that we have lent it.
  */
@@ -37,10 +38,16 @@ const HOOK_WRITE =
 
 const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
 
-/** @type {(invocation: PostgresInvocation, message: Message, limit: number, waitMs?: number) => string} */
-function claimSqlOf({ consumer, settings }, message, limit, waitMs = settings.claimWaitMs) {
-  // The server ends the transaction a little later than we stop waiting.
-  return claimMessageSql(consumer, message, { leftMs: limit + RESERVE_MS, waitMs, callerCommits: false });
+/**
+ * When the server or the ORM ends a transaction, which is a little later than we stop waiting. A call of `once` can extend the turn, but we
+ * know that only after the first call in this process. If that call outlasts its transaction, the next delivery gets its result.
+ * @type {(invocation: PostgresInvocation, handler: Handler, limit: number) => number}
+ */
+const transactionMsOf = ({ ends }, { rules }, limit) => Math.max(limit + RESERVE_MS, rules.usesOnce ? ends - clock.now() : 0);
+
+/** @type {(invocation: PostgresInvocation, message: Message, leftMs: number, waitMs?: number) => string} */
+function claimSqlOf({ consumer, settings }, message, leftMs, waitMs = settings.claimWaitMs) {
+  return claimMessageSql(consumer, message, { leftMs, waitMs, callerCommits: false });
 }
 
 class Steps {
@@ -102,7 +109,7 @@ class Steps {
   async handle(...lent) {
     const { attempt, handler, message } = this;
     if (!message.isIgnored && !attempt.wasStopped) {
-      this.#run = new Run(handler.rules, message.record.messageId, () => this.#ends - clock.now());
+      this.#run = new Run(handler, this.invocation, message.record.messageId, () => this.#ends - clock.now());
       this.#isRetry = handler.writes.begin(message);
       await handler.run(this.#run, message, this.invocation, lent);
     }
@@ -165,12 +172,12 @@ class Steps {
   async supervise(limit, work, giveUp) {
     const { attempt } = this;
     try {
-      await within(limit, work).catch(async (error) => {
+      await this.#withinTurn(limit, work).catch(async (error) => {
         if (!(error instanceof Late)) throw error;
         if (hasTriedToCommit(attempt)) return within(this.invocation.ends - RESERVE_MS / 2 - clock.now(), work);
         const what = isPastClaim(attempt) ? 'the handler was stopped' : 'could not get a connection and claim the message';
         const wait = [...(this.#run?.waits ?? [])].at(-1);
-        const text = `${what} after ${Math.round(limit)} ms${wait ? `; ${wait.cause}` : ''}`;
+        const text = `${what} after ${Math.round(this.#ends - this.#began)} ms${wait ? `; ${wait.cause}` : ''}`;
         Object.assign(attempt, { wasStopped: true, error: new Error(text) });
         if (this.#run) this.#run.wasStopped = true;
         this.#run?.decide(false);
@@ -189,6 +196,20 @@ class Steps {
     }
   }
 
+  /**
+   * If a call of `once` is running when the turn ends, the handler gets the rest of handler time, so that the outcome becomes known.
+   * @type {(limit: number, work: Promise<void>) => Promise<void>}
+   */
+  async #withinTurn(limit, work) {
+    try {
+      await within(limit, work);
+    } catch (error) {
+      if (!(error instanceof Late) || !this.invocation.calls?.isRunningIn(this.#run)) throw error;
+      this.#ends = this.invocation.ends - RESERVE_MS;
+      await within(this.#ends - clock.now(), work);
+    }
+  }
+
   /** The server does not notice a closed socket while a query runs, and that query keeps the transaction's locks. */
   async #cancel() {
     const transactionId = this.#transactionId;
@@ -199,4 +220,4 @@ class Steps {
   }
 }
 
-module.exports = { Steps, claimSqlOf };
+module.exports = { Steps, claimSqlOf, transactionMsOf };

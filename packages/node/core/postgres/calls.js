@@ -1,0 +1,139 @@
+'use strict';
+
+// Records the calls that `once` makes in one invocation. A record must survive the rollback of its message, so each query commits by
+// itself on a spare connection of the pool. The rules are in the SQL functions begin_call and end_call.
+
+const { queryAndCommit } = require('../clients/own');
+const { unwatched } = require('../clients/run');
+const { clock } = require('../ground/clock');
+const { Late, endsWithin } = require('../ground/deadline');
+const { hasState, reason } = require('../ground/errors');
+const { bytes, first, literal, schema } = require('../ground/sql');
+const { RESERVE_MS } = require('../record/messages');
+
+/** @typedef {{ name: string, id: string, attempt: string, label: string, checkAfterSeconds: number }} Call */
+
+/**
+ * @typedef {{ state: 'call' } | { state: 'done', result: string } | { state: 'retry', reason: string }
+ *   | { state: 'unknown', attempt: string, reason: string }} CallState
+ */
+
+/** How long to wait for one response, because an idle connection may have died silently. It exceeds the SQL functions' lock timeout. */
+const RESPONSE_MS = 3000;
+
+/** end_call stores an empty result in place of one that is longer than this. */
+const RESULT_BYTES_MAX = 512;
+
+const NEEDS_SPARE = 'once needs a free connection, in the pool and in any pooler, while each running message holds another';
+
+class Calls {
+  /** The work from before each begin_call until after its end_call, with its handler's run. @type {Map<Promise<unknown>, unknown>} */
+  running = new Map();
+  /** The calls that may still send a request to their service. @type {Set<Call>} */
+  sending = new Set();
+  /** The outcomes that this process knows, but the table may not. Null means that the service has not acted. @type {Map<Call, string | null>} */
+  #unrecorded = new Map();
+
+  /**
+   * @param {import('../clients/driver.js').Client} client
+   * @param {import('../batch/invocation.js').Invocation} invocation
+   */
+  constructor(client, invocation) {
+    this.client = client;
+    this.invocation = invocation;
+  }
+
+  /**
+   * Looks up a call, and records its attempt if the call may be made. `replaces` is an earlier attempt on which the service has not acted.
+   * @type {(call: Call, options: { hasTime: boolean, replaces?: string }) => Promise<CallState>}
+   */
+  async begin(call, { hasTime, replaces }) {
+    // If the response never arrives, the attempt may be recorded although no call was made.
+    if (hasTime) this.#unrecorded.set(call, null);
+    const values = [
+      hasTime ? literal(call.attempt) : 'NULL',
+      literal(String(call.checkAfterSeconds)),
+      replaces ? literal(replaces) : 'NULL',
+    ];
+    try {
+      const state = await this.#query('begin_call', call, values);
+      this.#unrecorded.delete(call);
+      return state;
+    } catch (error) {
+      // These errors mean invalid arguments, or a missing function or privilege, so nothing was recorded.
+      if (hasState(error, /^(22|42)...$/)) this.#unrecorded.delete(call);
+      // It has no cause, because the SQLSTATE would be mistaken for an error of the message's transaction.
+      // eslint-disable-next-line preserve-caught-error
+      throw new Error(`${call.label} was not made: ${explain(error)}`);
+    }
+  }
+
+  /**
+   * Stores a result, or deletes the attempt if `result` is null. Returns the result that the table has now. If the query fails, it returns
+   * `result`, because the message may still be able to commit, and `finish` tries again.
+   * @type {(call: Call, result: string | null) => Promise<string | null>}
+   */
+  end(call, result) {
+    this.#unrecorded.set(call, result);
+    return this.#record(call, result).catch(() => result);
+  }
+
+  /** @param {unknown} run */
+  isRunningIn(run) {
+    return [...this.running.values()].includes(run);
+  }
+
+  /** Call it before the invocation responds. It waits for the running calls, and records the outcomes that the handlers could not. */
+  async finish() {
+    const { ends, log } = this.invocation;
+    await endsWithin(ends - RESERVE_MS / 2 - clock.now(), Promise.allSettled(this.running.keys()));
+    /** @type {Map<Call, string>} */
+    const reasons = new Map();
+    const retries = [...this.#unrecorded].map(([call, result]) =>
+      this.#record(call, result).catch((error) => reasons.set(call, explain(error))),
+    );
+    await endsWithin(ends - RESERVE_MS / 4 - clock.now(), Promise.all(retries));
+    for (const [call, result] of this.#unrecorded) {
+      const fields = { name: call.name, id: call.id, has_acted: result !== null, reason: reasons.get(call) ?? 'no time was left' };
+      log('warn', 'the outcome of a call was not stored, so `inboxctl calls` may list it as unknown', fields);
+    }
+    // Lambda would freeze such a call, and could thaw it after another delivery's check has found nothing.
+    if (!this.sending.size || !process.env.AWS_LAMBDA_FUNCTION_NAME) return;
+    const labels = [...this.sending].map(({ label }) => label).join(', ');
+    log(
+      'error',
+      `the process is exiting, and the whole batch will be redelivered. Set a timeout on remote calls. Still running: ${labels}`,
+    );
+    process.exit(1);
+  }
+
+  /** @type {(call: Call, result: string | null) => Promise<string | null>} */
+  async #record(call, result) {
+    // One extra character is enough to show that a result is too long.
+    const stored = await this.#query('end_call', call, [literal(call.attempt), bytes(result?.slice(0, RESULT_BYTES_MAX + 1))]);
+    this.#unrecorded.delete(call);
+    return stored.result;
+  }
+
+  /** Both functions are idempotent, so a failed query is repeated once. @type {(name: string, call: Call, values: string[]) => Promise<any>} */
+  #query(name, call, values) {
+    const { consumer, ends } = this.invocation;
+    const sql = `SELECT ${schema()}.${name}(${[...[consumer, call.name, call.id].map(literal), ...values].join(', ')})`;
+    /** @param {number} ms */
+    const send = async (ms) => JSON.parse(String(first(await queryAndCommit(this.client, sql, ms))));
+    const firstMs = Math.min(RESPONSE_MS, Math.max((ends - RESERVE_MS / 2 - clock.now()) / 2, RESERVE_MS / 4));
+    // 25001 means that the query ran in an open transaction. If that is the message's, a second try would roll it back.
+    return unwatched(() => send(firstMs).catch((error) => (hasState(error, /^25001$/) ? Promise.reject(error) : send(RESPONSE_MS))));
+  }
+}
+
+/** @param {unknown} error */
+function explain(error) {
+  if (hasState(error, /^(42883|42P01)$/))
+    return "once needs version 26 of the inbox's tables, so run the migrations (`npx lambda-inbox migrate`)";
+  if (error instanceof Late) return `the database did not respond in time; ${NEEDS_SPARE}`;
+  // Some clients quote the query, which contains the result.
+  return reason(error, 0).replace(/decode\('\w+'/g, 'decode(...');
+}
+
+module.exports = { Calls, NEEDS_SPARE };

@@ -1,0 +1,303 @@
+'use strict';
+
+// The protocol of `once`, its refusals, and what it does if the database fails.
+
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { DynamoDB } = require('@aws-sdk/client-dynamodb');
+const { NotDone, Permanent, RetryAfter, createInbox } = require('lambda-inbox');
+const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
+const { deliver, deliverTwice } = require('lambda-inbox/testing');
+const { Client } = require('pg');
+const { cards, charging, stored } = require('./calls');
+const { FORMS, outcomes, shop } = require('./forms');
+const { inboxOn, insert, open, orders } = require('./opened');
+const { gate, ignore } = require('./services');
+const clock = require('./still-clock');
+
+const timeOut = () => Promise.reject(new Error('the request timed out'));
+const throttle = () => Promise.reject(new NotDone('too many requests'));
+const loseAnswer = (id) => cards.charge(id).then(timeOut);
+const deliverOne = async (handler, id = 'a') => (await deliver(handler, orders(id)))[0];
+
+/** Leaves an attempt without a result, which may be checked at once. */
+const leaveUnknown = (call) => deliver(charging({ call, checkAfterSeconds: 0 }), orders('a'));
+
+/** Runs `work` in a handler. */
+function inHandler(work, db = shop.pool, options) {
+  const inbox = inboxOn(db, options);
+  return deliverOne(inbox.handler((_, tx) => work(inbox, tx)));
+}
+
+/** Replaces the next `count` queries that contain `text` with `fault(send)`. */
+function failQueries(t, text, count, fault) {
+  const { query } = Client.prototype;
+  t.mock.method(Client.prototype, 'query', function (...args) {
+    const send = () => query.apply(this, args);
+    return String(args[0]).includes(text) && count-- > 0 ? fault(send) : send();
+  });
+}
+
+const disconnect = () => Promise.reject(new Error('Connection terminated unexpectedly'));
+const FAULTS = { request: disconnect, response: (send) => send().then(disconnect) };
+
+test('the attempt is committed before the call, and another message with the same ID gets the result', async () => {
+  const seen = [];
+  const call = async (id) => seen.push(await stored()) && cards.charge(id);
+  assert.deepEqual(outcomes(await deliver(charging({ call }), orders('a', 'a'))), ['processed', 'processed']);
+  assert.deepEqual([seen, await shop.booked()], [[{ a: null }], ['a-1', 'a-1']]);
+});
+
+test('a call is identified by its consumer, name and ID, and an integer equals its digits', async () => {
+  const results = [];
+  const calls = [
+    ['charge', 7],
+    ['charge', '7'],
+    ['charge', 7n],
+    ['refund', 7],
+    ['charge', "?'\\$1 ü"],
+  ];
+  for (const consumer of ['first', 'second']) {
+    const inbox = createInbox(consumer, shop.pool, { logger: console });
+    const handler = inbox.handler(async () => {
+      for (const [name, id] of calls) results.push(await inbox.once(name, id, () => cards.charge('x')));
+    });
+    await deliverOne(handler);
+  }
+  assert.deepEqual(results, ['x-1', 'x-1', 'x-1', 'x-2', 'x-3', 'x-4', 'x-4', 'x-4', 'x-5', 'x-6']);
+  assert.doesNotMatch(shop.logged, /written nothing/);
+});
+
+test('a recent attempt without a result is neither checked nor repeated', async () => {
+  const [first, second] = await deliverTwice(charging({ call: loseAnswer, check: cards.find }), orders('a'));
+  assert.deepEqual(outcomes([first, second]), ['failed, retried', 'failed, retried']);
+  assert.match(first.reason, /the request timed out/);
+  assert.match(second.reason, /may be running for another 1\d\d s/);
+  assert.deepEqual([cards.charged, await stored()], [['a'], { a: null }]);
+});
+
+test('without a check, an older attempt fails permanently until the attempt in the reason is resolved', async () => {
+  await leaveUnknown(loseAnswer);
+  const handler = charging({ checkAfterSeconds: 0 });
+  const { outcome, reason } = await deliverOne(handler);
+  assert.equal(outcome, 'poison');
+  await shop.pool.query("SELECT lambda_inbox.resolve_call($1, true, 'found')", [/inboxctl calls done (\S+)/.exec(reason)[1]]);
+  await deliverOne(handler);
+  assert.deepEqual([cards.charged, await shop.booked()], [['a'], ['found']]);
+});
+
+for (const [what, call] of Object.entries({ 'has acted': loseAnswer, 'has not acted': timeOut })) {
+  test(`a check that finds that the service ${what} leads to one charge`, async () => {
+    await leaveUnknown(call);
+    await deliverOne(charging({ check: cards.find, checkAfterSeconds: 0 }));
+    assert.deepEqual([cards.charged, await shop.booked(), await stored()], [['a'], ['a-1'], { a: 'a-1' }]);
+  });
+}
+
+test('a check that fails, returns no string or only has NotDone as a cause keeps the attempt', async () => {
+  await leaveUnknown(loseAnswer);
+  const wrapped = () => Promise.reject(new Error('wrapped', { cause: new NotDone() }));
+  for (const [check, expected] of [
+    [timeOut, /timed out/],
+    [ignore, /must return a string/],
+    [() => null, /must return a string/],
+    [wrapped, /wrapped/],
+  ]) {
+    assert.match((await deliverOne(charging({ check, checkAfterSeconds: 0 }))).reason, expected);
+  }
+  assert.deepEqual([cards.charged, await stored()], [['a'], { a: null }]);
+});
+
+test('a check does not repeat the call if another delivery has replaced the attempt meanwhile', async () => {
+  await leaveUnknown(timeOut);
+  const check = () => deliverOne(charging({ call: loseAnswer, check: cards.find, checkAfterSeconds: 0 })).then(throttle);
+  assert.match((await deliverOne(charging({ check, checkAfterSeconds: 0 }))).reason, /another delivery has repeated/);
+  assert.deepEqual(cards.charged, ['a']);
+});
+
+test('NotDone from a call deletes the attempt, so the next delivery calls again', async () => {
+  const { outcome, reason } = await deliverOne(charging({ call: throttle }));
+  assert.deepEqual([outcome, await stored()], ['failed', {}]);
+  assert.match(reason, /did not act on the call "charge" for "a".*too many requests/);
+  await deliverOne(charging());
+  assert.deepEqual(await shop.booked(), ['a-1']);
+});
+
+test("an inner call's NotDone does not delete the attempt of the outer call", async () => {
+  await inHandler((inbox) => inbox.once('charge', 'outer', () => cards.charge('a').then(() => inbox.once('email', 'inner', throttle))));
+  assert.deepEqual(await stored(), { outer: null });
+});
+
+test('Permanent and RetryAfter keep their meaning', async () => {
+  assert.equal((await deliverOne(charging({ call: () => Promise.reject(new Permanent('no card')) }))).outcome, 'poison');
+  const cause = new RetryAfter(60);
+  let error;
+  await inHandler(async (inbox) => {
+    error = await inbox.once('charge', 'b', () => Promise.reject(new NotDone('throttled', { cause }))).catch((thrown) => thrown);
+  });
+  assert.equal(error.cause.cause, cause);
+});
+
+test('a result that cannot be stored becomes empty with a warning, and no result is logged', async () => {
+  const results = {
+    none: undefined,
+    null: null,
+    full: 'ü'.repeat(256),
+    long: 'secret'.repeat(100),
+    nul: 'secret\0',
+    object: { secret: 1 },
+  };
+  await deliver(charging({ call: (id) => results[id] }), orders(...Object.keys(results)));
+  assert.deepEqual(await stored(), { none: '', null: '', full: results.full, long: '', nul: '', object: '' });
+  assert.deepEqual((await shop.booked()).filter(Boolean), [results.full]);
+  assert.equal(shop.logged.match(/result was replaced/g).length, 3);
+  assert.doesNotMatch(shop.logged, /secret/);
+});
+
+test('a rerun after a deadlock, and a delivery after a failed COMMIT, get the stored result', async () => {
+  const faults = [
+    'DO $$ BEGIN RAISE deadlock_detected; END $$',
+    'CREATE TEMP TABLE twice (id int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO twice VALUES (1), (1)',
+  ];
+  const inbox = inboxOn(shop.pool);
+  const handler = inbox.handler(async (_, tx) => {
+    await tx.query(insert(await inbox.once('charge', 'a', () => cards.charge('a'))));
+    await tx.query(faults.shift() ?? 'SELECT');
+  });
+  assert.deepEqual(outcomes(await deliverTwice(handler, orders('a'))), ['failed, retried', 'processed']);
+  assert.match(shop.logged, /run again after a conflict/);
+  assert.deepEqual([cards.charged, await shop.booked()], [['a'], ['a-1']]);
+});
+
+for (const [lost, fault] of Object.entries(FAULTS)) {
+  for (const name of ['begin_call', 'end_call']) {
+    test(`${name} is repeated if its ${lost} is lost`, async (t) => {
+      failQueries(t, name, 1, fault);
+      await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)));
+      assert.deepEqual([await shop.booked(), await stored()], [['a-1'], { a: 'a-1' }]);
+    });
+  }
+}
+
+test('begin_call is repeated on another connection if the first is silent', async (t) => {
+  failQueries(t, 'begin_call', 1, () => new Promise(() => setImmediate(clock.endWait)));
+  clock.standStill(t);
+  await deliverOne(charging({}, inboxOn((await open(t, 'pg', 2)).db)));
+  assert.deepEqual(await shop.booked(), ['a-1']);
+});
+
+test('if begin_call loses both responses, no call is made and the attempt is deleted', async (t) => {
+  failQueries(t, 'begin_call', 2, FAULTS.response);
+  assert.match((await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)))).reason, /was not made: .*Connection terminated/);
+  assert.deepEqual([cards.charged, await stored()], [[], {}]);
+});
+
+test('if end_call fails twice, the message commits, and the result is stored before the response', async (t) => {
+  failQueries(t, 'end_call', 2, disconnect);
+  await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)));
+  assert.deepEqual([await shop.booked(), await stored()], [['a-1'], { a: 'a-1' }]);
+  assert.doesNotMatch(shop.logged, /was not stored/);
+});
+
+test('a result that is never stored gets a warning', async (t) => {
+  failQueries(t, 'end_call', 4, disconnect);
+  await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)));
+  assert.deepEqual([await shop.booked(), await stored()], [['a-1'], { a: null }]);
+  assert.match(shop.logged, /outcome of a call was not stored[^]*has_acted: true[^]*Connection terminated/);
+});
+
+test('a message waits for a call that its handler has not awaited, and fails with it', async () => {
+  const inbox = inboxOn(shop.pool);
+  const acts = {
+    sent: () => void inbox.once('email', 'sent', () => cards.charge('sent')),
+    'fails later': () => void inbox.once('email', 'later', throttle),
+    'has failed': (tx) => {
+      inbox.once('email', undefined, throttle);
+      return tx.query('SELECT');
+    },
+    caught: () => inbox.once('email', 'caught', throttle).catch(ignore),
+  };
+  const results = await deliver(
+    inbox.handler(({ body }, tx) => acts[body.id](tx)),
+    orders(...Object.keys(acts)),
+  );
+  assert.deepEqual(outcomes(results), ['processed', 'failed, retried', 'failed, retried', 'processed']);
+  assert.deepEqual(await stored(), { sent: 'sent-1' });
+});
+
+test('invalid arguments fail before the call', async () => {
+  const call = () => cards.charge('a');
+  const cases = [
+    ...[undefined, null, {}, 1.5, 2 ** 53].map((id) => [['charge', id, call], /ID that is a string or an integer/]),
+    [['charge', 'a', Promise.resolve('a')], /and a function/],
+    [['charge', ' ', call], /ID of 1 to 512 bytes/],
+    ...[{ checkAfter: 5 }, { check: 'a' }, { checkAfterSeconds: '5' }, ignore].map((options) => [
+      ['charge', 'a', call, options],
+      /the options of once/,
+    ]),
+    [['charge', 'a', call, { checkAfterSeconds: 120_000 }], /0 to 43200 seconds/],
+  ];
+  const inbox = inboxOn(shop.pool);
+  const results = await deliver(
+    inbox.handler(({ body }) => inbox.once(...cases[body.id][0])),
+    orders(...cases.keys()),
+  );
+  for (const [position, [, expected]] of cases.entries()) assert.match(results[position].reason, expected);
+  assert.deepEqual(cards.charged, []);
+  assert.doesNotMatch(shop.logged, /was not stored/);
+});
+
+test('outside of a running handler of the same inbox, once fails before the call', async () => {
+  const inbox = inboxOn(shop.pool);
+  const charge = () => inbox.once('charge', 'a', () => cards.charge('a'));
+  await assert.rejects(charge(), /only works in a handler/);
+  for (const handler of [FORMS.exactlyOnce(charge), FORMS.createInbox(charge), inbox.handler(() => inbox.outside(charge))]) {
+    assert.match((await deliverOne(handler)).reason, /only works in a handler/);
+  }
+  assert.match((await deliverOne(inbox.bulkHandler(charge))).reason, /does not work in a bulk handler/);
+  const later = gate();
+  let late;
+  await deliverOne(inbox.handler(() => void (late = later.then(charge))));
+  later.open();
+  await assert.rejects(late, /after its handler had ended/);
+  const dynamo = createDynamoDBInbox('short', new DynamoDB({ endpoint: 'http://127.0.0.1:31400' }), { table: 'inbox' });
+  await assert.rejects(
+    dynamo.once('charge', 'a', () => cards.charge('a')),
+    /needs an inbox on Postgres/,
+  );
+  assert.deepEqual([cards.charged, await stored()], [[], {}]);
+});
+
+test('tables without the migration fail before the call', async (t) => {
+  await shop.pool.query('ALTER FUNCTION lambda_inbox.begin_call RENAME TO absent');
+  t.after(() => shop.pool.query('ALTER FUNCTION lambda_inbox.absent RENAME TO begin_call'));
+  assert.match((await deliverOne(charging())).reason, /needs version 26 of the inbox's tables, so run the migrations/);
+  assert.deepEqual(cards.charged, []);
+});
+
+test("an adapter that runs all queries in the message's transaction is refused, and that transaction is not ended", async (t) => {
+  const { db } = await open(t, 'own');
+  let current;
+  const shared = {
+    transaction: (work) => db.transaction((tx) => work((current = tx))).finally(() => (current = undefined)),
+    query: (sql, tx = current) => db.query(sql, tx),
+  };
+  let error;
+  await inHandler(async (inbox, tx) => {
+    error = await inbox.once('charge', 'a', () => cards.charge('a')).catch((thrown) => thrown);
+    await tx.query(insert('a'));
+  }, shared);
+  assert.match(error.message, /a pool with a spare connection/);
+  assert.deepEqual([cards.charged, await shop.booked()], [[], []]);
+});
+
+test("if an adapter's pool has no spare connection, once times out before the call and leaves no attempt", async (t) => {
+  const { db } = await open(t, 'own', 1);
+  const query = (sql, tx) => {
+    if (sql.includes('begin_call')) setImmediate(clock.endWait);
+    return db.query(sql, tx);
+  };
+  clock.standStill(t);
+  assert.match((await deliverOne(charging({}, inboxOn({ ...db, query })))).reason, /once needs a free connection/);
+  assert.deepEqual([cards.charged, await stored()], [[], {}]);
+});
