@@ -15,7 +15,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use lambda_inbox_connect::aws;
 use lambda_inbox_connect::table;
-use lambda_inbox_functions::{self as functions, examine, inspect, overview, parked};
+use lambda_inbox_functions::{self as functions, calls, examine, inspect, overview, parked};
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -88,6 +88,7 @@ calls! {
     functions::Relay, FunctionKind::Operate("relay") => functions::RelayAnswer;
     functions::OutboxCommand, FunctionKind::Operate("outbox") => functions::OutboxAnswer;
     parked::ParkedCommand, FunctionKind::Operate("parked") => parked::ParkedAnswer;
+    calls::CallsCommand, FunctionKind::Operate("calls") => calls::CallsAnswer;
     overview::Overview, FunctionKind::Operate("overview") => Value;
     functions::Overrides, FunctionKind::Prune => functions::PruneAnswer;
     functions::Migrate, FunctionKind::Migrate => functions::MigrateReport;
@@ -106,7 +107,7 @@ impl Common {
         let mut response = match &self.function {
             Some(name) => {
                 let response = invoke(name, input, None).await?.response;
-                response.map_err(|message| format!("the function {name}: {message}"))?
+                response.map_err(|message| describe_failure(name, &C::FUNCTION, &message))?
             }
             None => run_locally(C::FUNCTION, input).await?,
         };
@@ -124,6 +125,22 @@ impl Common {
             .into()
         })
     }
+}
+
+/// Describes a deployed function's error, and names the fix if the function lacks the command.
+fn describe_failure(name: &str, function: &FunctionKind, message: &str) -> String {
+    if let FunctionKind::Operate(command) = function {
+        let refusal = format!("unknown variant `{command}`");
+        if message.contains(&refusal) {
+            return format!(
+                "the function {name} is older than inboxctl, and lacks this command ({refusal}): \
+                 rebuild it with lambda-inbox {} and deploy it; see \"The operate function\" in \
+                 docs/guide/deploying.md",
+                env!("CARGO_PKG_VERSION")
+            );
+        }
+    }
+    format!("the function {name}: {message}")
 }
 
 /// Returns whether the environment configures a Postgres database.

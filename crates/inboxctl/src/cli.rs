@@ -6,7 +6,7 @@ use crate::commands::init::Init;
 use crate::commands::key::KeyCommand;
 use crate::commands::sandbox::Sandbox;
 use crate::commands::{
-    explain, failures, forget, migrate, outbox, parked, prune, redrive, reopen, status,
+    calls, explain, failures, forget, migrate, outbox, parked, prune, redrive, reopen, status,
 };
 use crate::doctor::Doctor;
 use crate::ui::Ui;
@@ -14,6 +14,7 @@ use crate::verify::Verify;
 use crate::{dynamodb, redis};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
+use lambda_inbox_functions::calls::CallsCommand;
 use lambda_inbox_functions::inspect::{Explain, FailuresRequest, Forget};
 use lambda_inbox_functions::parked::ParkedCommand;
 use lambda_inbox_functions::{Migrate, OutboxCommand, Overrides, RedriveInput, Reopen};
@@ -185,6 +186,15 @@ pub(crate) enum Command {
         #[arg(long, global = true, display_order = 99)]
         yes: bool,
     },
+    /// List or resolve the calls to other services whose outcome is unknown
+    #[command(after_help = calls::HELP)]
+    Calls {
+        #[command(flatten)]
+        command: CallsCommand,
+        /// Skip the confirmation prompt
+        #[arg(long, global = true, display_order = 99)]
+        yes: bool,
+    },
     Key(KeyCommand),
     Init(Init),
     Sandbox(Sandbox),
@@ -230,6 +240,7 @@ impl Command {
             Self::Relay => outbox::relay(common).await,
             Self::Outbox { command, yes } => outbox::run(common, command, yes).await,
             Self::Parked { command, yes } => parked::run(common, command, yes).await,
+            Self::Calls { command, yes } => calls::run(common, command, yes).await,
             Self::Key(command) => command.run(common).await,
             Self::Init(command) => command.run(common),
             Self::Sandbox(command) => command.run(common),
@@ -277,7 +288,8 @@ impl Command {
             | Self::Migrate { .. }
             | Self::Relay
             | Self::Outbox { .. }
-            | Self::Parked { .. } => {
+            | Self::Parked { .. }
+            | Self::Calls { .. } => {
                 dynamodb::report_unsupported(common)?;
                 redis::report_unsupported(common)?;
             }

@@ -165,6 +165,15 @@ pub enum FunctionError {
         "no message was moved, because `from` and `to` are both {0}: pass the dead-letter queue as `from`, and its source queue as `to`"
     )]
     SameQueue(String),
+    /// A query of the `calls` command failed, or was refused.
+    #[error("{}", calls_advice(.0))]
+    Calls(#[source] sqlx::Error),
+    /// The attempt to resolve belongs to another consumer, or has been resolved or replaced.
+    #[error(
+        "nothing was changed: no selected call has this attempt; it may have been resolved or \
+         replaced, so run `inboxctl calls` again"
+    )]
+    NoSuchAttempt,
 }
 
 lambda_inbox_connect::debug_is_text!(FunctionError);
@@ -199,6 +208,7 @@ impl From<FunctionError> for Diagnostic {
             FunctionError::Relay(_) => "LambdaInbox.OutboxFailed",
             #[cfg(feature = "sqs")]
             FunctionError::Parked(_) => "LambdaInbox.ParkedFailed",
+            FunctionError::Calls(_) | FunctionError::NoSuchAttempt => "LambdaInbox.CallsFailed",
             FunctionError::Stream(_) => "LambdaInbox.StreamUnknown",
             FunctionError::TooShort(_) | FunctionError::RecordsOutliveKeys(_) => {
                 "LambdaInbox.RetentionTooShort"
@@ -228,6 +238,19 @@ fn inspect_advice(error: &sqlx::Error) -> &'static str {
     }
     "if its tables are missing, or the role lacks privileges on them, run the migrate function, or \
      `inboxctl migrate`; if that fails too, run `inboxctl doctor`"
+}
+
+/// Introduces the error of a `calls` query. The SQL functions' own refusals already name their fix.
+fn calls_advice(error: &sqlx::Error) -> &'static str {
+    match sqlstate(error).as_deref() {
+        Some("42883" | "3F000") => {
+            "calls need schema version 26, so run the migrate function, or `inboxctl migrate`"
+        }
+        Some("22P02") => "pass the UUID in the ATTEMPT column of `inboxctl calls`",
+        Some("22023") => "the result is longer than 512 bytes, so nothing was changed",
+        Some("55006" | "P0002" | "42501") => "nothing was changed",
+        _ => "the query failed; `inboxctl calls` shows which calls are still unresolved",
+    }
 }
 
 /// Awaits a query that inspects the inbox, and fails if it has not finished by `until`.

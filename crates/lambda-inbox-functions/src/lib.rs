@@ -21,6 +21,8 @@
 // On docs.rs, label each item with the features that it needs.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+#[cfg(feature = "sqs")]
+pub mod calls;
 mod connect;
 mod custom_resource;
 #[cfg(feature = "sqs")]

@@ -2,6 +2,7 @@
 //! function, because the database is usually in a private network that operators cannot reach
 //! directly.
 
+use crate::calls::{CallsAnswer, CallsCommand, calls};
 use crate::error::FunctionError;
 use crate::examine::{Examine, Facts, examine};
 use crate::explain::explain;
@@ -34,6 +35,7 @@ enum Command {
     Reopen(Reopen),
     Parked(ParkedCommand),
     Overview(Overview),
+    Calls(CallsCommand),
 }
 
 /// The response to a command, serialized under the command's name.
@@ -64,6 +66,8 @@ pub enum OperateAnswer {
     /// Data for `inboxctl ui`. This variant is not stable.
     #[doc(hidden)]
     Overview(Value),
+    /// The calls with an unknown outcome, and whether one was resolved.
+    Calls(CallsAnswer),
 }
 
 /// Runs the command in the event:
@@ -80,6 +84,7 @@ pub enum OperateAnswer {
 /// | `{"examine": {}}` | gathers facts about the database: [`Examine`] |
 /// | `{"reopen": {"day": "..."}}` | reopens a pruned day of the time-ordered table: [`Reopen`] |
 /// | `{"parked": {"list": {}}}` | lists, retries, skips or drops records: [`ParkedCommand`] |
+/// | `{"calls": {}}` | lists or resolves calls with an unknown outcome: [`CallsCommand`] |
 ///
 /// # Errors
 /// Returns a [`FunctionError`] if the command fails. Completed work is kept, and running the
@@ -107,6 +112,7 @@ pub async fn operate(event: LambdaEvent<Value>) -> Result<OperateAnswer, Functio
         Command::Forget(input) => OperateAnswer::Forget(forget(input, until).await?),
         Command::Reopen(input) => OperateAnswer::Reopen(reopen(input, until).await?),
         Command::Parked(input) => OperateAnswer::Parked(parked(input, until).await?),
+        Command::Calls(input) => OperateAnswer::Calls(calls(input, until).await?),
         Command::Overview(input) => OperateAnswer::Overview(overview(input, until).await?),
         Command::Examine(input) => OperateAnswer::Examine(Box::new(examine(input, until).await?)),
     })

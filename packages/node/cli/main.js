@@ -47,6 +47,7 @@ const EXIT_CLOSED_PIPE = 141;
 
 /** The commands that only inboxctl has. */
 const OF_INBOXCTL = [
+  'calls',
   'doctor',
   'explain',
   'failures',

@@ -1,6 +1,7 @@
 //! The commands other than `doctor`, `verify` and `ui`. Most of them call `lambda-inbox-functions`,
 //! in this process or on Lambda, and print the response as text or JSON.
 
+pub(crate) mod calls;
 pub(crate) mod explain;
 pub(crate) mod failures;
 pub(crate) mod forget;

@@ -1,10 +1,12 @@
 //! `inboxctl status`: shows the recent activity of the consumers and the outbox.
 
 use crate::call::{Common, Error};
+use crate::commands::calls;
 use crate::commands::parked::{self, WithParked};
 use crate::output::stdout_error;
 use crate::print::{self, format_count, format_time, table};
 use lambda_inbox_functions::inspect::{Count, Status, StatusRequest};
+use serde::Serialize;
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,10 +21,18 @@ const FAILURES_COUNTED_MAX: i64 = 10_000;
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 pub(crate) const HELP: &str =
-    "The command reads about 10,000 rows for each figure, so 10000+ means that there may be more.
+    "The command reads up to about 10,000 rows for each figure, so 10000+ means that there may be more.
 
 Example:
   inboxctl status --watch";
+
+/// The JSON output. `unknown_calls` is `null` if the calls were not counted.
+#[derive(Serialize)]
+struct WithCalls<A> {
+    #[serde(flatten)]
+    answer: A,
+    unknown_calls: Option<Count>,
+}
 
 pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error> {
     loop {
@@ -30,8 +40,13 @@ pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error>
         let parked = parked::try_look_up(common, None, None)
             .await
             .map(|parked| parked.counts);
+        let unknown_calls = calls::try_count(common, answer.schema_version).await;
         if common.json {
-            print::json(&WithParked { answer, parked })?;
+            let answer = WithParked { answer, parked };
+            print::json(&WithCalls {
+                answer,
+                unknown_calls,
+            })?;
         } else {
             let clear = if watch && stdout().is_terminal() {
                 CLEAR_SCREEN
@@ -44,6 +59,10 @@ pub(crate) async fn run(common: &Common, watch: bool) -> Result<ExitCode, Error>
                     "\nRecords that have failed: see `inboxctl parked list`\n{}",
                     parked::format_counts(&counts)
                 );
+            }
+            if let Some(count) = unknown_calls.filter(|count| *count != Count::Exactly(0)) {
+                let count = format_count(count);
+                println!("\nCalls with an unknown outcome: {count}; see `inboxctl calls`");
             }
         }
         if !watch || stdout_error().is_some() {

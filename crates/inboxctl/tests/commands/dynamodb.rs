@@ -163,6 +163,7 @@ async fn the_other_commands_say_that_they_do_not_read_it() {
         "relay",
         "outbox",
         "parked list",
+        "calls",
     ] {
         let said = run("http://127.0.0.1:9", line).failed(3);
         assert!(said.contains("does not read DynamoDB"), "{said}");

@@ -7,6 +7,7 @@
 )]
 
 mod account;
+mod calls;
 #[cfg(unix)]
 mod closed_pipe;
 mod doctor;
@@ -59,6 +60,7 @@ fn the_help_shows_only_the_common_options_that_a_command_uses() {
     for (command, has_function, has_json) in [
         ("status", true, true),
         ("parked list", true, true),
+        ("calls done", true, true),
         ("key", false, true),
         ("init", false, true),
         ("sandbox", false, true),
@@ -118,7 +120,9 @@ fn shells_can_complete_the_commands() {
     for shell in ["bash", "zsh", "fish"] {
         let script = inboxctl(&["completions", shell], None).good();
         assert!(
-            script.contains("explain") && script.contains("dry-run"),
+            ["explain", "dry-run", "not-done"]
+                .iter()
+                .all(|word| script.contains(word)),
             "{shell}"
         );
     }

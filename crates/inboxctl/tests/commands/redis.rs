@@ -145,6 +145,7 @@ fn without_a_database_a_command_says_how_to_ask_redis() {
         "relay",
         "outbox",
         "parked list",
+        "calls",
     ] {
         let said = run(&url, line).failed(3);
         let way = r#"redis-cli -c -u "$LAMBDA_INBOX_REDIS_URL" GET 'lambda-inbox|CONSUMER|sqs|MESSAGE_ID'"#;

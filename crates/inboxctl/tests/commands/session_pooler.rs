@@ -46,6 +46,7 @@ async fn the_commands_work_once_the_mode_is_declared() {
         "explain kept",
         "failures",
         "parked list",
+        "calls",
         "outbox",
         "relay",
         "reopen 2021-05-04 --yes",

@@ -118,6 +118,42 @@ async fn a_key_that_is_forgotten_leaves_a_line_in_the_log() {
     assert!(line.contains(&key) && line.contains("payments"), "{line}");
 }
 
+#[tokio::test]
+async fn a_resolved_call_leaves_a_line_in_the_log_but_not_its_result() {
+    let mut world = World::migrated().await;
+    world.run("SELECT lambda_inbox.begin_call('payments', 'charge', 'order-7', gen_random_uuid(), 0, NULL)").await;
+    let lines = Lines::default();
+    let function = operate_function_at(&world.database.url());
+    let function = function
+        .stdout(Sink::Lines(lines.clone()))
+        .stderr(Sink::Lines(lines.clone()));
+    let mut function = function.start().await.unwrap();
+    let list = answer(function.invoke(&json!({"calls": {}})).await);
+    let attempt = &list["calls"]["calls"][0]["attempt"];
+    let done = |result: &str| json!({"calls": {"resolve": {"done": {"attempt": attempt, "result": result}}}});
+
+    error(function.invoke(&done(&"ch_secret".repeat(60))).await);
+    error(function.invoke(&done("ch_secret\0")).await);
+    let resolved = answer(function.invoke(&done("ch_secret")).await);
+    assert_eq!(resolved["calls"]["calls"][0]["id"], "order-7");
+    assert_eq!(
+        world
+            .count("lambda_inbox.inbox_call WHERE result = 'ch_secret'")
+            .await,
+        1
+    );
+    let line = lines.line_with("was resolved").await;
+    assert!(
+        line.contains("order-7") && line.contains("payments"),
+        "{line}"
+    );
+    let log = lines.all().join("\n");
+    assert!(
+        log.contains("512 bytes") && !log.contains("ch_secret"),
+        "{log}"
+    );
+}
+
 /// Other commands refuse a pooler; here it is a finding, whether it notices the client's settings or not.
 #[tokio::test]
 async fn a_pooler_that_nobody_declared_is_a_fact() {

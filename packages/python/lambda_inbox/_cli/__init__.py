@@ -20,7 +20,22 @@ PROGRAM = "python -m lambda_inbox"
 VERSION = "0.1.8"
 
 # The commands that only inboxctl has.
-OF_INBOXCTL = ["doctor", "explain", "failures", "forget", "key", "outbox", "parked", "redrive", "relay", "reopen", "status", "ui", "verify"]
+OF_INBOXCTL = [
+    "calls",
+    "doctor",
+    "explain",
+    "failures",
+    "forget",
+    "key",
+    "outbox",
+    "parked",
+    "redrive",
+    "relay",
+    "reopen",
+    "status",
+    "ui",
+    "verify",
+]
 
 
 def main() -> int:

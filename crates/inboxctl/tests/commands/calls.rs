@@ -1,0 +1,221 @@
+//! `inboxctl calls`, and what `status` says about calls.
+
+use crate::support::{World, with_aws};
+use serde_json::{Value, json};
+use wiremock::matchers::{any, body_string_contains};
+use wiremock::{Mock, MockServer, ResponseTemplate};
+
+const ENDED: &str = "0197a1c2-6c2e-7d41-9c1a-0f4c5b6a7d8e";
+const RUNNING: &str = "0197a1c2-6c2e-7d41-9c1a-111111111111";
+
+impl World {
+    /// Begins a charge as a consumer does, and returns the database's decision.
+    async fn begin_charge(&self, consumer: &str, id: &str, attempt: &str, seconds: f64) -> Value {
+        let sql = "SELECT lambda_inbox.begin_call($1, 'charge', $2, $3::uuid, $4, NULL)";
+        let query = sqlx::query_scalar(sql).bind(consumer).bind(id);
+        let mut connection = self.database.connect().await.unwrap();
+        let query = query.bind(attempt).bind(seconds).fetch_one(&mut connection);
+        let decision: String = query.await.unwrap();
+        serde_json::from_str(&decision).unwrap()
+    }
+
+    /// Returns the decision for another delivery of the order whose attempt has ended.
+    async fn redeliver_order(&self) -> Value {
+        let attempt = "0197a1c2-6c2e-7d41-9c1a-222222222222";
+        self.begin_charge("payments", "order-7", attempt, 0.0).await
+    }
+}
+
+async fn world() -> World {
+    let world = World::migrated().await;
+    world
+        .begin_charge("billing", "bill-1", RUNNING, 3600.0)
+        .await;
+    world.begin_charge("payments", "order-7", ENDED, 0.0).await;
+    world
+}
+
+#[tokio::test]
+async fn the_list_puts_running_calls_last_and_says_if_it_is_cut_off() {
+    let world = world().await;
+    let list = world.line("calls").good();
+    let lines: Vec<_> = list.lines().collect();
+    assert!(
+        lines[1].starts_with(ENDED) && lines[1].ends_with("unknown"),
+        "{list}"
+    );
+    assert!(
+        lines[2].starts_with(RUNNING) && lines[2].contains("may be running until"),
+        "{list}"
+    );
+    assert!(
+        list.contains("calls not-done") && !list.contains("There are more"),
+        "{list}"
+    );
+
+    let first = world.line("calls --limit 1").good();
+    assert!(first.contains("There are more"), "{first}");
+    assert!(!first.contains(RUNNING), "{first}");
+    let running = world.line("calls --consumer billing").good();
+    assert!(
+        !running.contains(ENDED) && !running.contains("not-done"),
+        "{running}"
+    );
+    let none = world.line("calls --consumer stock").good();
+    assert_eq!(none, "No call has an unknown outcome.\n");
+}
+
+#[tokio::test]
+async fn the_operators_role_resolves_a_call_and_the_next_delivery_follows() {
+    for (arguments, decision) in [
+        (
+            &["done", ENDED, "--result", "ch_'ü"][..],
+            json!({"state": "done", "result": "ch_'ü"}),
+        ),
+        (&["done", ENDED], json!({"state": "done", "result": ""})),
+        (&["not-done", ENDED], json!({"state": "call"})),
+    ] {
+        let mut world = world().await;
+        let url = world.operator().await;
+        let run = |more: &[&str]| {
+            world.run_with(
+                &[&["calls"], arguments, more].concat(),
+                &[("DATABASE_URL", &url)],
+            )
+        };
+        assert!(run(&[]).failed(3).contains("--yes"));
+        assert_eq!(
+            run(&["--dry-run", "--yes", "--json"]).json()["calls"][0]["id"],
+            "order-7"
+        );
+        assert_eq!(world.redeliver_order().await["state"], "unknown");
+
+        let ended = run(&["--yes"]);
+        assert!(
+            ended.log.contains("order-7") && !ended.log.contains("ch_"),
+            "{}",
+            ended.log
+        );
+        let output = ended.good();
+        assert!(
+            output.contains("inboxctl redrive") && !output.contains("ch_"),
+            "{output}"
+        );
+        assert_eq!(world.redeliver_order().await, decision);
+        assert!(run(&["--yes"]).failed(3).contains("may have been resolved"));
+    }
+}
+
+#[tokio::test]
+async fn what_cannot_be_resolved_is_refused_before_the_prompt() {
+    let world = world().await;
+    let long = "ch_".repeat(171);
+    for (line, reason) in [
+        (format!("not-done {RUNNING}"), "may still be running"),
+        (format!("done {RUNNING}"), "may still be running"),
+        ("done order-7".to_owned(), "ATTEMPT column"),
+        (
+            format!("done {ENDED} --consumer billing"),
+            "no selected call",
+        ),
+        (
+            format!("--consumer billing done {ENDED}"),
+            "no selected call",
+        ),
+        (format!("done {ENDED} --result {long}"), "512 bytes"),
+    ] {
+        let said = world.line(&format!("calls {line}")).failed(3);
+        assert!(said.contains(reason) && !said.contains("ch_"), "{said}");
+    }
+    world
+        .line(&format!("calls not-done {ENDED} --result ch_1"))
+        .failed(2);
+    assert_eq!(world.redeliver_order().await["state"], "unknown");
+}
+
+#[tokio::test]
+async fn an_id_cannot_control_the_terminal_and_is_exact_in_json() {
+    let world = World::migrated().await;
+    let id = "a\u{1b}[2K\nb";
+    world.begin_charge("payments", id, ENDED, 0.0).await;
+    for line in ["calls".to_owned(), format!("calls done {ENDED} --dry-run")] {
+        let output = world.line(&line).good();
+        assert!(output.contains(r"a\u{1b}[2K\nb"), "{output}");
+    }
+    assert_eq!(world.line("calls --json").json()["calls"][0]["id"], id);
+}
+
+#[tokio::test]
+async fn status_reports_only_calls_that_have_ended_and_stops_counting() {
+    let mut world = world().await;
+    let counts = json!({"exactly": 1});
+    assert_eq!(world.line("status --json").json()["unknown_calls"], counts);
+    assert!(world.line("status").good().contains("unknown outcome: 1;"));
+    world.line(&format!("calls done {ENDED} --yes")).good();
+    assert!(!world.line("status").good().contains("unknown outcome"));
+
+    let many = "INSERT INTO lambda_inbox.inbox_call SELECT 'audit', 'mail', n, gen_random_uuid(), now(), 0 \
+                FROM generate_series(1, 10050) AS n";
+    world.sql(many).await;
+    assert!(
+        world
+            .line("status")
+            .good()
+            .contains("unknown outcome: 1000+;")
+    );
+    assert!(
+        world
+            .line("calls --limit 20000")
+            .good()
+            .contains("There are more")
+    );
+}
+
+#[tokio::test]
+async fn tables_of_version_25_need_a_migration_for_calls_but_not_for_status() {
+    let mut world = World::migrated().await;
+    let downgrade = "DROP FUNCTION lambda_inbox.unknown_calls, lambda_inbox.resolve_call; \
+                     DROP TABLE lambda_inbox.inbox_call; DELETE FROM lambda_inbox.migration WHERE version > 25";
+    world.sql(downgrade).await;
+    for line in ["calls".to_owned(), format!("calls done {ENDED} --yes")] {
+        let said = world.line(&line).failed(3);
+        assert!(said.contains("inboxctl migrate"), "{said}");
+    }
+    let status = world.line("status --json");
+    assert_eq!(status.log, "");
+    assert_eq!(status.json()["unknown_calls"], Value::Null);
+}
+
+#[tokio::test]
+async fn an_older_function_must_be_upgraded_for_calls_but_not_for_status() {
+    let (world, lambda) = (world().await, MockServer::start().await);
+    let message =
+        "the input is invalid: unknown variant `calls`, expected one of `redrive`, `relay`";
+    let refusal = ResponseTemplate::new(200).insert_header("x-amz-function-error", "Unhandled");
+    Mock::given(body_string_contains("calls"))
+        .respond_with(refusal.set_body_json(json!({"errorMessage": message})))
+        .mount(&lambda)
+        .await;
+    let answers = json!({
+        "status": world.line("status --json").json(),
+        "parked": world.line("parked list --json").json(),
+    });
+    let answers = ResponseTemplate::new(200).set_body_json(answers);
+    Mock::given(any())
+        .respond_with(answers)
+        .mount(&lambda)
+        .await;
+
+    let said = with_aws(&lambda, None, "calls --function shop").failed(3);
+    assert!(
+        said.contains("shop is older than inboxctl") && said.contains("deploy"),
+        "{said}"
+    );
+    let status = with_aws(&lambda, None, "status --json --function shop");
+    assert!(
+        status.log.contains("shop is older than inboxctl"),
+        "{}",
+        status.log
+    );
+    assert_eq!(status.json()["unknown_calls"], Value::Null);
+}

@@ -1,0 +1,117 @@
+//! Implements the `calls` command, which lists and resolves the calls of `once` whose outcome is
+//! unknown. The same types define its JSON format and its command-line arguments.
+
+use crate::connect::connect;
+use crate::error::FunctionError;
+use crate::settings::FunctionSettings;
+use lambda_inbox_store::inspect::{resolve_call, unknown_calls};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+pub use lambda_inbox_store::inspect::UnknownCall;
+
+/// The timeout for each statement.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The maximum number of calls to list, unless the command sets a limit.
+const LIMIT_DEFAULT: u32 = 100;
+
+/// The input of the `calls` command. `{"calls": {}}` lists the calls, and
+/// `{"calls": {"resolve": {"done": {"attempt": "...", "result": "..."}}}}` resolves one.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[cfg_attr(feature = "clap", derive(clap::Args), group(skip))]
+#[non_exhaustive]
+pub struct CallsCommand {
+    /// The call to resolve, and its outcome.
+    #[cfg_attr(feature = "clap", command(subcommand))]
+    pub resolve: Option<CallResolution>,
+    /// How many calls to list, up to 10000.
+    #[cfg_attr(feature = "clap", arg(long, value_name = "N", default_value = "100"))]
+    pub limit: Option<u32>,
+    /// Limit the command to this consumer.
+    #[cfg_attr(feature = "clap", arg(long, global = true, value_name = "NAME"))]
+    pub consumer: Option<String>,
+    /// Show what would happen, and change nothing.
+    #[cfg_attr(feature = "clap", arg(long, global = true))]
+    pub dry_run: bool,
+}
+
+/// What an operator has found out about a call.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[cfg_attr(feature = "clap", derive(clap::Subcommand))]
+#[non_exhaustive]
+pub enum CallResolution {
+    /// Record that the service has acted, so that the call is not repeated
+    #[non_exhaustive]
+    Done {
+        /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
+        attempt: String,
+        /// What `once` returns to the handler, such as the charge's ID. The default is an empty
+        /// string.
+        #[cfg_attr(feature = "clap", arg(long, value_name = "VALUE"))]
+        result: Option<String>,
+    },
+    /// Record that the service has not acted, so that the next delivery makes the call
+    #[non_exhaustive]
+    NotDone {
+        /// The attempt's UUID, from `inboxctl calls` or the message's failure reason.
+        attempt: String,
+    },
+}
+
+/// The response to the `calls` command. It shows the selected calls as they were before any change.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CallsAnswer {
+    /// The calls, by consumer and oldest first. Those that may still be running come last.
+    pub calls: Vec<UnknownCall>,
+    /// Whether `calls` was truncated.
+    pub has_more: bool,
+}
+
+pub(crate) async fn calls(
+    command: CallsCommand,
+    until: Instant,
+) -> Result<CallsAnswer, FunctionError> {
+    let answer = timeout_at(until, list_or_resolve(command, until)).await;
+    answer.map_err(|_| FunctionError::OutOfTime)?
+}
+
+async fn list_or_resolve(
+    command: CallsCommand,
+    until: Instant,
+) -> Result<CallsAnswer, FunctionError> {
+    let schema = &FunctionSettings::from_env()?.schema;
+    let pg = &mut connect(until).await?;
+    let (attempt, result) = match &command.resolve {
+        Some(CallResolution::Done { attempt, result }) => (
+            Some(attempt.as_str()),
+            Some(result.as_deref().unwrap_or("")),
+        ),
+        Some(CallResolution::NotDone { attempt }) => (Some(attempt.as_str()), None),
+        None => (None, None),
+    };
+    let consumer = command.consumer.as_deref();
+    let limit = command.limit.unwrap_or(LIMIT_DEFAULT);
+    let found = unknown_calls(pg, schema, consumer, attempt, limit, TIMEOUT).await;
+    let (calls, has_more) = found.map_err(FunctionError::Calls)?;
+    if let Some(attempt) = attempt {
+        let call = calls.first().ok_or(FunctionError::NoSuchAttempt)?;
+        let resolved = resolve_call(pg, schema, attempt, result, command.dry_run, TIMEOUT).await;
+        resolved.map_err(FunctionError::Calls)?;
+        if !command.dry_run {
+            tracing::warn!(
+                consumer = call.consumer,
+                name = call.name,
+                id = call.id,
+                attempt = call.attempt,
+                is_done = result.is_some(),
+                "a call with an unknown outcome was resolved by the calls command"
+            );
+        }
+    }
+    Ok(CallsAnswer { calls, has_more })
+}

@@ -1,0 +1,87 @@
+//! Lists and resolves the calls of `once` that have no result. The rules are in the SQL functions
+//! `unknown_calls` and `resolve_call`, which the prune's role may use.
+
+use super::status::COUNT_MAX;
+use super::{format_utc_sql, query_rows};
+use crate::schema::Schema;
+use crate::sql::execute;
+use crate::sql::literal::Arguments;
+use crate::tables::ddl::{Timeouts, begin, commit_or_roll_back};
+use serde::{Deserialize, Serialize};
+use sqlx::{AssertSqlSafe, PgConnection};
+use std::time::Duration;
+
+/// A call that has no result, so the service may or may not have acted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UnknownCall {
+    /// The UUID of the attempt, which identifies the call when it is resolved.
+    pub attempt: String,
+    /// The consumer's name.
+    pub consumer: String,
+    /// What the call does, such as `charge`.
+    pub name: String,
+    /// What the call is for, such as an order's ID.
+    pub id: String,
+    /// When the attempt was recorded.
+    pub started_at: String,
+    /// Until when the call may be running, or `None` if that time has passed.
+    pub running_until: Option<String>,
+}
+
+/// Returns up to `limit` calls, and whether there are more. `consumer` and `attempt` are filters.
+pub async fn unknown_calls(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    consumer: Option<&str>,
+    attempt: Option<&str>,
+    limit: u32,
+    timeout: Duration,
+) -> sqlx::Result<(Vec<UnknownCall>, bool)> {
+    let sql = format!(
+        "SELECT attempt, consumer, name, id, {} AS started_at, \
+           CASE WHEN running_until > clock_timestamp() THEN {} END AS running_until \
+         FROM {}.unknown_calls(?1, ?2, {COUNT_MAX} + 1)",
+        format_utc_sql("started_at"),
+        format_utc_sql("running_until"),
+        schema.quoted()
+    );
+    let arguments = Arguments::default().text(consumer).text(attempt);
+    let mut calls: Vec<UnknownCall> = query_rows(connection, timeout, sql, &arguments).await?;
+    // A busy consumer's running calls must not push another consumer's calls off the list.
+    calls.sort_by_key(|call| call.running_until.is_some());
+    let total = calls.len();
+    calls.truncate(limit.clamp(1, COUNT_MAX as u32) as usize);
+    let has_more = total > calls.len();
+    Ok((calls, has_more))
+}
+
+/// Stores an attempt's result, or deletes the attempt if `result` is `None`. A dry run fails for
+/// the same reasons as a real one, but is rolled back.
+pub async fn resolve_call(
+    connection: &mut PgConnection,
+    schema: &Schema,
+    attempt: &str,
+    result: Option<&str>,
+    is_dry_run: bool,
+    timeout: Duration,
+) -> sqlx::Result<()> {
+    let timeouts = Timeouts {
+        lock: timeout,
+        statement: timeout,
+    };
+    begin(connection, timeouts).await?;
+    // The result is a parameter, because the server logs the text of a statement that fails.
+    let sql = format!("SELECT {}.resolve_call($1::uuid, $2, $3)", schema.quoted());
+    let resolved = sqlx::query(AssertSqlSafe(sql))
+        .persistent(false)
+        .bind(attempt)
+        .bind(result.is_some())
+        .bind(result.unwrap_or_default())
+        .execute(&mut *connection)
+        .await;
+    if is_dry_run && resolved.is_ok() {
+        return execute(connection, "ROLLBACK").await;
+    }
+    commit_or_roll_back(connection, resolved.map(drop)).await
+}
