@@ -26,6 +26,11 @@ def turn_of(time, elapsed, waiting, receives, longest_success, **others):
     return turn and round(1000 * turn)
 
 
+def may_start_call(time, elapsed, handler_started, longest_call):
+    turns = Turns(time / 1000, workers=1, is_patient=False, longest_call=longest_call and longest_call / 1000)
+    return turns.may_start_call((time - 1000 * RESERVE - elapsed) / 1000, handler_started / 1000)
+
+
 def patience_of(engine, source, concurrency, receives):
     messages = [message_of(it) for it in receives]
     for message in messages:
@@ -38,6 +43,7 @@ class Cases(unittest.TestCase):
 
     def test_each_case_passes(self):
         checks = {"turns": self.check_turn, "patience": self.check_patience, "order": self.check_order, "hold": self.check_hold}
+        checks["calls"] = self.check_call
         files = {path.stem: path for path in (ROOT / "tests/conformance/time").glob("*.json")}
         self.assertEqual(files.keys(), checks.keys())
         for topic, path in files.items():
@@ -47,6 +53,9 @@ class Cases(unittest.TestCase):
 
     def check_turn(self, given, turn):
         self.assertEqual(turn_of(**given), turn)
+
+    def check_call(self, given, starts):
+        self.assertEqual(may_start_call(**given), starts)
 
     def check_patience(self, given, is_patient, at_once):
         self.assertEqual(patience_of(**given), (is_patient, at_once))

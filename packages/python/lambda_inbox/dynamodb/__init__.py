@@ -103,6 +103,11 @@ class DynamoDBInbox(Generic[T]):
         function: InboxFunction = function_of(handler, run_async)
         return function
 
+    if not TYPE_CHECKING:
+
+        def once(self, *_, **__):
+            raise TypeError("once needs an inbox on Postgres, so the call was not made: use create_inbox, or pass message.idempotency_key")
+
 
 class _Settings(Settings):
     def __init__(self, consumer: str, options: dict[str, Any]):

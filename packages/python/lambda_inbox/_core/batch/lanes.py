@@ -54,7 +54,7 @@ class Lanes:
         workers = 1 if self._crash_detector else at_once(unfinished, invocation.settings.concurrency)
         self._lanes = deque(lanes_of(unfinished) if workers > 1 else [in_order(unfinished)])
         self._waiting = Waiting(unfinished, lambda it: it.state.can_run)
-        self._turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
+        self._turns = invocation.turns = Turns(invocation.total, workers, is_patient(unfinished, rolls_back=True))
         self._follows_sets = self._claims_ahead = False
 
     async def run(self, follows_sets: bool = False, claims_ahead: bool = False) -> None:

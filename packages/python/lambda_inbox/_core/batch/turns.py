@@ -39,6 +39,8 @@ class Turns:
     longest_success: float | None = None
     has_any_started: bool = False
     was_any_stopped: bool = False
+    # The duration of the longest call that a handler has made with `once`, whether or not it succeeded.
+    longest_call: float | None = None
 
     def turn(self, left: float, waiting: int, receives: int) -> float | None:
         """How long a handler may run, or None if it must not start. `left` is what remains of the handlers' time."""
@@ -61,6 +63,17 @@ class Turns:
 
     def note_success(self, took: float) -> None:
         self.longest_success = max(self.longest_success or 0, took)
+
+    def may_start_call(self, left: float, used_before_handler: float) -> bool:
+        """Whether a handler may start a call with `once`. If time runs out during a call, its outcome is unknown.
+
+        Until a call has been measured, it needs as much time as was used before its handler started, because the handler would otherwise
+        have more than twice the time at the start of a later invocation."""
+        need = used_before_handler if self.longest_call is None else 2 * self.longest_call
+        return left > 0 and left >= max(need, self.total / TURNS_MAX)
+
+    def note_call(self, took: float) -> None:
+        self.longest_call = max(self.longest_call or 0, took)
 
 
 def is_patient(messages: list[Message], rolls_back: bool) -> bool:

@@ -202,6 +202,20 @@ class Client:
         """If the client ties a connection or session to the thread, the thread has another within this block."""
         return nullcontext()
 
+    def spare(self) -> Client:
+        """The client from which `once` takes a connection while the message holds another."""
+        return self
+
+    async def close_spare(self) -> None:
+        """Closes a spare connection that the application cannot reach. It would keep a test runner from dropping its database."""
+
+    def pool_size(self) -> int | None:
+        """Like `size`, but also for the pools that do not limit the inbox's concurrency."""
+        if is_a(self.shared, "sqlalchemy", "Engine"):
+            overflow = getattr(self.shared.pool, "_max_overflow", -1)
+            return self.shared.pool.size() + overflow if overflow >= 0 else None
+        return self.size or getattr(self.shared, "maxconn", None)
+
     def check_can_join(self) -> None:
         """Raises if this version or setup of an ORM cannot join."""
 

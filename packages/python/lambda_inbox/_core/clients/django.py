@@ -14,6 +14,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 
 from ..ground.driver import is_a
 from ..ground.errors import BoundaryViolation, Unusable
+from . import Connecting, client_of
 from .base import Client, Link, PlainLink, leave, query_by_cursor, replaced
 from .drivers import is_connection, link_of
 from .loan import Commit, Loan
@@ -33,6 +34,8 @@ class Django(Client):
 
     def __init__(self, db: Any):
         self._alias = self.shared = db._alias if is_a(db, "django", "ConnectionProxy") else db.alias
+        self._spare = Connecting(self._connect)
+        self._spare.is_async = False
         if settings.configured:
             self._connection()
 
@@ -71,6 +74,14 @@ class Django(Client):
             connections[self._alias] = usual
             own.close()
 
+    def spare(self) -> Client:
+        """Django has one connection for each thread, so the spare is another one with the same settings."""
+        pool = getattr(self._connection(), "pool", None)
+        return client_of(pool) if pool else self._spare
+
+    async def close_spare(self) -> None:
+        await self._spare.close_idle()
+
     async def close_idle(self) -> None:
         if pool := getattr(self._connection(), "pool", None):
             from .psycopg import PsycopgPool
@@ -78,6 +89,11 @@ class Django(Client):
             client = PsycopgPool(pool)
             self.tries = client.tries
             await client.close_idle()
+
+    def _connect(self) -> Any:
+        own = connections.create_connection(self._alias)
+        own.ensure_connection()
+        return own.connection
 
     def _connection(self) -> Any:
         """Each thread has its own."""

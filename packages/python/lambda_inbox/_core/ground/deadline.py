@@ -30,8 +30,8 @@ class Stopped(KeyboardInterrupt):
 
 class Deadline:
     def __init__(self, seconds: float, is_async: bool, cleanup: float = GRACE):
-        self._began, self._is_async, self._cleanup = clock.now(), is_async, cleanup
-        self.until = self._began + max(seconds, LEAST)
+        self.began, self._is_async, self._cleanup = clock.now(), is_async, cleanup
+        self.until = self._planned = self.began + max(seconds, LEAST)
         self.stops: list[Stopped] = []
         self.is_cancelled = False
 
@@ -46,6 +46,12 @@ class Deadline:
             self.until = max(self.until, until)
         if not self._is_async and _can_signal():
             clock.set_alarm(GRACE if self.stops else max(self.until - clock.now(), 0.001), GRACE)
+
+    def cancel_extension(self, until: float) -> None:
+        """Undoes `extend(until)`. Once the planned time has passed, the extension stays, so that the work can finish."""
+        if self.until == until and clock.now() < self._planned and not self.stops:
+            self.until = self._planned
+            self.extend(self._planned)
 
     async def run(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Raises a TimeoutError if the work was stopped. A task that ignores this may still run then."""
@@ -63,7 +69,7 @@ class Deadline:
         return result
 
     def _late(self) -> TimeoutError:
-        return TimeoutError(f"it was stopped after {self.until - self._began:.1f} s")
+        return TimeoutError(f"it was stopped after {self.until - self.began:.1f} s")
 
     async def _under_a_timer(self, work: Coroutine[Any, Any, Any]) -> Any:
         with _stopped_after(max(self.until - clock.now(), 0.001), repeats_in=work, cleanup=self._cleanup) as self.stops:

@@ -56,10 +56,13 @@ class Scope:
             self._threads.append(weakref.ref(thread))
 
     def note_job(self, future: Future[Any], given: list[Any]) -> None:
-        """`given` has the job's function and arguments."""
-        if not self.is_over:
-            self._jobs[future] = given
-            future.add_done_callback(self._jobs.pop)
+        """`given` has the job's function and arguments. A call of `once` can submit a job after its handler has ended."""
+        self._jobs[future] = given
+        future.add_done_callback(self._jobs.pop)
+
+    def running_threads(self) -> set[Any]:
+        """The threads and futures that still run."""
+        return {work for work, _ in self._running()}
 
     def threads_with(self, handles: list[Any]) -> list[Any]:
         """The threads and futures that still run, and were given one of these objects."""

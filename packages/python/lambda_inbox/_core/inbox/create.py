@@ -41,6 +41,8 @@ from ..source.body import check_schema, decode
 from .preload import preload
 
 if TYPE_CHECKING:
+    from uuid import UUID
+
     from typing_extensions import Unpack
 
     from .types import InboxFunction, PublishOptions
@@ -170,7 +172,8 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         self._check_join()
         if not is_async:
             preload(self._client, self._settings.joins)
-        form = _InboxCommits(Handling(run, self._client, place_of(handler)), self._client.can_replace)
+        is_bulk = engine_class is not PostgresEngine
+        form = _InboxCommits(Handling(run, self._client, place_of(handler), is_bulk), self._client.can_replace)
 
         async def run_async(event: Any, context: Any = None) -> Any:
             # An asynchronous handler is not stopped by our signal, so it may rely on the process's own.
@@ -186,10 +189,77 @@ class Inbox(Generic[Body, Tx, IsAsync]):
                 return await route(engine_class(invocation, self._look_up_policy), event)
             finally:
                 _trace.set(None)
+                if invocation.calls:
+                    await invocation.calls.finish()
                 if not invocation.is_a_test:
                     await self._send(invocation.ends)
 
         return function_of(handler, run_async, self._client.loop)
+
+    @overload
+    def once(
+        self: Inbox[Body, Tx, None],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[str | None] | str | None],
+        *,
+        check: Callable[[], Awaitable[str] | str] | None = None,
+        check_after_seconds: float = 120,
+    ) -> Any: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[False]],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], str | None],
+        *,
+        check: Callable[[], str] | None = None,
+        check_after_seconds: float = 120,
+    ) -> str: ...
+    @overload
+    def once(
+        self: Inbox[Body, Tx, Literal[True]],
+        name: str,
+        id: str | int | UUID,
+        call: Callable[[], Awaitable[str | None] | str | None],
+        *,
+        check: Callable[[], Awaitable[str] | str] | None = None,
+        check_after_seconds: float = 120,
+    ) -> Coroutine[Any, Any, str]: ...
+    def once(self, name: str, id: str | int | UUID, call: Any, *, check: Any = None, check_after_seconds: float = 120) -> Any:
+        """Calls a service that has no idempotency keys, such as a payment or email API, and never repeats that call silently.
+
+        `once` commits a record of the attempt on a second connection, runs `call`, and commits its result. If this consumer has already
+        made the call with this name and ID, it returns the stored result instead. Use it in a `handler`, and await it in an `async def`.
+        A pool needs more connections than the inbox's `concurrency`.
+
+        Disable the service client's own retries, and give it a timeout. Put that timeout inside `call`, because cancelling `once` does not
+        cancel a call that has started. If a call's thread is still running when the function must respond, the process exits.
+
+        Example::
+
+            @inbox.handler
+            def handler(message, tx):
+                order = message.body
+                charge_id = inbox.once("charge", order["id"], lambda: cards.charge(order), check=lambda: find_charge(order["id"]))
+                tx.execute("UPDATE orders SET charge_id = %s WHERE id = %s", [charge_id, order["id"]])
+
+        Args:
+            name: What the call does, such as "charge". It is stored, so do not change it.
+            id: What the call is for, such as the order's ID. Do not use the message's ID, which changes in a redrive.
+            call: Makes the request, and returns a reference of at most 512 bytes, or None. If it raises `NotDone`, the message fails and
+                its next delivery calls again. After any other error, the outcome is unknown.
+            check: Finds out an unknown outcome. It returns the result if the service has acted, and raises `NotDone` if it has not.
+                Without it, such a message fails permanently until you resolve the call with `inboxctl calls`.
+            check_after_seconds: How long an attempt may still be running, during which its message is only retried. It must exceed the
+                client's timeout plus the lag of the search that `check` uses. Defaults to 120.
+
+        Returns:
+            The stored result, which is empty if the call returned None or something that cannot be stored.
+        """
+        from ..postgres.once import once
+
+        return once(self._settings, self._client, name, id, call, check, check_after_seconds)
 
     @overload
     def outside(self) -> AbstractContextManager[None]: ...

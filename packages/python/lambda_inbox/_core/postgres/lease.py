@@ -90,6 +90,10 @@ class Lease:
         """The first value of a query that commits by itself."""
         return await self._once(seconds, lambda link: link.query(sql))
 
+    async def run_within(self, seconds: float, step: Callable[[Link], Awaitable[Any]]) -> Any:
+        """Like `start_within`, but releases the connection afterwards."""
+        return await self._once(seconds, step)
+
     async def transaction(self, work: Callable[[Any], Awaitable[Any]], seconds: float) -> Any:
         """Runs `work(run)` in a transaction of ours."""
 

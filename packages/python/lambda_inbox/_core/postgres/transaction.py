@@ -75,8 +75,9 @@ CANNOT_DISCARD = (
 class Handling:
     """What one function of the user's keeps between its invocations."""
 
-    def __init__(self, run: Callable[[Message, Any, Invocation], Any], client: Client, place: str | None):
+    def __init__(self, run: Callable[[Message, Any, Invocation], Any], client: Client, place: str | None, is_bulk: bool):
         self.run, self.client, self.place, self.is_async = run, client, place, bool(client.is_async)
+        self.is_bulk = is_bulk
         self.habit, self.has_warned_of_task = Habit(), False
 
     def new_lease(self) -> Lease:
@@ -144,7 +145,7 @@ class Transaction:
             link = await self._claim(deadline.until)
             if self._id and not deadline.has_stopped:
                 loan = link.loan or await link.lend()
-                run = self._watch(link, loan)
+                run = self._watch(link, loan, deadline)
                 with run.cleanup, run.running():
                     await self._handle_or_finalize(link, run, deadline)
                     # The handler may have caught the exception that stopped it.
@@ -184,10 +185,13 @@ class Transaction:
         # The server ends the transaction a little later than we do.
         return claim_message_sql(self._invocation.consumer, message, limit + RESERVE, wait_ms, caller_commits=False)
 
-    def _watch(self, link: Link, loan: Loan) -> Run:
+    def _watch(self, link: Link, loan: Loan, deadline: Deadline) -> Run:
         settings, shared = self._invocation.settings, self._handling.client.shared
         self._watched = Run(shared, unwrapped(link.driver()), loan, self._warnings.warn, settings.is_strict, settings.joins)
         self._watched.lend_read_only = partial(lend_read_only, self._handling.client)
+        self._watched.invocation = self._invocation
+        self._watched.deadline = deadline
+        self._watched.is_bulk = self._handling.is_bulk
         watch(self._watched, watches_tx=self._handling.is_async or not link.loan)
         return self._watched
 
@@ -303,7 +307,9 @@ class Transaction:
         """On a connection that we hold, the proof needs a query of its own only while we look for writes."""
         message, handling = self.message, self._handling
         is_retry = handling.habit.is_retry(message)
-        looks = handling.habit.looks_at(is_retry) and not message.is_ignored
+        # A call of `once` may be the handler's only effect.
+        uses_once = self._watched and self._watched.uses_once
+        looks = handling.habit.looks_at(is_retry) and not message.is_ignored and not uses_once
         answer = await link.run(prove_sql(id, looks)) if looks or not isinstance(link, PlainLink) else "proven"
         warning = handling.habit.note(answer != "nothing", is_retry) if looks else None
         if self._watched and self._watched.stray_write:

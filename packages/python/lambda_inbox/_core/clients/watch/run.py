@@ -8,6 +8,8 @@ from contextlib import ExitStack, contextmanager
 from typing import Any, NoReturn
 from weakref import WeakKeyDictionary
 
+from ...batch.invocation import Invocation
+from ...ground.deadline import Deadline
 from ...ground.driver import is_a
 from ...ground.errors import BoundaryViolation
 from ...ground.place import place_of_caller
@@ -35,6 +37,11 @@ class Run(Scope):
     stray_write: str | None = None
     # With `join`: opens a read-only loan on a connection of its own.
     lend_read_only: Callable[[Run], Loan]
+    # What `once` needs to know about the handler.
+    invocation: Invocation
+    deadline: Deadline
+    is_bulk = False
+    uses_once = False
 
     def __init__(self, shared: Any, driver: Any, loan: Loan, warn: Callable[[str, str | None], None], is_strict: bool, joins: bool):
         super().__init__()
@@ -50,6 +57,8 @@ class Run(Scope):
         self.sessions: WeakKeyDictionary[Any, str | None] = WeakKeyDictionary()
         # Those to which it has added an object must not vanish before we have looked at them.
         self.kept: set[Any] = set()
+        # The attempts of `once` for which its turn is extended.
+        self.running_calls: set[object] = set()
 
     @property
     def joins(self) -> bool:

@@ -1,0 +1,204 @@
+"""The protocol of `inbox.once`: record an attempt, make the call, and record its outcome. The SQL functions decide what may happen."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+import weakref
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from functools import partial
+from typing import Any
+from uuid import UUID
+
+from ..batch.invocation import RESERVE, Invocation
+from ..clients.base import Client
+from ..clients.watch.run import Run, current_run
+from ..ground import clock
+from ..ground.driver import _finish, _value
+from ..ground.errors import BoundaryViolation
+from ..settings import Settings
+from ..source.item import Permanent
+from .calls import NOT_DONE, NOTHING_TO_RECORD, Calls
+
+OUTSIDE_OF_HANDLER = (
+    "once only works while a handler of the same inbox is running, so the call was not made: call it in that handler, and not in "
+    "inbox.outside or a hook. With exactly_once, switch to create_inbox, and on Redis or DynamoDB use the message's idempotency key"
+)
+IN_BULK_HANDLER = "once does not work in a bulk handler, so the call was not made: use inbox.handler"
+IN_THREAD = (
+    "in an `async def` handler, once must be awaited on the event loop: write `await inbox.once(name, id, lambda: asyncio.to_thread(...))`"
+)
+UNFINISHED = "the handler returned before inbox.once had finished: write `await` before it, or wait for its task or thread"
+NEVER_RAN = "returned a coroutine that has not run, so nothing was sent: await it, which needs an `async def` handler"
+
+
+class NotDone(Exception):
+    """Raise this in the call or the check of `inbox.once` if the service has certainly not acted, so that the call may be made again.
+
+    Examples are HTTP status 429, and a search that found nothing. Do not raise it after a timeout or a 5xx status, because the service may
+    have acted. To delay the message's retry too, write `raise NotDone from RetryAfter(60)`.
+    """
+
+
+def once(settings: Settings, client: Client, name: object, id: object, call: Any, check: Any, check_after_seconds: object) -> Any:
+    """Returns the result, or a coroutine in an asynchronous handler."""
+    if not isinstance(name, str) or not isinstance(id, (str, int, UUID)) or isinstance(id, bool):
+        raise TypeError(
+            f"once takes a name and an ID that is a string, an integer or a UUID, but got {type(name).__name__} and {type(id).__name__}"
+        )
+    if not callable(call) or not (check is None or callable(check)):
+        raise TypeError("the call and the check of once must be functions, such as `lambda: cards.charge(order)`")
+    if not isinstance(check_after_seconds, (int, float)) or isinstance(check_after_seconds, bool):
+        raise TypeError("check_after_seconds must be a number")
+    run = current_run()
+    if not run or run.is_over or run.invocation.settings is not settings:
+        raise RuntimeError(OUTSIDE_OF_HANDLER)
+    if run.is_bulk:
+        raise RuntimeError(IN_BULK_HANDLER)
+    if run.invocation.is_async and not sys.modules["asyncio"]._get_running_loop():
+        raise RuntimeError(IN_THREAD)
+    if (size := client.spare().pool_size()) and size <= settings.concurrency:
+        raise RuntimeError(
+            f"once needs a spare connection, so the call was not made: the pool's maximum size is {size}, and must exceed the inbox's "
+            f"concurrency of {settings.concurrency}"
+        )
+    text_id = id if isinstance(id, str) else str(int(id) if isinstance(id, int) else id)
+    steps: Any = _Once(run, client, name, text_id, float(check_after_seconds)).run(call, check)
+    # If the handler drops the coroutine, the error about the missing `await` has this name.
+    steps.__qualname__ = "inbox.once"
+    run.checks.append(partial(_check_finished, weakref.ref(steps)))
+    run.uses_once = True
+    return steps if run.invocation.is_async else _finish(steps)
+
+
+def _check_finished(reference: Callable[[], Any]) -> None:
+    """The message must not commit while its call can still fail."""
+    if (steps := reference()) and steps.cr_frame:
+        raise BoundaryViolation(UNFINISHED)
+
+
+class _Once:
+    def __init__(self, run: Run, client: Client, name: str, id: str, check_after: float):
+        self._run = run
+        self._invocation: Invocation = run.invocation
+        # This is atomic, because a handler's threads may get here at the same time.
+        self._calls: Calls = self._invocation.calls or vars(self._invocation).setdefault("calls", Calls(self._invocation, client))
+        self._attempt = self._calls.new_attempt(name, id)
+        self._check_after = check_after
+        self._is_cancelled = False
+
+    async def run(self, call: Callable[[], Any], check: Callable[[], Any] | None) -> str:
+        label = self._attempt.label
+        answer = await self._protected(self._begin_and_call(call, replaces=None))
+        if answer["state"] == "unknown":
+            if check is None:
+                raise Permanent(answer["reason"])
+            # A check changes nothing at the service, so the handler may be stopped during it.
+            try:
+                found = await _value(check()) if self._invocation.is_async else check()
+            except NotDone:
+                pass
+            else:
+                return await self._store_found(found)
+            answer = await self._protected(self._begin_and_call(call, replaces=answer["attempt"]))
+        if answer["state"] != "done":
+            raise RuntimeError(answer["reason"] if answer["state"] == "retry" else f"another delivery has repeated {label}")
+        return answer["result"]
+
+    async def _store_found(self, found: object) -> str:
+        if not isinstance(found, str):
+            if inspect.iscoroutine(found):
+                found.close()
+            raise TypeError(
+                f"the check of {self._attempt.label} returned {type(found).__name__}: return a string if the service has acted, or raise "
+                "NotDone if it has not"
+            )
+        self._attempt.outcome = found
+        return await self._calls.end(self._attempt)
+
+    async def _protected(self, steps: Coroutine[Any, Any, dict[str, str]]) -> dict[str, str]:
+        """Runs the steps so that only the end of the handlers' time interrupts them, because that leaves a call's outcome unknown."""
+        running = self._calls.running
+        if not self._invocation.is_async:
+            running.add(steps)
+            return await steps
+        asyncio = sys.modules["asyncio"]
+        # The inbox cancels a failed handler's tasks, such as the siblings in a `gather`. It only knows those of the task factory.
+        task = asyncio.Task(steps)
+        running.add(task)
+        task.add_done_callback(running.discard)
+        # Otherwise asyncio would log an error that nobody waits for, which may quote a body.
+        task.add_done_callback(lambda _: task.cancelled() or task.exception())
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError:
+            self._is_cancelled = True
+            raise
+        answer: dict[str, str] = task.result()
+        return answer
+
+    async def _begin_and_call(self, call: Callable[[], Any], replaces: str | None) -> dict[str, str]:
+        run = self._run
+        if self._is_stopped():
+            raise RuntimeError(f"{self._attempt.label} was not made, because its handler has been stopped or has ended")
+        began = clock.now()
+        handlers_end = self._invocation.ends - RESERVE
+        run.running_calls.add(self._attempt)
+        try:
+            run.deadline.extend(handlers_end)
+            answer = await self._calls.begin(self._attempt, self._may_start(), self._check_after, replaces)
+            return {"state": "done", "result": await self._call_in_time(call, began)} if answer["state"] == "call" else answer
+        finally:
+            run.running_calls.discard(self._attempt)
+            if not run.running_calls and not run.is_over:
+                run.deadline.cancel_extension(handlers_end)
+
+    async def _call_in_time(self, call: Callable[[], Any], began: float) -> str:
+        attempt = self._attempt
+        turns = self._invocation.turns
+        threads_before = self._run.running_threads()
+        if self._may_start():
+            attempt.outcome = NOTHING_TO_RECORD
+        # If the handler has ended while this thread was between the two tests, `Calls.finish` may have deleted the attempt.
+        if attempt.outcome is NOT_DONE or self._run.is_over:
+            attempt.outcome = NOT_DONE
+            await self._calls.end(attempt)
+            raise RuntimeError(f"{attempt.label} was not started, because its handler has ended or too little time is left")
+        turns.is_patient = True
+        try:
+            return await self._call(call)
+        except BaseException:
+            # A thread of the call, as with asyncio.to_thread, continues after a stop or a timeout.
+            self._calls.running.update(self._run.running_threads() - threads_before)
+            raise
+        finally:
+            turns.note_call(clock.now() - began)
+
+    async def _call(self, call: Callable[[], Any]) -> str:
+        attempt = self._attempt
+        try:
+            result = await _value(call()) if self._invocation.is_async else call()
+        except NotDone as error:
+            attempt.outcome = NOT_DONE
+            await self._calls.end(attempt)
+            # An enclosing `once` would take a NotDone for that of its own call.
+            raise RuntimeError(f"the service did not act on {attempt.label}") from error
+        # No function is called before a string is noted, because a stop could land there and lose it.
+        if result is None or result.__class__ is str or not (inspect.isawaitable(result) or isinstance(result, Future)):
+            attempt.outcome = result
+            return await self._calls.end(attempt)
+        if not inspect.iscoroutine(result) or inspect.getcoroutinestate(result) != inspect.CORO_CREATED:
+            raise TypeError(f"{attempt.label} returned work that may still be running, so its outcome is unknown: wait for it in the call")
+        attempt.outcome = NOT_DONE
+        result.close()
+        await self._calls.end(attempt)
+        raise TypeError(f"{attempt.label} {NEVER_RAN}")
+
+    def _is_stopped(self) -> bool:
+        return self._is_cancelled or self._run.is_over or self._run.deadline.has_stopped
+
+    def _may_start(self) -> bool:
+        invocation = self._invocation
+        used_before_handler = self._run.deadline.began - (invocation.ends - invocation.total)
+        return not self._is_stopped() and invocation.turns.may_start_call(invocation.left, used_before_handler)

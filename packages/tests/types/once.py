@@ -1,0 +1,39 @@
+"""Right and wrong calls of `once`. If mypy accepts a wrong one, its `type: ignore` fails as unused."""
+
+import asyncio
+import uuid
+
+import asyncpg
+from lambda_inbox import NotDone, create_inbox
+from lambda_inbox.connect import connect, connect_async
+from typing_extensions import assert_type
+
+inbox = create_inbox("orders", connect)
+async_inbox = create_inbox("orders", connect_async)
+untyped = create_inbox("orders", asyncpg.create_pool("postgresql://"))
+
+
+def send() -> None: ...
+def find() -> str:
+    raise NotDone("the order has no charge")
+
+
+async def send_async() -> None: ...
+async def find_async() -> str:
+    raise NotDone
+
+
+async def calls() -> None:
+    assert_type(inbox.once("mail", 7, send), str)
+    assert_type(inbox.once("charge", uuid.uuid4(), find, check=find, check_after_seconds=0.5), str)
+    assert_type(await async_inbox.once("mail", "7", send_async, check=find_async), str)
+    assert_type(await async_inbox.once("mail", "7", lambda: asyncio.to_thread(send), check=lambda: ""), str)
+    await untyped.once("mail", 7, send_async)
+
+    inbox.once("mail", None, send)  # type: ignore[call-overload]
+    inbox.once("mail", 7, find())  # type: ignore[call-overload]
+    inbox.once("mail", 7, send_async)  # type: ignore[arg-type]
+    inbox.once("mail", 7, send, check=send)  # type: ignore[arg-type]
+    await inbox.once("mail", 7, send)  # type: ignore[misc]
+    async_inbox.once("mail", 7, send_async)  # type: ignore[unused-coroutine]
+    await async_inbox.once("mail", 7, send_async, check=send_async)  # type: ignore[arg-type]
