@@ -6,6 +6,7 @@ import sys
 import threading
 import warnings
 from contextlib import ExitStack, contextmanager
+from unittest.mock import patch
 
 from python.test_python import BOOKED, Case, Effect, create_inbox
 
@@ -86,6 +87,31 @@ class Collections(Case):
         gc.disable()
         self.addCleanup(gc.enable)
         self.assertEqual(self.deliver(function, ""), [FORGOTTEN])
+
+    def test_a_collection_may_interrupt_the_first_check_in_a_thread(self):
+        def forget_an_await():
+            with before_each_instruction(collect_during_set_up):
+                credit(None, "")
+
+        def collect_during_set_up():
+            # An earlier collection would set up the thread's state itself.
+            if sys._getframe(2).f_code.co_name == "__init__":
+                gc.collect(0)
+
+        @create_inbox("payments", self.async_engine()).handler
+        async def function(message, tx):
+            await credit(tx, message.id)
+
+        # The first asynchronous handler installs the check.
+        self.assertEqual(self.deliver(function, ""), [BOOKED])
+        gc.disable()
+        self.addCleanup(gc.enable)
+        ignored = []
+        with patch.object(sys, "unraisablehook", lambda error: ignored.append(error.exc_value)):
+            thread = threading.Thread(target=forget_an_await)
+            thread.start()
+            thread.join()
+        self.assertEqual(ignored, [])
 
     def test_a_finalizer_that_starts_a_task_fails_no_message(self):
         """Some HTTP clients close their connections in this way."""

@@ -13,11 +13,13 @@ import traceback
 import tracemalloc
 import unittest
 import uuid
+from typing import Annotated
 
 import psycopg
 from aws_lambda_powertools.utilities.data_classes import KinesisStreamEvent, SQSEvent, event_source
 from aws_lambda_powertools.utilities.parser import envelopes, event_parser, models
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError, field_validator
+from pydantic_core import SchemaError
 from support import MODULES, ROOT, TESTS, Database
 from support.events import encode, kafka, kinesis
 
@@ -194,6 +196,11 @@ class Reading(unittest.TestCase):
             reason, peak = self.peak_memory(lambda: first_line(raised.exception))
             self.assertLess(peak, 1_000_000)
             self.assertEqual(reason, "ValidationError: " + str(raised.exception).splitlines()[0])
+
+    def test_the_reason_for_an_invalid_schema_keeps_its_message(self):
+        with self.assertRaises(SchemaError) as raised:
+            TypeAdapter(Annotated[str, Field(pattern="(")])
+        self.assertEqual(first_line(raised.exception), "SchemaError: " + str(raised.exception).splitlines()[0])
 
     def test_a_strict_model_reads_json_and_only_a_broken_validator_is_retried(self):
         id = uuid.uuid4()

@@ -94,7 +94,7 @@ def is_disconnect(error: BaseException | None) -> bool:
 
 def is_validation_error(error: BaseException) -> bool:
     """Whether it is the ValidationError of pydantic 2."""
-    return type(error).__module__.startswith("pydantic_core") and hasattr(error, "errors")
+    return type(error).__module__.startswith("pydantic_core") and type(error).__name__ == "ValidationError"
 
 
 def first_line(error: BaseException) -> str:
