@@ -118,7 +118,7 @@ impl Arena {
 
     /// Empties the inboxes and starts to count effects from 0.
     pub(super) async fn clear(&mut self) -> Result<()> {
-        let sql = "TRUNCATE inbox, bare_inbox, lambda_inbox.inbox";
+        let sql = "TRUNCATE inbox, bare_inbox, lambda_inbox.inbox, lambda_inbox.inbox_call";
         self.server.run(sql).await?;
         if let Some(redis) = &self.redis {
             redis.clear().await?;

@@ -1,7 +1,7 @@
 //! The loop's effect, written for each kind of handler. Those for a whole batch count first, because an UPDATE
 //! touches each row once.
 
-use lambda_inbox::{BulkError, HandlerError, Message};
+use lambda_inbox::{BulkError, HandlerError, Message, once};
 use sqlx::PgConnection;
 
 #[derive(serde::Deserialize)]
@@ -18,6 +18,16 @@ pub(super) async fn one(
         .execute(connection)
         .await?;
     Ok(())
+}
+
+/// The call returns immediately, so that only the cost of recording it is measured.
+pub(super) async fn one_after_a_call(
+    message: &Message<Credit>,
+    connection: &mut PgConnection,
+) -> Result<(), HandlerError> {
+    let call = async { Ok("charge-id".to_owned()) };
+    once("charge", message.message_id(), call).await?;
+    one(message, connection).await
 }
 
 pub(super) async fn all(

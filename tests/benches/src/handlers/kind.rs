@@ -16,6 +16,8 @@ pub(super) enum Kind {
     Peer(Program),
     /// A handler for each message in Rust, without any setting.
     Defaults,
+    /// The same, but each handler also calls `once` with a call that takes no time.
+    Once,
     Ours(Handler),
     OnRedis,
 }
@@ -89,7 +91,7 @@ impl Kind {
     pub(super) fn floor(self) -> Option<Self> {
         Some(Self::Floor(match self {
             Self::Loop => Handler::FlushEach(1),
-            Self::Defaults => DEFAULTS,
+            Self::Defaults | Self::Once => DEFAULTS,
             Self::Peer(Program::Executemany) => Handler::Bulk,
             Self::Ours(handler) => handler,
             Self::Peer(Program::OnPostgres(_, form)) => match form {
@@ -119,6 +121,7 @@ impl fmt::Display for Kind {
             Self::Pgbench(k) => write!(f, "pgbench, {k} at once"),
             Self::Peer(program) => write!(f, "{program}"),
             Self::Defaults => write!(f, "Rust, default settings"),
+            Self::Once => write!(f, "Rust, default settings, with once"),
             Self::Ours(handler) => write!(f, "Rust, {handler}"),
             Self::OnRedis => write!(f, "Rust, keys on Redis"),
         }

@@ -149,6 +149,10 @@ async fn runner(kind: Kind, arena: &mut Arena) -> Result<Runner> {
             let inbox = Inbox::builder("bench", options).build()?;
             Consumer::Function(inbox.handler(credit::one))
         }
+        Kind::Once => {
+            let inbox = Inbox::builder("bench", options).build()?;
+            Consumer::Function(inbox.handler(credit::one_after_a_call))
+        }
         Kind::OnRedis => {
             let port = arena.redis_port().await?;
             Consumer::Function(redis::function(port, options.connect().await?)?)

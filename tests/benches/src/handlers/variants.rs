@@ -5,7 +5,7 @@ use super::kind::Form::{
 };
 use super::kind::Handler::{Bulk, FlushEach, PerMessage, Statement};
 use super::kind::Kind::{
-    self, Defaults, Floor, LimitOfAll, LimitOfOne, Loop, OnRedis, Ours, Peer, Pgbench,
+    self, Defaults, Floor, LimitOfAll, LimitOfOne, Loop, OnRedis, Once, Ours, Peer, Pgbench,
 };
 use super::kind::Program::{Executemany, OnPostgres, Powertools, PythonOnRedis};
 use super::kind::{DEFAULTS, Language};
@@ -16,6 +16,7 @@ pub(crate) const VARIANTS: &[Variant] = &[
     fresh("baseline", Loop, 10),
     fresh("floor_default", Floor(DEFAULTS), 10),
     usual("rust_default", Defaults, 10),
+    usual("rust_once", Once, 10),
     fresh("limit_1", LimitOfOne, 10),
     fresh("floor_1", Floor(PerMessage(1)), 10),
     usual("per_message_k1", Ours(PerMessage(1)), 10),
@@ -147,9 +148,10 @@ impl Variant {
         }
     }
 
-    /// The name of the peer that does the same job.
+    /// The name of the peer that does the same job, or of the same handler without `once`.
     pub(super) fn rival(&self) -> Option<&'static str> {
         match self.name {
+            "rust_once" => Some("rust_default"),
             "per_message_k10" => Some("pgbench_c10"),
             "python_bulk_1000" => Some("psycopg_executemany_1000"),
             _ => None,
