@@ -2,7 +2,11 @@
 //! and a partial batch response. It is correct only until a message is delivered twice, which SQS
 //! will eventually do. Run the demo with `--no-inbox` to see the result.
 
+#[path = "card/client.rs"]
+mod client;
+
 use aws_lambda_events::sqs::{SqsBatchResponse, SqsEvent, SqsMessage};
+use client::Cards;
 use lambda_runtime::{Error, LambdaEvent, service_fn};
 use serde::Deserialize;
 use sqlx::PgPool;
@@ -16,10 +20,14 @@ struct Payment {
     amount: i64,
 }
 
-async fn handle(pool: &PgPool, event: LambdaEvent<SqsEvent>) -> Result<SqsBatchResponse, Error> {
+async fn handle(
+    pool: &PgPool,
+    cards: Option<&Cards>,
+    event: LambdaEvent<SqsEvent>,
+) -> Result<SqsBatchResponse, Error> {
     let mut response = SqsBatchResponse::default();
     for record in event.payload.records {
-        if let Err(error) = transfer(pool, &record).await {
+        if let Err(error) = transfer(pool, cards, &record).await {
             tracing::warn!(%error, "payment failed");
             response.add_failure(record.message_id.unwrap_or_default());
         }
@@ -27,7 +35,7 @@ async fn handle(pool: &PgPool, event: LambdaEvent<SqsEvent>) -> Result<SqsBatchR
     Ok(response)
 }
 
-async fn transfer(pool: &PgPool, record: &SqsMessage) -> Result<(), Error> {
+async fn transfer(pool: &PgPool, cards: Option<&Cards>, record: &SqsMessage) -> Result<(), Error> {
     let payment: Payment = serde_json::from_str(record.body.as_deref().unwrap_or_default())?;
     if payment.amount <= 0 || payment.from == payment.to {
         return Err("the payment makes no sense".into());
@@ -59,6 +67,9 @@ async fn transfer(pool: &PgPool, record: &SqsMessage) -> Result<(), Error> {
     .bind(payment.amount)
     .execute(&mut *transaction)
     .await?;
+    if let Some(cards) = cards {
+        cards.charge(&payment.payment_id).await?;
+    }
     transaction.commit().await?;
     Ok(())
 }
@@ -69,6 +80,6 @@ async fn main() -> Result<(), Error> {
     let pool = PgPoolOptions::new()
         .max_connections(1)
         .connect_lazy(&std::env::var("DATABASE_URL")?)?;
-    let pool = &pool;
-    lambda_runtime::run(service_fn(|event| handle(pool, event))).await
+    let cards = Cards::from_env();
+    lambda_runtime::run(service_fn(|event| handle(&pool, cards.as_ref(), event))).await
 }

@@ -36,6 +36,44 @@ fn the_demo_without_an_inbox_shows_double_bookings() {
 }
 
 #[test]
+fn the_demo_charges_each_card_once_although_answers_are_lost() {
+    let output = demo(&["--messages", "60", "--card"]);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let line = last_line(&output);
+    assert!(
+        line.ends_with(" 60 effects, ledger balanced, 60 card charges)"),
+        "{line}"
+    );
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(count(&text, "answer was lost"), 2, "{text}");
+    assert!(count(&text, "searches for a charge") >= 2, "{text}");
+}
+
+#[test]
+fn the_demo_without_an_inbox_shows_double_charges() {
+    let output = demo(&["--messages", "60", "--card", "--no-inbox"]);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    // Six payments are delivered twice.
+    assert!(
+        count(&text, "payments charged more than once") >= 6,
+        "{text}"
+    );
+    assert!(
+        text.ends_with(" payments charged more than once)\n"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_demo_refuses_to_charge_cards_on_dynamodb() {
+    let output = demo(&["--card", "--store", "dynamodb"]);
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert!(text.contains("leave out --store"), "{text}");
+}
+
+#[test]
 fn the_demo_on_dynamodb_books_once_in_spite_of_conflicts_and_lost_answers() {
     let output = demo(&["--store", "dynamodb", "--messages", "20"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
@@ -47,9 +85,7 @@ fn the_demo_on_dynamodb_books_once_in_spite_of_conflicts_and_lost_answers() {
         "conflicts between transactions",
         "answer was lost",
     ] {
-        let (_, rest) = text.split_once(figure).unwrap();
-        let count: u32 = rest.split_whitespace().next().unwrap().parse().unwrap();
-        assert!(count > 0, "{figure}\n{text}");
+        assert!(count(&text, figure) > 0, "{figure}\n{text}");
     }
 }
 
@@ -84,6 +120,12 @@ fn demo(arguments: &[&str]) -> Output {
         .args(arguments)
         .output()
         .unwrap()
+}
+
+/// Returns the count in the row of the results table whose label ends with `label`.
+fn count(text: &str, label: &str) -> u32 {
+    let (_, rest) = text.split_once(label).unwrap();
+    rest.split_whitespace().next().unwrap().parse().unwrap()
 }
 
 fn last_line(output: &Output) -> String {

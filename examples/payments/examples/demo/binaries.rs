@@ -27,8 +27,9 @@ pub(crate) enum BinaryError {
 
 impl Binary {
     /// Finds the payments function for `store`, or its variant without an inbox if `naive` is set.
-    pub(crate) fn find(store: Store, naive: bool) -> Result<Self, BinaryError> {
-        // The demo is target/<profile>/examples/demo, so the naive variant is in the same
+    /// With an inbox, `card` selects the variant that also charges a card.
+    pub(crate) fn find(store: Store, naive: bool, card: bool) -> Result<Self, BinaryError> {
+        // The demo is target/<profile>/examples/demo, so the variants are in the same
         // directory, and the payments function is in the parent directory.
         let demo_path = std::env::current_exe().map_err(BinaryError::CurrentExe)?;
         let examples = demo_path.parent().unwrap_or(Path::new("."));
@@ -39,6 +40,8 @@ impl Binary {
         };
         let (name, folder) = if naive {
             (naive_name, examples)
+        } else if card {
+            ("card", examples)
         } else {
             (package, profile_dir)
         };

@@ -11,6 +11,7 @@ mod log;
 mod poller;
 mod postgres;
 mod progress;
+mod provider;
 mod run;
 mod scenario;
 mod traffic;
@@ -34,14 +35,18 @@ use crate::scenario::{Scenario, Store};
 /// installed binaries; either way a fresh database is made, and dropped at the end. Needs no AWS
 /// account and no Docker, and with --store dynamodb no Postgres.
 ///
-/// Exit codes: 0 if every payment was booked exactly once, 1 if not, 2 if the demo could not run. With --no-inbox
-/// payments are booked twice, as the demo then means to show, and the code is 0.
+/// Exit codes: 0 if every payment was booked (and with --card, charged) exactly once, 1 if not, 2 if the demo
+/// could not run. With --no-inbox payments are booked twice, as the demo then means to show, and the code is 0.
 #[derive(Debug, Parser)]
 #[command(name = "demo")]
 struct Arguments {
     /// Run the naive twin, which has no inbox, to see what it books twice.
     #[arg(long)]
     no_inbox: bool,
+
+    /// Also charge a card for each payment, at a local provider that has no idempotency keys and loses some answers.
+    #[arg(long)]
+    card: bool,
 
     /// Where the payments come from. A broker is installed if it is missing, and runs only as long as the demo.
     #[arg(long, value_enum, default_value_t = Origin::Sqs)]
@@ -104,8 +109,13 @@ async fn run_demo(arguments: &Arguments) -> Result<bool, Box<dyn Error>> {
     if arguments.store == Store::Dynamodb && broker.is_some() {
         return Err("the inbox on DynamoDB reads only SQS; leave out --store or --source".into());
     }
-    let binary = Binary::find(arguments.store, arguments.no_inbox)?;
-    let scenario = Scenario::new(arguments.messages, arguments.seed, broker);
+    if arguments.card && (arguments.store == Store::Dynamodb || broker.is_some()) {
+        return Err(
+            "--card runs only with SQS and Postgres; leave out --store and --source".into(),
+        );
+    }
+    let binary = Binary::find(arguments.store, arguments.no_inbox, arguments.card)?;
+    let scenario = Scenario::new(arguments.messages, arguments.seed, broker, arguments.card);
     println!("{scenario}");
     let result = run::run(arguments.store, &binary, &scenario).await?;
     let verdict = verdict::Verdict::new(&scenario, &result);

@@ -12,6 +12,7 @@ use crate::dynamodb::{DynamoDbBank, Faults};
 use crate::log::Log;
 use crate::poller::{self, Polled, PollerError};
 use crate::postgres::PostgresBank;
+use crate::provider::{Books, Provider};
 use crate::scenario::{Scenario, Store};
 use crate::traffic::{Traffic, TrafficError};
 use crate::victim::Victim;
@@ -24,6 +25,8 @@ pub(crate) struct Run {
     /// The injected faults, if the store is DynamoDB.
     pub(crate) faults: Option<Faults>,
     pub(crate) ledger: Ledger,
+    /// The card provider's records, if the function charges cards.
+    pub(crate) cards: Option<Books>,
     /// The number of deliveries of valid payments to the function.
     pub(crate) deliveries: u64,
     pub(crate) duplicates_skipped: u64,
@@ -44,6 +47,8 @@ pub(crate) enum Counts {
 pub(crate) enum RunError {
     #[error("the bank is not there")]
     Bank(#[from] BankError),
+    #[error("the card provider does not start")]
+    Provider(#[source] io::Error),
     #[error("the {name} function does not start")]
     Start {
         name: &'static str,
@@ -93,16 +98,25 @@ async fn from_queue<B: Bank>(
     bank: &B,
     log: &Log,
 ) -> Result<Run, RunError> {
-    let mut victim = start(binary, scenario, bank, log).await?;
+    let provider = match scenario.card {
+        true => Some(Provider::start().await.map_err(RunError::Provider)?),
+        false => None,
+    };
+    let mut victim = start(binary, scenario, bank, provider.as_ref(), log).await?;
     let mut traffic = Traffic::new(scenario)?;
     traffic.deliver_all(&mut victim, bank).await?;
     drop(victim);
     let (good_dead_letters, poison_dead_letters) = traffic.dead_letters();
+    let cards = match provider {
+        Some(provider) => Some(provider.books().await),
+        None => None,
+    };
     Ok(Run {
         counts: Counts::Queue(traffic.stats()),
         store: B::NAME,
         faults: None,
         ledger: bank.ledger().await?,
+        cards,
         deliveries: traffic.deliveries,
         duplicates_skipped: log.duplicates()?,
         good_dead_letters,
@@ -117,7 +131,7 @@ async fn from_broker(
     bank: &PostgresBank,
     log: &Log,
 ) -> Result<Run, RunError> {
-    let victim = start(binary, scenario, bank, log).await?;
+    let victim = start(binary, scenario, bank, None, log).await?;
     let polled = poller::deliver_all(source, scenario, victim, bank).await?;
     let parked = bank.parked().await?;
     let poison = parked.iter().filter(|body| scenario.poison.contains(body));
@@ -128,6 +142,7 @@ async fn from_broker(
         store: PostgresBank::NAME,
         faults: None,
         ledger: bank.ledger().await?,
+        cards: None,
         duplicates_skipped: log.duplicates()?,
         good_dead_letters: parked.len() - poison,
         poison_dead_letters: poison,
@@ -139,11 +154,15 @@ async fn start<'a, B: Bank>(
     binary: &Binary,
     scenario: &Scenario,
     bank: &'a B,
+    provider: Option<&Provider>,
     log: &Log,
 ) -> Result<Victim<'a, B>, RunError> {
     bank.open_accounts(&Scenario::accounts()).await?;
-    let function = bank
-        .configure(LocalRuntime::builder(&binary.path))
+    let mut builder = bank.configure(LocalRuntime::builder(&binary.path));
+    if let Some(provider) = provider {
+        builder = provider.configure(builder);
+    }
+    let function = builder
         .function_name(binary.name)
         // At debug level, the inbox logs the outcome of each record.
         .env("AWS_LAMBDA_LOG_LEVEL", "info,lambda_inbox=debug")

@@ -53,6 +53,8 @@ pub(crate) struct Scenario {
     pub(crate) seed: u64,
     /// The broker to use, or `None` for the simulated SQS queue.
     pub(crate) broker: Option<Source>,
+    /// Whether the function also charges a card for each payment.
+    pub(crate) card: bool,
     pub(crate) payments: Vec<Payment>,
     /// Bodies that can never be processed.
     pub(crate) poison: Vec<String>,
@@ -63,7 +65,7 @@ pub(crate) struct Scenario {
 }
 
 impl Scenario {
-    pub(crate) fn new(messages: u32, seed: u64, broker: Option<Source>) -> Self {
+    pub(crate) fn new(messages: u32, seed: u64, broker: Option<Source>, card: bool) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let count = messages as usize;
         let payments = (0..count).map(|n| random_payment(n, &mut random)).collect();
@@ -78,6 +80,7 @@ impl Scenario {
         Self {
             seed,
             broker,
+            card,
             payments,
             poison: vec![
                 "this is not JSON".to_owned(),
@@ -146,9 +149,14 @@ impl fmt::Display for Scenario {
             None => format!("{} of them delivered twice", self.twice.len()),
             Some(source) => format!("one batch in {TWICE_SHARE} delivered twice by {source}"),
         };
+        let kind = if self.card {
+            "card payments"
+        } else {
+            "payments"
+        };
         write!(
             f,
-            "{} payments, {twice} and {late} too early to succeed, \
+            "{} {kind}, {twice} and {late} too early to succeed, \
              {} poison messages, {} kills (seed {})",
             self.payments.len(),
             self.poison.len(),

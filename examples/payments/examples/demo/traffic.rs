@@ -6,9 +6,11 @@ use std::time::Duration;
 use lambda_inbox_testkit::queue::{
     ConfigError, InvocationTime, PollReport, QueueConfig, SendError, Simulator, Stats,
 };
+use tokio::time::{Instant, sleep_until};
 
 use crate::bank::{Bank, BankError};
 use crate::progress::Progress;
+use crate::provider::CHECK_AFTER;
 use crate::scenario::{LATE_ACCOUNT, LATE_FAILURES, RECEIVES_MAX, Scenario};
 use crate::victim::Victim;
 
@@ -31,6 +33,7 @@ pub(crate) struct Traffic {
     /// The MessageIds of the payments that have yet to be delivered a second time.
     pending_duplicates: HashSet<String>,
     late_account_open: bool,
+    charges_cards: bool,
     /// The number of deliveries of valid payments.
     pub(crate) deliveries: u64,
     progress: Progress,
@@ -81,6 +84,7 @@ impl Traffic {
             valid_payments: ids.into_iter().zip(failures).collect(),
             pending_duplicates,
             late_account_open: false,
+            charges_cards: scenario.card,
             deliveries: 0,
             progress: Progress::new(scenario.payments.len()),
             // In the worst case, every delivery of every message is a batch of its own.
@@ -94,11 +98,17 @@ impl Traffic {
         victim: &mut Victim<'_, B>,
         bank: &B,
     ) -> Result<(), TrafficError> {
+        let mut last_invocation = Instant::now();
         while self.queue.in_queue().len() > 0 {
             let Some(report) = self.queue.poll_once(victim).await else {
+                // The delay before a check is real time, which the virtual clock must not skip.
+                if self.charges_cards && self.has_valid_payments() {
+                    sleep_until(last_invocation + CHECK_AFTER).await;
+                }
                 self.queue.advance(CLOCK_STEP);
                 continue;
             };
+            last_invocation = Instant::now();
             victim.check().map_err(TrafficError::Progress)?;
             let stats = self.queue.stats();
             if stats.invocations > self.polls_max {
@@ -149,6 +159,11 @@ impl Traffic {
                 self.queue.deliver_again(id);
             }
         }
+    }
+
+    fn has_valid_payments(&self) -> bool {
+        let mut messages = self.queue.in_queue();
+        messages.any(|message| self.valid_payments.contains_key(message.id()))
     }
 
     fn late_account_is_due(&self) -> bool {

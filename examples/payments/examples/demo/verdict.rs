@@ -62,8 +62,31 @@ impl<'a> Verdict<'a> {
             && self.not_processed == 0
             && self.effects == i64::try_from(self.scenario.payments.len()).unwrap_or(i64::MAX)
             && self.is_balanced()
+            && self.is_each_charged_once()
             && self.run.good_dead_letters == 0
             && self.run.poison_dead_letters == self.scenario.poison.len()
+    }
+
+    fn is_each_charged_once(&self) -> bool {
+        let payments = &self.scenario.payments;
+        self.run.cards.as_ref().is_none_or(|books| {
+            books.charges.len() == payments.len()
+                && payments
+                    .iter()
+                    .all(|payment| books.charges.get(&payment.id) == Some(&1))
+        })
+    }
+
+    /// Returns the last part of the result, which is empty unless the function charges cards.
+    fn charges_summary(&self) -> String {
+        let Some(books) = &self.run.cards else {
+            return String::new();
+        };
+        let charges = books.total_charges();
+        match books.charged_more_than_once() {
+            0 => format!(", {charges} card charges"),
+            count => format!(", {charges} card charges, {count} payments charged more than once"),
+        }
     }
 
     fn is_balanced(&self) -> bool {
@@ -123,6 +146,18 @@ impl<'a> Verdict<'a> {
                 ),
                 ("requests throttled or failed", faults.others, "the proxy"),
             ]);
+        }
+        if let Some(books) = &run.cards {
+            let counts = [
+                ("card charges", books.total_charges()),
+                ("charges whose answer was lost", books.lost_answers),
+                ("searches for a charge", books.searches),
+                (
+                    "payments charged more than once",
+                    books.charged_more_than_once() as u64,
+                ),
+            ];
+            rows.extend(counts.map(|(label, count)| (label, count, "the card provider")));
         }
         rows.push((
             "payments not processed",
@@ -192,17 +227,18 @@ impl fmt::Display for Verdict<'_> {
         let deliveries = self.run.deliveries;
         let effects = self.effects;
         let ledger = self.ledger_summary();
+        let charges = self.charges_summary();
         if self.is_exactly_once() {
             return write!(
                 f,
                 "exactly once: yes ({messages} messages, {deliveries} deliveries, \
-                 {effects} effects, {ledger})"
+                 {effects} effects, {ledger}{charges})"
             );
         }
         write!(
             f,
             "exactly once: no ({messages} messages, {deliveries} deliveries, {effects} effects, \
-             {} payments booked more than once, {ledger})",
+             {} payments booked more than once, {ledger}{charges})",
             self.processed_more_than_once
         )
     }
