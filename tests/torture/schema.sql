@@ -6,7 +6,9 @@ CREATE TABLE entry (
     account  bigint NOT NULL,
     amount   bigint NOT NULL,
     key      text   COLLATE "C" NOT NULL,
-    writer   text   NOT NULL
+    writer   text   NOT NULL,
+    -- The provider's ID, if the handler has charged a card.
+    charge   text
 );
 CREATE INDEX ON entry (number);
 

@@ -59,9 +59,13 @@ impl fmt::Display for Case {
 }
 
 /// A fault that has not struck yet.
-pub(crate) fn missing(world: &World, case: &Case) -> Result<Option<Fault>> {
+pub(crate) fn missing(world: &World, faults: &[Fault]) -> Result<Option<Fault>> {
     let stderr = world.stderr()?;
-    for fault in [Fault::HandlerFails, Fault::HandlerHangs] {
+    for fault in [
+        Fault::HandlerFails,
+        Fault::HandlerHangs,
+        Fault::HandlerDeadlocks,
+    ] {
         let count = stderr.matches(&name(fault)).count() as u64;
         lock(&world.faults.struck)
             .entry(fault)
@@ -69,8 +73,7 @@ pub(crate) fn missing(world: &World, case: &Case) -> Result<Option<Fault>> {
     }
     // If no send fails, consumers may leave nothing to the relay.
     let must_strike = |it| it != Fault::Relay || world.faults.has(Fault::SqsEntryFails);
-    Ok(case
-        .faults
+    Ok(faults
         .iter()
         .copied()
         .find(|it| world.faults.is_missing(*it) && must_strike(*it)))

@@ -37,16 +37,7 @@ pub(crate) async fn run(
     println!("Failover: {rounds} in {messages} messages or more");
     let (world, mut tasks) = World::start(Faults::new(seed, &[]), plant, language).await?;
     *world.queues() = Queues::new(seed, RECEIVES)?;
-    fs::remove_file(world.cluster.folder().join("restart"))?;
-    let mut servers = Servers {
-        promoted: None,
-        refusals: 0,
-        standby: world.cluster.standby().await?,
-    };
-    // Each later standby copies this setting.
-    for cluster in [&world.cluster, &servers.standby] {
-        configure(cluster, "ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
-    }
+    let mut servers = Servers::start(&world).await?;
     for mut service in SERVICES {
         // The outbox may send what a failover then takes back. Only a keyed inbox knows the second run's copy by its lasting id.
         if service.behind.is_some() {
@@ -68,8 +59,13 @@ pub(crate) async fn run(
         }
     }
     tasks.spawn(operator::relay(world.clone()));
+    let traffic = async {
+        let mut producer = Producer::new(&world, PER_SECOND_MAX);
+        produce(&world, &mut producer, &mut servers, messages, rounds).await?;
+        world.drain().await
+    };
     let ran = tokio::select! {
-        ran = produce(&world, &mut servers, messages, rounds) => ran,
+        ran = traffic => ran,
         ended = until_a_dead_letter(&world) => ended,
     };
     let mut findings = verdict::after(&world, tasks, ran, true).await?;
@@ -89,7 +85,11 @@ pub(crate) async fn run(
     Ok(findings)
 }
 
-async fn consume(world: Arc<World>, service: Service, mut function: Function) -> Result<()> {
+pub(crate) async fn consume(
+    world: Arc<World>,
+    service: Service,
+    mut function: Function,
+) -> Result<()> {
     loop {
         function.warm_up().await?;
         if function.consume(&world, service, VISIBILITY).await? == 0 {
@@ -99,8 +99,13 @@ async fn consume(world: Arc<World>, service: Service, mut function: Function) ->
 }
 
 /// Sends an equal share of the messages before each failover, and after the last one.
-async fn produce(world: &World, servers: &mut Servers, messages: u32, rounds: u32) -> Result<()> {
-    let mut producer = Producer::new(world, PER_SECOND_MAX);
+pub(crate) async fn produce(
+    world: &World,
+    producer: &mut Producer,
+    servers: &mut Servers,
+    messages: u32,
+    rounds: u32,
+) -> Result<()> {
     for round in 0..=rounds {
         let end = producer.sent + messages.div_ceil(rounds + 1);
         while producer.sent < end {
@@ -109,11 +114,11 @@ async fn produce(world: &World, servers: &mut Servers, messages: u32, rounds: u3
         if round < rounds {
             tokio::select! {
                 ended = servers.fail_over(world) => ended?,
-                ended = trickle(world, &mut producer) => ended?,
+                ended = trickle(world, producer) => ended?,
             }
         }
     }
-    world.drain().await
+    Ok(())
 }
 
 async fn trickle(world: &World, producer: &mut Producer) -> Result<()> {
@@ -143,7 +148,7 @@ async fn until_a_dead_letter(world: &World) -> Result<()> {
     bail!("the run ends at its first dead letter")
 }
 
-struct Servers {
+pub(crate) struct Servers {
     /// The primary, unless that is still the world's own server.
     promoted: Option<Cluster>,
     standby: Cluster,
@@ -152,6 +157,21 @@ struct Servers {
 }
 
 impl Servers {
+    /// Gives the world's server a synchronous standby.
+    pub(crate) async fn start(world: &World) -> Result<Self> {
+        fs::remove_file(world.cluster.folder().join("restart"))?;
+        let servers = Self {
+            promoted: None,
+            refusals: 0,
+            standby: world.cluster.standby().await?,
+        };
+        // Each later standby copies this setting.
+        for cluster in [&world.cluster, &servers.standby] {
+            configure(cluster, "ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
+        }
+        Ok(servers)
+    }
+
     async fn fail_over(&mut self, world: &World) -> Result<()> {
         let primary = self.promoted.as_ref().unwrap_or(&world.cluster);
         configure(&self.standby, "ALTER SYSTEM SET primary_conninfo = ''").await?;

@@ -1,5 +1,6 @@
 //! The real binaries under faults and under load. `scripts/dev/torture` builds and starts it; see `README.md`.
 
+mod calls;
 mod case;
 mod cuts;
 mod dynamodb;
@@ -22,6 +23,7 @@ mod verdict;
 mod world;
 
 use anyhow::{Result, bail, ensure};
+use calls::Calls;
 use case::Case;
 use clap::{Parser, ValueEnum, value_parser};
 use faults::{Fault, Plant};
@@ -98,9 +100,12 @@ struct Options {
     /// The timeout of the functions in `time`
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u64).range(2..=30))]
     timeout_seconds: u64,
-    /// The rounds of `releases` [default: one for each kind of handler with each defect, and 1 in `short`], or of `failover` [default: 3]
+    /// The rounds of `releases` [default: one for each kind of handler with each defect, and 1 in `short`], or the failovers in `failover` [default: 3] and `calls` [default: none]
     #[arg(long, value_parser = value_parser!(u64).range(1..=10_000))]
     rounds: Option<u64>,
+    /// In `calls`, the handlers have no check, so `inboxctl calls` resolves the unknown outcomes
+    #[arg(long)]
+    no_check: bool,
     /// How long the soak runs
     #[arg(long, default_value_t = 30, value_parser = value_parser!(u32).range(1..=1000))]
     minutes: u32,
@@ -133,6 +138,8 @@ enum Form {
     Releases,
     /// A synchronous standby takes over, and the name of the writer leads to a reader for a while: 10,000 messages and three failovers
     Failover,
+    /// Handlers charge a card with `once`, at a provider without idempotency keys: 2,000 messages
+    Calls,
 }
 
 impl Form {
@@ -142,7 +149,7 @@ impl Form {
             Plant::IgnoresCancellations | Plant::WritesOutside | Plant::Calm => {
                 self == Self::Dynamodb
             }
-            _ if self == Self::Releases => false,
+            _ if matches!(self, Self::Releases | Self::Calls) => false,
             _ if self == Self::Failover => plant == Plant::Loss,
             Plant::Loss | Plant::Doubling | Plant::Disorder => self != Self::Time,
             Plant::Unsent | Plant::Leak => {
@@ -176,7 +183,14 @@ async fn main() -> Result<()> {
         // It would run other clients' statements.
         options.without.push(Fault::OlderRelease);
     }
-    let has_all = matches!(options.form, Form::Redis | Form::Dynamodb | Form::Failover);
+    ensure!(
+        !options.no_check || options.form == Form::Calls,
+        "only `calls` has --no-check"
+    );
+    let has_all = matches!(
+        options.form,
+        Form::Redis | Form::Dynamodb | Form::Failover | Form::Calls
+    );
     ensure!(
         !has_all || (options.only.is_empty() && options.without.is_empty()),
         "`{}` always has all of its faults: leave out --only and --without",
@@ -261,6 +275,16 @@ async fn run(options: &Options, seed: u64) -> Result<bool> {
                 rounds.try_into()?,
             );
             Ok(Box::pin(run).await?.report().is_none())
+        }
+        Form::Calls => {
+            let calls = Calls {
+                seed,
+                language: options.language,
+                messages: options.messages.unwrap_or(2000),
+                has_check: !options.no_check,
+                failovers: options.rounds.unwrap_or(0).try_into()?,
+            };
+            Ok(Box::pin(calls.run()).await?.report().is_none())
         }
         Form::Cuts => cuts().await,
         Form::Storm => storm(&[]).await,

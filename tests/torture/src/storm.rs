@@ -42,7 +42,7 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
         print_faults(&world);
     }
     let mut findings = verdict::after(&world, tasks, ran.map(drop), prints).await?;
-    if let Some(fault) = missing(&world, case)? {
+    if let Some(fault) = missing(&world, &case.faults)? {
         findings.add(Rule::NeverStruck, name(fault));
     }
     Ok(findings)
@@ -79,7 +79,7 @@ async fn produce(world: &World, case: &Case) -> Result<()> {
     let (mut producer, began) = (Producer::new(world, PER_SECOND_MAX), Instant::now());
     let mut all_sent = None;
     loop {
-        let awaited = missing(world, case)?;
+        let awaited = missing(world, &case.faults)?;
         if let Some(fault) = awaited
             && producer.sent > case.messages
             && producer.sent.is_multiple_of(2000)

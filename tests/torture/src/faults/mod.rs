@@ -81,9 +81,37 @@ pub(crate) enum Fault {
     Replay,
     /// batches that a second poller took while the first had the same records
     Rebalance,
+    /// handlers that lost a deadlock after their call
+    #[value(hide = true)]
+    HandlerDeadlocks,
+    /// messages that a second function received during their call
+    #[value(hide = true)]
+    Overlap,
+    /// calls that the provider refused
+    #[value(hide = true)]
+    CallRefused,
+    /// calls that the provider dropped without charging
+    #[value(hide = true)]
+    CallLost,
+    /// calls that the provider charged without answering
+    #[value(hide = true)]
+    CallAnswerLost,
+    /// checks that the provider did not answer
+    #[value(hide = true)]
+    SearchFails,
 }
 
 impl Fault {
+    /// The faults that only `calls` has.
+    pub(crate) const OF_CALLS: [Self; 6] = [
+        Self::HandlerDeadlocks,
+        Self::Overlap,
+        Self::CallRefused,
+        Self::CallLost,
+        Self::CallAnswerLost,
+        Self::SearchFails,
+    ];
+
     /// Those that can strike on SQS, or on the other sources.
     pub(crate) fn all(of_sqs: bool) -> Vec<Self> {
         let foreign: &[Self] = match of_sqs {
@@ -103,7 +131,8 @@ impl Fault {
             ],
         };
         let all = Self::value_variants().iter().copied();
-        all.filter(|it| !foreign.contains(it)).collect()
+        all.filter(|it| !foreign.contains(it) && !Self::OF_CALLS.contains(it))
+            .collect()
     }
 }
 

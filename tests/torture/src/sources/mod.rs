@@ -91,7 +91,7 @@ pub(crate) async fn run(case: &Case, prints: bool) -> Result<Findings> {
             .retain(|rule, _| ![Rule::Lost, Rule::Balance].contains(rule));
         findings.add(Rule::Stuck, format!("{error:#}"));
     }
-    if let Some(fault) = missing(&world, case)? {
+    if let Some(fault) = missing(&world, &case.faults)? {
         findings.add(Rule::NeverStruck, name(fault));
     }
     crate::verdict::close(&world, findings, prints)
@@ -102,7 +102,7 @@ async fn watch(world: &World, streams: &[Mutex<Stream>], case: &Case) -> Result<
     let (mut before, mut since, mut all_done) = (0, Instant::now(), None);
     loop {
         let slowest = streams.iter().map(|it| lock(it).done()).min().unwrap_or(0);
-        let missing = missing(world, case)?;
+        let missing = missing(world, &case.faults)?;
         if slowest >= share(case)
             && (missing.is_none() || all_done.get_or_insert_with(Instant::now).elapsed() > PATIENCE)
         {

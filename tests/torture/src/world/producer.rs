@@ -20,6 +20,8 @@ pub(crate) struct Producer {
     random: ChaCha8Rng,
     pace: Interval,
     account: i64,
+    /// Each message goes to a random one of these.
+    pub(crate) services: Vec<Service>,
     pub(crate) sent: u32,
 }
 
@@ -27,10 +29,13 @@ impl Producer {
     pub(crate) fn new(world: &World, per_second: u32) -> Self {
         let mut pace = interval(Duration::from_secs(1) * BURST / per_second);
         pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        // Those that take a batch at once get twice as much.
+        let fast = Service::first().filter(|it| !matches!(it.handler, Handler::One));
         Self {
             random: ChaCha8Rng::seed_from_u64(world.faults.seed),
             pace,
             account: 0,
+            services: Service::first().chain(fast).collect(),
             sent: 0,
         }
     }
@@ -41,9 +46,6 @@ impl Producer {
             world.queues().backlog() < BACKLOG_MAX
         })
         .await?;
-        // Those that take a batch at once get twice as much.
-        let fast = Service::first().filter(|it| !matches!(it.handler, Handler::One));
-        let services: Vec<_> = Service::first().chain(fast).collect();
         let mut queues = world.queues();
         for _ in 0..BURST {
             // Neighbours often share their group.
@@ -58,7 +60,7 @@ impl Producer {
                 _ => None,
             };
             let trouble = trouble.filter(|it| world.faults.has(*it)).map(name);
-            let service = services[self.random.random_range(0..services.len())];
+            let service = self.services[self.random.random_range(0..self.services.len())];
             queues.produce(
                 service,
                 self.account,

@@ -161,6 +161,23 @@ impl Queues {
         Some(key.1)
     }
 
+    /// Returns the queue and the receipt handle of each unanswered delivery of a payment.
+    pub(crate) fn open_deliveries(&self, number: i64) -> Vec<(&'static str, String)> {
+        let open = self.open.iter().filter(|(_, (key, _))| key.1 == number);
+        open.map(|(receipt, (key, _))| (key.0, receipt.clone()))
+            .collect()
+    }
+
+    /// Makes a payment visible again while a consumer is working on it.
+    pub(crate) fn end_visibility_timeout(&mut self, number: i64) {
+        for (name, receipt) in self.open_deliveries(number) {
+            if let Some(pair) = self.pairs.get_mut(name) {
+                // The receipt may have expired.
+                _ = pair.live.change_visibility(&receipt, Duration::ZERO);
+            }
+        }
+    }
+
     /// Messages in the queues, without dead letters.
     pub(crate) fn backlog(&self) -> usize {
         self.pairs.values().map(|it| it.live.in_queue().len()).sum()

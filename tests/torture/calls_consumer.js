@@ -1,0 +1,51 @@
+'use strict';
+
+// The twin of calls_consumer.rs for Node, with node-postgres.
+
+const { connect } = require('node:net');
+const { text } = require('node:stream/consumers');
+const { NotDone, createInbox } = require('lambda-inbox');
+const { Pool } = require('pg');
+
+const { CHECK, CHECK_AFTER_SECONDS, DATABASE_URL, PROVIDER_PORT, SERVICE, SETUP, WRITER } = process.env;
+const INSERT = `INSERT INTO entry (service, writer, number, account, amount, key, charge)
+  VALUES ($1, $2, $3, $4, $5, $6, $7)`;
+
+const ignore = () => {};
+// Standard error is for the lines that the torture counts.
+const logger = { debug: ignore, info: ignore, warn: console.log, error: console.log };
+process.on('uncaughtExceptionMonitor', (error) => console.error(`panicked: ${error}`));
+
+/** Sends a request to the provider, whose protocol is described in src/calls/provider.rs. */
+async function ask(request) {
+  const socket = connect(Number(PROVIDER_PORT), '127.0.0.1');
+  socket.write(`${request}\n`);
+  const answer = await text(socket);
+  if (answer === '') throw new Error('the provider did not answer');
+  if (answer === 'refused' || answer === 'none') throw new NotDone(answer);
+  return answer;
+}
+
+const concurrency = SETUP.endsWith('two') ? 2 : 1;
+const pool = new Pool({ connectionString: DATABASE_URL, max: concurrency + 1 });
+pool.on('error', ignore).on('connect', (client) => client.on('error', ignore));
+const inbox = createInbox(SERVICE, pool, { concurrency, strict: true, logger });
+
+exports.handler = inbox.handler(async (message, tx) => {
+  const { number, account, amount, trouble } = JSON.parse(message.text);
+  const since = Date.now();
+  const chargeId = await inbox.once('charge', number, () => ask(`charge ${number} ${since}`), {
+    check: CHECK ? () => ask(`find ${number}`) : undefined,
+    checkAfterSeconds: Number(CHECK_AFTER_SECONDS),
+  });
+  try {
+    await tx.query(INSERT, [SERVICE, WRITER, number, account, amount, message.key.id, chargeId]);
+  } catch (error) {
+    if (error.code === '40P01') console.error('handler-deadlocks');
+    throw error;
+  }
+  if (trouble && message.receiveCount === 1) {
+    console.error(trouble);
+    throw new Error('the handler failed after its call');
+  }
+});

@@ -1,0 +1,106 @@
+"""The twin of calls_consumer.rs for Python, with psycopg. Two concurrent messages use asyncio."""
+
+import asyncio
+import json
+import logging
+import os
+import socket
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import TracebackType
+from typing import Any
+
+import psycopg
+from lambda_inbox import Message, NotDone, create_inbox
+from psycopg_pool import AsyncConnectionPool
+
+URL = os.environ["DATABASE_URL"]
+SERVICE = os.environ["SERVICE"]
+PROVIDER = ("127.0.0.1", int(os.environ["PROVIDER_PORT"]))
+HAS_CHECK = "CHECK" in os.environ
+CHECK_AFTER_SECONDS = int(os.environ["CHECK_AFTER_SECONDS"])
+INSERT = """INSERT INTO entry (service, writer, number, account, amount, key, charge)
+    VALUES (%s, %s, %s, %s, %s, %s, %s)"""
+
+
+def report_crash(_: type, error: BaseException, __: TracebackType | None) -> None:
+    # An OSError means that the runtime has gone, as it does at the end of a run.
+    if not isinstance(error, OSError):
+        print(f"panicked: {error!r}", file=sys.stderr)
+
+
+# Standard error is for the lines that the torture counts.
+logging.basicConfig(stream=sys.stdout, format=f"{SERVICE}: %(message)s")
+sys.excepthook = report_crash
+
+
+def parse_answer(answer: bytes) -> str:
+    """The provider's protocol is described in src/calls/provider.rs."""
+    if not answer:
+        raise ConnectionError("the provider did not answer")
+    if answer in (b"refused", b"none"):
+        raise NotDone(answer.decode())
+    return answer.decode()
+
+
+def ask(request: str) -> str:
+    with socket.create_connection(PROVIDER) as connection, connection.makefile("rb") as reader:
+        connection.sendall(f"{request}\n".encode())
+        return parse_answer(reader.read())
+
+
+async def ask_async(request: str) -> str:
+    reader, writer = await asyncio.open_connection(*PROVIDER)
+    try:
+        writer.write(f"{request}\n".encode())
+        return parse_answer(await reader.read())
+    finally:
+        writer.close()
+
+
+def charge_once(message: Message, send: Any) -> Any:
+    number = json.loads(message.text)["number"]
+    since = int(time.time() * 1000)
+    return inbox.once(
+        "charge",
+        number,
+        lambda: send(f"charge {number} {since}"),
+        check=(lambda: send(f"find {number}")) if HAS_CHECK else None,
+        check_after_seconds=CHECK_AFTER_SECONDS,
+    )
+
+
+@contextmanager
+def entry_of(message: Message, charge_id: str) -> Iterator[list[object]]:
+    """Yields the row to insert, and then reports a deadlock or fails if the message says so."""
+    payment = json.loads(message.text)
+    columns = [payment["number"], payment["account"], payment["amount"]]
+    try:
+        yield [SERVICE, os.environ["WRITER"], *columns, message.key.id, charge_id]
+    except psycopg.errors.DeadlockDetected:
+        print("handler-deadlocks", file=sys.stderr)
+        raise
+    if payment["trouble"] and message.receive_count == 1:
+        print(payment["trouble"], file=sys.stderr)
+        raise RuntimeError("the handler failed after its call")
+
+
+def pay(message: Message, tx: psycopg.Connection) -> None:
+    with entry_of(message, charge_once(message, ask)) as row:
+        tx.execute(INSERT, row)
+
+
+async def pay_async(message: Message, tx: psycopg.AsyncConnection) -> None:
+    with entry_of(message, await charge_once(message, ask_async)) as row:
+        await tx.execute(INSERT, row)
+
+
+if os.environ["SETUP"].endswith("two"):
+    pool = AsyncConnectionPool(URL, min_size=0, max_size=3, open=False)
+    inbox = create_inbox(SERVICE, pool, concurrency=2, strict=True)
+    handler = inbox.handler(pay_async)
+else:
+    inbox = create_inbox(SERVICE, lambda: psycopg.connect(URL), strict=True)
+    handler = inbox.handler(pay)

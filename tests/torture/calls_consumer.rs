@@ -1,0 +1,74 @@
+//! The consumer of `calls`. It charges a card with `once`, and stores the charge's ID in the ledger.
+
+use lambda_inbox::sqlx::{self, PgConnection};
+use lambda_inbox::{BoxError, CallError, HandlerError, Inbox, Message, once};
+use serde::Deserialize;
+use std::env::var;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const INSERT: &str = "INSERT INTO entry (service, writer, number, account, amount, key, charge) \
+                      VALUES ($1, $2, $3, $4, $5, $6, $7)";
+
+#[derive(Deserialize)]
+struct Payment {
+    number: i64,
+    account: i64,
+    amount: i64,
+    trouble: Option<String>,
+}
+
+/// Sends a request to the provider, whose protocol is described in `src/calls/provider.rs`.
+async fn ask(request: String) -> Result<String, CallError> {
+    let port: u16 = var("PROVIDER_PORT")?.parse()?;
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    stream.write_all(format!("{request}\n").as_bytes()).await?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await?;
+    match answer.as_str() {
+        "" => Err("the provider did not answer".into()),
+        "refused" | "none" => Err(CallError::not_done(answer)),
+        _ => Ok(answer),
+    }
+}
+
+async fn pay(message: &Message<Payment>, conn: &mut PgConnection) -> Result<(), HandlerError> {
+    let payment = &message.body;
+    let number = payment.number;
+    let since = UNIX_EPOCH.elapsed()?.as_millis();
+    let mut charge = once("charge", number, ask(format!("charge {number} {since}")))
+        .check_after(Duration::from_secs(var("CHECK_AFTER_SECONDS")?.parse()?));
+    if var("CHECK").is_ok() {
+        charge = charge.check(ask(format!("find {number}")));
+    }
+    let charge_id = charge.await?;
+    let inserted = sqlx::query(INSERT)
+        .bind(var("SERVICE")?)
+        .bind(var("WRITER")?)
+        .bind(number)
+        .bind(payment.account)
+        .bind(payment.amount)
+        .bind(message.key().id())
+        .bind(charge_id)
+        .execute(conn)
+        .await;
+    // The torture counts the lines on standard error.
+    if let Err(sqlx::Error::Database(error)) = &inserted
+        && error.code().as_deref() == Some("40P01")
+    {
+        eprintln!("handler-deadlocks");
+    }
+    inserted?;
+    if let (Some(trouble), 1) = (&payment.trouble, message.receive_count().get()) {
+        eprintln!("{trouble}");
+        return Err("the handler failed after its call".into());
+    }
+    Ok(())
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), BoxError> {
+    let inbox = Inbox::from_env(&var("SERVICE")?)?;
+    lambda_inbox::run(inbox.handler(pay)).await
+}

@@ -1,0 +1,233 @@
+//! Handlers charge a card with `once` under faults. Each payment must get one charge and one entry.
+
+mod provider;
+mod resolver;
+
+use crate::case::{missing, print_faults};
+use crate::failover::{self, Servers};
+use crate::faults::{Fault, Faults};
+use crate::findings::{Findings, Rule};
+use crate::name::name;
+use crate::time::trial::RECEIVES;
+use crate::world::lambda::Function;
+use crate::world::language::Language;
+use crate::world::producer::Producer;
+use crate::world::queues::Queues;
+use crate::world::service::{SERVICES, Service};
+use crate::world::{PATIENCE, Tasks, World, operator, program, until};
+use crate::{lanes, verdict};
+use anyhow::Result;
+use lambda_inbox_model::Event;
+use provider::{Books, CHECK_AFTER, Provider};
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::net::TcpListener;
+
+const PER_SECOND_MAX: u32 = 50;
+const FUNCTIONS_PER_SERVICE: usize = 3;
+/// One in this many invocations is killed.
+const KILL_ODDS: u32 = 10;
+
+pub(crate) struct Calls {
+    pub(crate) seed: u64,
+    pub(crate) language: Language,
+    pub(crate) messages: u32,
+    /// Whether the handlers pass a `check`. Without one, an operator resolves the unknown outcomes.
+    pub(crate) has_check: bool,
+    pub(crate) failovers: u32,
+}
+
+impl Calls {
+    pub(crate) async fn run(&self) -> Result<Findings> {
+        println!(
+            "Calls: {} messages or more, {} a check, {} failovers",
+            self.messages,
+            if self.has_check { "with" } else { "without" },
+            self.failovers
+        );
+        let faults = Faults::new(self.seed, &self.faults());
+        let (world, mut tasks) = World::start(faults, None, self.language).await?;
+        *world.queues() = Queues::new(self.seed, RECEIVES)?;
+        let deadlock = sqlx::raw_sql(include_str!("deadlock.sql"));
+        deadlock.execute(&world.database).await?;
+        sqlx::raw_sql("CHECKPOINT").execute(&world.database).await?;
+        let mut servers = match self.failovers {
+            0 => None,
+            _ => Some(Servers::start(&world).await?),
+        };
+        let provider = self.deploy(&world, &mut tasks).await?;
+
+        world.faults.switch(true);
+        let ran = async {
+            tokio::try_join!(
+                lanes::run(&world, lanes::OUTSIDE),
+                self.produce(&world, servers.as_mut())
+            )?;
+            self.recover(&world, &provider, &mut tasks).await
+        };
+        let ran = ran.await;
+        let never_struck = missing(&world, &self.faults())?;
+        print_faults(&world);
+        let mut findings = verdict::after(&world, tasks, ran, true).await?;
+        if let Some(fault) = never_struck {
+            findings.add(Rule::NeverStruck, name(fault));
+        }
+        let has_kept_logs = !findings.0.is_empty();
+        judge(&world, &provider.books(), &mut findings).await?;
+        if !has_kept_logs && !findings.0.is_empty() {
+            println!("  the logs are in {}", world.keep_logs()?.display());
+        }
+        Ok(findings)
+    }
+
+    /// The clocks don't jump, because the delay before a check relies on the server's clock.
+    fn faults(&self) -> Vec<Fault> {
+        let mut faults = vec![
+            Fault::Kill,
+            Fault::Freeze,
+            Fault::ShortDeadline,
+            Fault::HandlerFails,
+            Fault::WireCut,
+            Fault::CommitLost,
+            Fault::CommitReplyLost,
+            Fault::BlackHole,
+            Fault::BackendEnded,
+            Fault::Duplicate,
+            Fault::DeleteLost,
+        ];
+        faults.extend(Fault::OF_CALLS);
+        faults.retain(|fault| self.has_check || *fault != Fault::SearchFails);
+        // These two restart the first primary, which a failover replaces.
+        if self.failovers == 0 {
+            faults.extend([Fault::Crash, Fault::PowerCut]);
+        }
+        faults
+    }
+
+    /// The services that publish nothing. Without a check, the FIFO queue is left out, because an
+    /// unknown outcome would block its group until the operator starts.
+    fn services(&self) -> Vec<Service> {
+        let is_used = |service: &Service| match service.name {
+            "sales" | "fees" => true,
+            "audit.fifo" => self.has_check,
+            _ => false,
+        };
+        SERVICES.into_iter().filter(is_used).collect()
+    }
+
+    /// Starts the provider and the functions.
+    async fn deploy(&self, world: &Arc<World>, tasks: &mut Tasks) -> Result<Arc<Provider>> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let port = listener.local_addr()?.port();
+        let provider = Provider::new(world.clone());
+        tasks.spawn(provider.clone().serve(listener));
+        let consumer = self.language.program(program::CALLS_CONSUMER);
+        for service in self.services() {
+            let mut variables = program::of_consumer(world, service, "functions");
+            variables.push(("PROVIDER_PORT", port.to_string()));
+            variables.push(("CHECK_AFTER_SECONDS", CHECK_AFTER.as_secs().to_string()));
+            variables.extend(self.has_check.then(|| ("CHECK", "on".into())));
+            for _ in 0..FUNCTIONS_PER_SERVICE {
+                let mut function = Function::start(world, &consumer, variables.clone()).await?;
+                function.odds = KILL_ODDS;
+                tasks.spawn(failover::consume(world.clone(), service, function));
+            }
+        }
+        Ok(provider)
+    }
+
+    /// Sends the messages, and then more until each fault has struck. The faults end when every
+    /// message has been delivered.
+    async fn produce(&self, world: &World, servers: Option<&mut Servers>) -> Result<()> {
+        let mut producer = Producer::new(world, PER_SECOND_MAX);
+        producer.services = self.services();
+        if let Some(servers) = servers {
+            failover::produce(world, &mut producer, servers, self.messages, self.failovers).await?;
+        }
+        while producer.sent < self.messages {
+            producer.burst(world).await?;
+        }
+        let all_sent = Instant::now();
+        while missing(world, &self.faults())?.is_some() && all_sent.elapsed() < PATIENCE {
+            producer.burst(world).await?;
+        }
+        until("every message has been delivered", || async {
+            let queues = world.queues();
+            let mut messages = queues.pairs.values().flat_map(|pair| pair.live.in_queue());
+            messages.all(|message| message.receive_count() > 0)
+        })
+        .await?;
+        world.faults.switch(false);
+        Ok(())
+    }
+
+    /// Waits until each message is done or in its DLQ, resolves the unknown outcomes unless the
+    /// handlers have a check, and starts the redrive.
+    async fn recover(
+        &self,
+        world: &Arc<World>,
+        provider: &Arc<Provider>,
+        tasks: &mut Tasks,
+    ) -> Result<()> {
+        until("only the DLQs have messages", || async {
+            world.queues().backlog() == 0
+        })
+        .await?;
+        println!("  {} messages reached a DLQ", dead_lettered_count(world));
+        if !self.has_check {
+            resolver::resolve_all(world, provider).await?;
+            // On a busy machine, a call can time out even now.
+            tasks.spawn(keep_resolving(world.clone(), provider.clone()));
+        }
+        for service in self.services() {
+            tasks.spawn(operator::redrive(world.clone(), service));
+        }
+        Ok(())
+    }
+}
+
+async fn keep_resolving(world: Arc<World>, provider: Arc<Provider>) -> Result<()> {
+    loop {
+        resolver::resolve_all(&world, &provider).await?;
+    }
+}
+
+fn dead_lettered_count(world: &World) -> usize {
+    let queues = world.queues();
+    let events = queues.history.iter();
+    let letters = events.filter(|(_, event)| *event == Event::DeadLettered);
+    letters.map(|(key, _)| key).collect::<HashSet<_>>().len()
+}
+
+/// Compares the provider's books with the ledger, which the usual verdict has compared with the messages.
+async fn judge(world: &World, books: &Books, findings: &mut Findings) -> Result<()> {
+    for (number, charges) in &books.charges {
+        if charges.len() > 1 {
+            let example = format!("payment {number} was charged {} times", charges.len());
+            findings.add(Rule::Repeats, example);
+        }
+    }
+    let entries = sqlx::query_as::<_, (i64, String)>("SELECT number, charge FROM entry");
+    for (number, id) in entries.fetch_all(&world.database).await? {
+        let mut charges = books.charges.get(&number).into_iter().flatten();
+        if !charges.any(|charge| charge.id == id) {
+            let example = format!("payment {number} has the charge {id:?}, which was never made");
+            findings.add(Rule::Lost, example);
+        }
+    }
+    let charged = books.searches_with_charge;
+    let not_charged = books.searches_without_charge;
+    println!(
+        "  {} charges for {} payments",
+        books.charges.values().map(Vec::len).sum::<usize>(),
+        books.charges.len()
+    );
+    println!(
+        "  searches for unknown outcomes: {charged} found a charge, and {not_charged} did not"
+    );
+    if charged == 0 || not_charged == 0 {
+        findings.add(Rule::NeverStruck, "an unknown outcome of each kind");
+    }
+    Ok(())
+}
