@@ -4,6 +4,7 @@
 //! A message's key and the handler's writes must commit on the same connection, and the middleware
 //! uses an sqlx connection. For any other Postgres client, start from [`other_client`].
 
+pub mod charge_card;
 pub mod closure;
 pub mod macros;
 pub mod nested;
@@ -11,4 +12,5 @@ pub mod other_client;
 pub mod record;
 pub mod sea;
 pub mod setup;
+pub mod welcome;
 pub mod wrapper;

@@ -36,10 +36,14 @@ def typescript_members(interface: str) -> set[str]:
 
 
 def python_members(file: str, name: str) -> set[str]:
-    """Returns a class's public members, or a function's keyword-only parameters."""
+    """Returns a class's public members, or the keyword-only parameters of a function or a `Class.method`."""
     (source,) = read(f"packages/python/lambda_inbox/_core/{file}")
     members: set[str] = set()
-    for node in ast.parse(source).body:
+    nodes = ast.parse(source).body
+    if "." in name:
+        owner, name = name.split(".")
+        nodes = next(node.body for node in nodes if isinstance(node, ast.ClassDef) and node.name == owner)
+    for node in nodes:
         if isinstance(node, ast.FunctionDef) and node.name == name:
             members.update(parameter.arg for parameter in node.args.kwonlyargs)
         elif isinstance(node, ast.ClassDef) and node.name == name:
@@ -89,6 +93,14 @@ class Options(unittest.TestCase):
             typescript_members("InboxMessage"),
             python_members("record/inbox_message.py", "InboxMessage"),
             rust_members("Message"),
+        )
+
+    def test_it_lists_exactly_the_call_options(self) -> None:
+        self.assert_lists(
+            "Call options",
+            typescript_members("OnceOptions"),
+            python_members("inbox/create.py", "Inbox.once"),
+            rust_members("Once"),
         )
 
     def test_it_lists_exactly_the_publish_options(self) -> None:

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 /// A module for each snippet, so that it sees no imports but its own.
 macro_rules! snippet {
-    ($folder:expr, $name:ident, |$inbox:ident $(, $more:ident: $type:ty)?| $service:expr) => {
+    ($folder:expr, $name:ident, |$inbox:ident| $service:expr) => {
         #[allow(dead_code, unused_imports, reason = "some snippets have a `main`")]
         mod $name {
             use lambda_inbox::lambda_runtime;
             include!(concat!($folder, "/", stringify!($name), ".rs"));
-            pub(super) fn service($inbox: super::Inbox $(, $more: $type)?) -> super::InboxService {
+            pub(super) fn service($inbox: super::Inbox) -> super::InboxService {
                 $service
             }
         }
@@ -26,9 +26,6 @@ macro_rules! snippet {
 snippet!(env!("OUT_DIR"), first, |inbox| inbox.handler(charge(0)));
 snippet!(env!("OUT_DIR"), outbox, |inbox| inbox.handler(ship));
 snippet!("../../snippets", ship, |inbox| inbox.handler(ship));
-snippet!("../../snippets", card, |inbox, notes: PgPool| {
-    inbox.handler(Charge { notes })
-});
 snippet!(env!("OUT_DIR"), bulk, |inbox| inbox.bulk_handler(decrement));
 snippet!("../../snippets", sales, |inbox| inbox.bulk_handler(save));
 snippet!(env!("OUT_DIR"), statement, |inbox| {
@@ -42,7 +39,6 @@ mod testing {
 const STATEMENT: &str = include_str!("../../snippets/statement.sql");
 const TABLES: &str = concat!(
     include_str!("../../snippets/accounts.sql"),
-    include_str!("../../snippets/card.sql"),
     include_str!("../../snippets/recipes.sql"),
     "INSERT INTO account VALUES (1, 100);
      CREATE TABLE orders AS SELECT 1::bigint AS id, 'placed' AS state;
@@ -131,16 +127,6 @@ async fn no_invoice_is_published_for_an_order_that_does_not_exist() {
         let invoiced = "SELECT (body::jsonb ->> 'order')::bigint FROM lambda_inbox.outbox";
         assert_eq!(shop.numbers(invoiced).await, [1]);
     }
-}
-
-#[tokio::test]
-async fn no_card_is_charged_for_an_order_that_does_not_exist_or_has_a_note() {
-    let mut shop = Shop::open().await;
-    let notes = sqlx::PgPool::connect_lazy_with(shop.database.options());
-    let service = |inbox| card::service(inbox, notes.clone());
-    shop.deliver(service, &[order(1)], order(2)).await;
-    shop.deliver(service, &[], order(1)).await;
-    assert_eq!(shop.numbers("SELECT order_id FROM charge_begun").await, [1]);
 }
 
 #[tokio::test]

@@ -1,3 +1,0 @@
--- The notes of card.rs.
-
-CREATE TABLE charge_begun (order_id bigint PRIMARY KEY);
