@@ -14,9 +14,9 @@ use crate::world::language::Language;
 use crate::world::producer::Producer;
 use crate::world::queues::Queues;
 use crate::world::service::{SERVICES, Service};
-use crate::world::{PATIENCE, Tasks, World, operator, program, until};
+use crate::world::{PATIENCE, Tasks, World, nap, operator, program};
 use crate::{lanes, verdict};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use lambda_inbox_model::Event;
 use provider::{Books, CHECK_AFTER, Provider};
 use std::collections::HashSet;
@@ -152,10 +152,12 @@ impl Calls {
         while missing(world, &self.faults())?.is_some() && all_sent.elapsed() < PATIENCE {
             producer.burst(world).await?;
         }
-        until("every message has been delivered", || async {
+        until_none("messages were never delivered", || {
             let queues = world.queues();
-            let mut messages = queues.pairs.values().flat_map(|pair| pair.live.in_queue());
-            messages.all(|message| message.receive_count() > 0)
+            let messages = queues.pairs.values().flat_map(|pair| pair.live.in_queue());
+            messages
+                .filter(|message| message.receive_count() == 0)
+                .count()
         })
         .await?;
         world.faults.switch(false);
@@ -170,10 +172,7 @@ impl Calls {
         provider: &Arc<Provider>,
         tasks: &mut Tasks,
     ) -> Result<()> {
-        until("only the DLQs have messages", || async {
-            world.queues().backlog() == 0
-        })
-        .await?;
+        until_none("messages stay in the queues", || world.queues().backlog()).await?;
         println!("  {} messages reached a DLQ", dead_lettered_count(world));
         if !self.has_check {
             resolver::resolve_all(world, provider).await?;
@@ -184,6 +183,20 @@ impl Calls {
             tasks.spawn(operator::redrive(world.clone(), service));
         }
         Ok(())
+    }
+}
+
+/// Waits until `count` is zero. However slow the machine is, this only fails if the count stops falling.
+async fn until_none(what: &str, count: impl Fn() -> usize) -> Result<()> {
+    let mut lowest = usize::MAX;
+    let mut last_progress = Instant::now();
+    loop {
+        match count() {
+            0 => return Ok(()),
+            left if left < lowest => (lowest, last_progress) = (left, Instant::now()),
+            left => ensure!(last_progress.elapsed() < PATIENCE, "{left} {what}"),
+        }
+        nap().await;
     }
 }
 
