@@ -30,8 +30,8 @@ async def calls() -> None:
     assert_type(await async_inbox.once("mail", "7", lambda: asyncio.to_thread(send), check=lambda: ""), str)
     await untyped.once("mail", 7, send_async)
 
-    inbox.once("mail", None, send)  # type: ignore[call-overload]
-    inbox.once("mail", 7, find())  # type: ignore[call-overload]
+    inbox.once("mail", None, send)  # type: ignore[arg-type]
+    inbox.once("mail", 7, find())  # type: ignore[arg-type]
     inbox.once("mail", 7, send_async)  # type: ignore[arg-type]
     inbox.once("mail", 7, send, check=send)  # type: ignore[arg-type]
     await inbox.once("mail", 7, send)  # type: ignore[misc]
