@@ -234,7 +234,7 @@ BEGIN
     INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds)
     VALUES ($1, $2, call_id, $4, clock_timestamp(), $5)
     ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5
-    -- At a stricter isolation level, the SELECT may have missed a row. This statement then fails with a serialization failure.
+    -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
     WHERE inbox_call.attempt = stored.attempt;
     IF NOT FOUND THEN
         RAISE serialization_failure USING MESSAGE = label || ' was recorded concurrently';
@@ -514,6 +514,7 @@ DECLARE
     stored text;
 BEGIN
     IF $5 IS NULL THEN
+        -- No index serves IS TRUE, so the planner uses the primary key.
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) AND (attempt = $4 AND result IS NULL) IS TRUE;
         RETURN json_build_object('result', NULL);
     END IF;
@@ -893,7 +894,7 @@ BEGIN
     -- A transaction that holds a claim has written its key.
     ELSIF pg_current_xact_id_if_assigned() IS NOT NULL THEN
         RAISE active_sql_transaction USING MESSAGE = 'a call cannot be recorded in a transaction that has already written, such as '
-            'the message''s, because a rollback would erase the record: give the inbox a pool with a spare connection';
+            'the message''s, because a rollback would erase the record: once needs a second connection, such as a spare one in a pool';
     ELSIF (consumer <> '' AND btrim(name) <> '' AND octet_length(name) <= 128 AND btrim(call_id) <> '' AND octet_length(call_id) <= 512)
         IS NOT TRUE
     THEN
@@ -1111,7 +1112,7 @@ CREATE OR REPLACE FUNCTION lambda_inbox.note_prune(consumer text, seconds double
  SECURITY DEFINER
  SET search_path TO 'pg_catalog', 'pg_temp'
 AS $function$
-    SELECT "lambda_inbox".prune_calls(ARRAY[$1], $3, 50000) WHERE $3 IS NOT NULL;
+    SELECT "lambda_inbox".prune_calls(ARRAY[$1], $3, 20000) WHERE $3 IS NOT NULL;
     INSERT INTO "lambda_inbox".inbox_retention AS r (consumer, seconds, declared_at, pruned_until)
     SELECT $1, $2, CASE WHEN $2 IS NOT NULL THEN now() END, $3 WHERE "lambda_inbox".may_delete_keys()
     ON CONFLICT (consumer) DO UPDATE SET seconds = coalesce(excluded.seconds, r.seconds),
@@ -1784,9 +1785,10 @@ DECLARE
 BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
-    ELSIF (CASE is_done WHEN true THEN octet_length(convert_to($3, 'UTF8')) <= 512 WHEN false THEN $3 = '' END) IS NOT TRUE THEN
-        RAISE invalid_parameter_value USING MESSAGE =
-            'pass true and a result of at most 512 bytes if the service has acted, or false and no result if it has not';
+    ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF octet_length(convert_to($3, 'UTF8')) > 512 THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 512 bytes';
     END IF;
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE attempt = $1 AND result IS NULL FOR UPDATE;
     seconds_left := stored.check_after_seconds - date_part('epoch', clock_timestamp() - stored.started_at);

@@ -148,8 +148,10 @@ impl Store {
             let half_of_the_time = until.saturating_duration_since(Instant::now()) / 2;
             let first_timeout = half_of_the_time.min(RESPONSE_TIMEOUT);
             match self.query_once(&mut spare, &sql, first_timeout).await {
-                Err(CallRecordError::Query(_) | CallRecordError::NoResponse) => {
-                    self.query_once(&mut spare, &sql, RESPONSE_TIMEOUT).await
+                Err(first) if first.is_in_doubt() => {
+                    let second = self.query_once(&mut spare, &sql, RESPONSE_TIMEOUT).await;
+                    // Whatever the second error says, the first query may have committed.
+                    second.map_err(|error| if error.is_in_doubt() { error } else { first })
                 }
                 result => result,
             }
@@ -191,8 +193,11 @@ pub enum CallRecordError {
     /// The schema is older than version 26.
     #[error("once needs version 26 of the inbox's tables, so run the migrations")]
     NotMigrated(#[source] sqlx::Error),
-    /// The server rejected the query, or the connection broke.
-    #[error("the query that records it failed")]
+    /// An argument is invalid, or the role lacks a privilege.
+    #[error("the database refused to record the call")]
+    Refused(#[source] sqlx::Error),
+    /// The connection broke, or the query failed for a reason that may be temporary.
+    #[error("the query that records the call failed")]
     Query(#[source] sqlx::Error),
     /// The server did not respond in time.
     #[error(
@@ -202,10 +207,24 @@ pub enum CallRecordError {
     NoResponse,
 }
 
+impl CallRecordError {
+    /// Returns whether the query may have committed, or may succeed if it is repeated.
+    pub fn is_in_doubt(&self) -> bool {
+        matches!(self, Self::Query(_) | Self::NoResponse)
+    }
+
+    /// Returns whether another query about the same call holds its lock, usually because that
+    /// query's COMMIT is waiting for a synchronous standby.
+    pub fn is_lock_timeout(&self) -> bool {
+        matches!(self, Self::Query(error) if sqlstate(error).as_deref() == Some("55P03"))
+    }
+}
+
 impl From<sqlx::Error> for CallRecordError {
     fn from(error: sqlx::Error) -> Self {
         match sqlstate(&error).as_deref() {
             Some("42883" | "42P01") => Self::NotMigrated(error),
+            Some(code) if code.starts_with("22") || code.starts_with("42") => Self::Refused(error),
             _ => Self::Query(error),
         }
     }

@@ -3834,8 +3834,8 @@ IF true THEN EXECUTE $file______________________________________________________
 -- The functions run with the owner's privileges, so that existing roles need no new grants. A role that may insert keys may record
 -- calls, and a role that may delete keys may list, resolve and prune them.
 --
--- The functions hide conditions behind IS TRUE and disable sequential scans, because PL/pgSQL caches plans, and a plan that was made
--- for a tiny table could otherwise use the wrong index.
+-- The functions disable sequential scans and sorting, because a plan that was made for a tiny table would otherwise read all rows
+-- after the table has grown.
 --
 -- This file is complete SQL for the default schema. For another schema the migrator replaces the
 -- schema's name, which for that reason appears nowhere but as a qualifier. Each run of the migrator runs it again.
@@ -3865,8 +3865,8 @@ BEGIN
     END IF;
 END $_______________________________________________________________$;
 
--- The first step of begin_call() and end_call(). It validates the caller and the arguments, makes the COMMIT wait for the disk and the
--- synchronous standbys, and returns the ID as it is stored.
+-- The first step of begin_call() and end_call(). It validates the caller and the arguments, locks the call, and makes the COMMIT wait
+-- for the disk and the synchronous standbys. It returns the ID as it is stored.
 CREATE OR REPLACE FUNCTION "lambda_inbox".lock_call(consumer text, name text, id text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
 DECLARE
@@ -3880,7 +3880,7 @@ BEGIN
     -- A transaction that holds a claim has written its key.
     ELSIF pg_current_xact_id_if_assigned() IS NOT NULL THEN
         RAISE active_sql_transaction USING MESSAGE = 'a call cannot be recorded in a transaction that has already written, such as '
-            'the message''s, because a rollback would erase the record: give the inbox a pool with a spare connection';
+            'the message''s, because a rollback would erase the record: once needs a second connection, such as a spare one in a pool';
     ELSIF (consumer <> '' AND btrim(name) <> '' AND octet_length(name) <= 128 AND btrim(call_id) <> '' AND octet_length(call_id) <= 512)
         IS NOT TRUE
     THEN
@@ -3941,7 +3941,7 @@ BEGIN
     INSERT INTO "lambda_inbox".inbox_call (consumer, name, id, attempt, started_at, check_after_seconds)
     VALUES ($1, $2, call_id, $4, clock_timestamp(), $5)
     ON CONFLICT (id, name, consumer) DO UPDATE SET attempt = $4, started_at = excluded.started_at, check_after_seconds = $5
-    -- At a stricter isolation level, the SELECT may have missed a row. This statement then fails with a serialization failure.
+    -- A plain INSERT, such as a copy of another consumer's calls, doesn't take the lock, and may have added a row since the SELECT.
     WHERE inbox_call.attempt = stored.attempt;
     IF NOT FOUND THEN
         RAISE serialization_failure USING MESSAGE = label || ' was recorded concurrently';
@@ -3959,6 +3959,7 @@ DECLARE
     stored text;
 BEGIN
     IF $5 IS NULL THEN
+        -- No index serves IS TRUE, so the planner uses the primary key.
         DELETE FROM "lambda_inbox".inbox_call WHERE (id, name, consumer) = (call_id, $2, $1) AND (attempt = $4 AND result IS NULL) IS TRUE;
         RETURN json_build_object('result', NULL);
     END IF;
@@ -4004,9 +4005,10 @@ DECLARE
 BEGIN
     IF NOT "lambda_inbox".may_delete_keys() THEN
         RAISE insufficient_privilege USING MESSAGE = 'resolving a call requires the DELETE privilege on the table inbox, which the prune''s role has';
-    ELSIF (CASE is_done WHEN true THEN octet_length(convert_to($3, 'UTF8')) <= 512 WHEN false THEN $3 = '' END) IS NOT TRUE THEN
-        RAISE invalid_parameter_value USING MESSAGE =
-            'pass true and a result of at most 512 bytes if the service has acted, or false and no result if it has not';
+    ELSIF is_done IS NULL OR $3 IS NULL OR NOT is_done AND $3 <> '' THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'pass true and the result if the service has acted, or false and no result if it has not';
+    ELSIF octet_length(convert_to($3, 'UTF8')) > 512 THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'a result can have at most 512 bytes';
     END IF;
     SELECT * INTO stored FROM "lambda_inbox".inbox_call WHERE attempt = $1 AND result IS NULL FOR UPDATE;
     seconds_left := stored.check_after_seconds - date_part('epoch', clock_timestamp() - stored.started_at);
@@ -4051,15 +4053,20 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET e
 $_______________________________________________________________$;
 
 -- As in file 20, but results expire together with the keys of the same age. Every prune of the table inbox calls this function after
--- each batch of keys, including the prunes of earlier releases.
+-- each DELETE, including the prunes of earlier releases. The limit allows four results for each key of a default batch.
 CREATE OR REPLACE FUNCTION "lambda_inbox".note_prune(consumer text, seconds float8, pruned_until timestamptz) RETURNS void
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $_______________________________________________________________$
-    SELECT "lambda_inbox".prune_calls(ARRAY[$1], $3, 50000) WHERE $3 IS NOT NULL;
+    SELECT "lambda_inbox".prune_calls(ARRAY[$1], $3, 20000) WHERE $3 IS NOT NULL;
     INSERT INTO "lambda_inbox".inbox_retention AS r (consumer, seconds, declared_at, pruned_until)
     SELECT $1, $2, CASE WHEN $2 IS NOT NULL THEN now() END, $3 WHERE "lambda_inbox".may_delete_keys()
     ON CONFLICT (consumer) DO UPDATE SET seconds = coalesce(excluded.seconds, r.seconds),
         declared_at = coalesce(excluded.declared_at, r.declared_at), pruned_until = greatest(excluded.pruned_until, r.pruned_until)
 $_______________________________________________________________$;
+
+-- Default privileges may have revoked this. Each function checks its caller.
+GRANT EXECUTE ON FUNCTION "lambda_inbox".begin_call(text, text, text, uuid, float8, uuid), "lambda_inbox".end_call(text, text, text, uuid, bytea),
+    "lambda_inbox".unknown_calls(text, uuid, integer), "lambda_inbox".resolve_call(uuid, boolean, text),
+    "lambda_inbox".prune_calls(text[], timestamptz, integer) TO PUBLIC;
 
 INSERT INTO "lambda_inbox".migration (version, description) VALUES (26, 'calls') ON CONFLICT DO NOTHING;
 $file___________________________________________________________$; END IF;

@@ -3,6 +3,7 @@
 
 use crate::retention::support::{DAY, World, consumer, days, keeping, usual};
 use lambda_inbox_store::Retention;
+use lambda_inbox_testkit::postgres::TestDatabase;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
 
 const FIRST: &str = "00000000-0000-4000-8000-000000000001";
@@ -53,7 +54,13 @@ async fn ids(world: &mut World) -> Vec<String> {
 
 #[tokio::test]
 async fn only_consumers_record_calls_and_only_operators_see_and_resolve_them() {
-    let mut world = World::new().await;
+    let database = TestDatabase::create().await.unwrap();
+    let revoke = sqlx::raw_sql("ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC");
+    revoke
+        .execute(&mut database.connect().await.unwrap())
+        .await
+        .unwrap();
+    let mut world = World::on(database).await;
     add(&mut world, "shop", "old", Some(100)).await;
     for (privilege, may_record, may_operate) in [
         ("SELECT", false, false),

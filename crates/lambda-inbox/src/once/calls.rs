@@ -66,8 +66,14 @@ impl Calls {
         let unrecorded = std::mem::take(&mut *self.unrecorded());
         for (call, result) in unrecorded {
             let until = batch.deadline.post_commit_until();
-            // The future is boxed because it is large, and most handlers never need it.
-            let ended = Box::pin(self.store.end_call(&call, result.as_deref(), until)).await;
+            let ended = loop {
+                // The future is boxed because it is large, and most handlers never need it.
+                match Box::pin(self.store.end_call(&call, result.as_deref(), until)).await {
+                    // No message can commit while the standby is stalled, so waiting costs nothing.
+                    Err(error) if error.is_lock_timeout() => {}
+                    ended => break ended,
+                }
+            };
             if let Err(error) = ended {
                 tracing::warn!(
                     name = call.name,
@@ -111,10 +117,12 @@ impl Calls {
                     running.has_called = true;
                     return self.make_call(&call, once.call).await;
                 }
-                // Recording the attempt took too long. The next `begin` reports the lack of time.
                 CallState::Call => {
                     self.end(&call, None).await;
-                    continue;
+                    return Err(OnceError::new(format!(
+                        "{} was not started, because too little time was left after recording it",
+                        label(&call)
+                    )));
                 }
                 CallState::Done { result } => return Ok(result),
                 CallState::Retry { reason } => return Err(OnceError::new(reason)),
@@ -123,7 +131,10 @@ impl Calls {
             // A check changes nothing at the service, so the handler may be stopped during it.
             drop(running);
             if checked_attempt.is_some() {
-                let reason = format!("another delivery has repeated {}", label(&call));
+                let reason = format!(
+                    "another delivery has started a new attempt of {}",
+                    label(&call)
+                );
                 return Err(OnceError::new(reason));
             }
             let Some(check) = once.check.take() else {
@@ -153,9 +164,11 @@ impl Calls {
         let state = self
             .store
             .begin_call(call, has_time, check_after, replaces, self.until)
-            .await?;
-        self.forget(call);
-        Ok(state)
+            .await;
+        if !state.as_ref().is_err_and(CallRecordError::is_in_doubt) {
+            self.forget(call);
+        }
+        state
     }
 
     /// Makes a call whose attempt is recorded, and records its outcome.
@@ -185,12 +198,13 @@ impl Calls {
             return result;
         };
         if stored != result {
-            tracing::warn!(
-                name = call.name,
-                id = call.id,
-                "a call's result was replaced: either it is not text of at most 512 bytes, so an \
-                 empty result was stored, or the call already had a different result"
-            );
+            let message = if stored.is_empty() {
+                "a call's result is not text of at most 512 bytes, so an empty result was stored"
+            } else {
+                "a call already has a different result, so the service may have acted twice: check \
+                 the delay before a check, and any resolution by an operator"
+            };
+            tracing::warn!(name = call.name, id = call.id, "{message}");
         }
         stored
     }

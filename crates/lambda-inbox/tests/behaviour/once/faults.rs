@@ -5,6 +5,7 @@ use crate::durability::synchronous_standby::{WAITING, primary, require_a_standby
 use crate::support::{MINUTE, World, invoke, many, one, store_id};
 use lambda_inbox::sqlx::PgConnection;
 use lambda_inbox::{Connector, HandlerError, Message, Outcome, handler_fn, once};
+use lambda_inbox_testkit::event::{Record, event};
 use lambda_inbox_testkit::postgres::{PgBouncer, is_left_out};
 use std::sync::Arc;
 
@@ -143,4 +144,41 @@ async fn no_call_is_made_before_the_synchronous_standby_has_the_attempt() {
     let (answer, ()) = tokio::join!(invoke(&service, MINUTE, one("a")), release);
     assert_eq!(answer, Ok(vec![]));
     assert_eq!(provider.charges(), ["a"]);
+}
+
+#[tokio::test]
+async fn an_attempt_that_waited_too_long_for_the_standby_is_deleted_when_the_standby_returns() {
+    let Some((_cluster, world)) = primary().await else {
+        return;
+    };
+    let provider = Provider::default();
+    let proxy = world.proxy().await;
+    let service = provider.consumer(world.inbox_behind(&proxy), false);
+    require_a_standby(&world).await;
+    let release = async {
+        // The message's connection, two tries of `begin_call`, and a third try of `end_call`.
+        while proxy.connections() < 1 + 2 + 3 {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        world
+            .sql("ALTER SYSTEM RESET synchronous_standby_names")
+            .await;
+        world.sql("SELECT pg_reload_conf()").await;
+    };
+    let (answer, ()) = tokio::join!(invoke(&service, MINUTE, one("a")), release);
+    assert_eq!(answer, Ok(vec!["a".to_owned()]));
+    assert!(provider.charges().is_empty());
+    assert_eq!(world.calls().await, "");
+}
+
+#[tokio::test]
+async fn a_call_that_the_database_refuses_is_neither_repeated_nor_cleaned_up() {
+    let (world, provider) = (World::new().await, Provider::default());
+    let proxy = world.proxy().await;
+    let service = provider.consumer(world.inbox_behind(&proxy), false);
+    let nil = "00000000-0000-0000-0000-000000000000";
+    let batch = event([Record::new(nil).message_id("m")]);
+    world.deliver(&service, MINUTE, batch).await.unwrap();
+    assert_eq!(world.outcomes(), [Outcome::Failed]);
+    assert_eq!(proxy.connections(), 2);
 }
