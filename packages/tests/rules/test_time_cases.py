@@ -8,8 +8,8 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "packages/python"))
 
-from lambda_inbox._core.batch.invocation import RESERVE
 from lambda_inbox._core.batch.turns import Turns, at_once, in_order, is_patient, lanes_of, postpone
+from lambda_inbox._core.ground.deadline import RESERVE
 from lambda_inbox._core.record.messages import Message
 
 

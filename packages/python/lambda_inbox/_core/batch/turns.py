@@ -11,10 +11,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from ..ground.deadline import RESERVE
 from ..ground.log import Log
 from ..outcome.verdict import WHY_POSTPONED
 from ..record.messages import Message
-from .invocation import RESERVE
 
 # From this receive on, a message is a suspect: its handler may never end.
 SUSPECT = 3

@@ -12,9 +12,8 @@ from django.conf import settings
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from ..ground.driver import is_a
+from ..ground.driver import close_now, is_a
 from ..ground.errors import BoundaryViolation, Unusable
-from . import Connecting, client_of
 from .base import Client, Link, PlainLink, leave, query_by_cursor, replaced
 from .drivers import is_connection, link_of
 from .loan import Commit, Loan
@@ -34,8 +33,7 @@ class Django(Client):
 
     def __init__(self, db: Any):
         self._alias = self.shared = db._alias if is_a(db, "django", "ConnectionProxy") else db.alias
-        self._spare = Connecting(self._connect)
-        self._spare.is_async = False
+        self._spare = Spare(self._alias)
         if settings.configured:
             self._connection()
 
@@ -76,24 +74,22 @@ class Django(Client):
 
     def spare(self) -> Client:
         """Django has one connection for each thread, so the spare is another one with the same settings."""
-        pool = getattr(self._connection(), "pool", None)
-        return client_of(pool) if pool else self._spare
+        return self._pool() or self._spare
 
     async def close_spare(self) -> None:
         await self._spare.close_idle()
 
     async def close_idle(self) -> None:
+        if pool := self._pool():
+            self.tries = pool.tries
+            await pool.close_idle()
+
+    def _pool(self) -> Client | None:
         if pool := getattr(self._connection(), "pool", None):
             from .psycopg import PsycopgPool
 
-            client = PsycopgPool(pool)
-            self.tries = client.tries
-            await client.close_idle()
-
-    def _connect(self) -> Any:
-        own = connections.create_connection(self._alias)
-        own.ensure_connection()
-        return own.connection
+            return PsycopgPool(pool)
+        return None
 
     def _connection(self) -> Any:
         """Each thread has its own."""
@@ -101,6 +97,27 @@ class Django(Client):
         if connection.vendor != "postgresql":
             raise Unusable(f"the inbox needs Postgres, and the database {self._alias!r} is {connection.vendor}")
         return connection
+
+
+class Spare(Client):
+    """A connection with the settings of a Django database, which belongs to no thread."""
+
+    is_async = False
+
+    def __init__(self, alias: str):
+        self._alias = alias
+        self._idle: list[Any] = []
+
+    async def open(self) -> Link:
+        if not self._idle:
+            own = connections.create_connection(self._alias)
+            own.ensure_connection()
+            self._idle.append(own.connection)
+        return link_of(self._idle.pop(), lambda connection, is_usable: self._idle.append(connection) if is_usable else None)
+
+    async def close_idle(self) -> None:
+        while self._idle:
+            close_now(self._idle.pop())
 
 
 async def discard_unfinished() -> None:

@@ -14,6 +14,9 @@ from typing import Any
 from . import clock
 from .pool_calls import prepare_pool_for_stop
 
+# What is left of the function's time for the last question to the database, and for the answer to SQS, in seconds.
+RESERVE = 1.0
+
 # The time for work to end after it was stopped, in seconds. Then a signal stops it again, because its cleanup may block too.
 GRACE = 0.25
 

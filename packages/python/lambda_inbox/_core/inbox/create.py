@@ -10,13 +10,13 @@ from contextvars import ContextVar
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, overload
 
-from ..batch.invocation import RESERVE, Form, Invocation, Worker, end_process
+from ..batch.invocation import Form, Invocation, Worker, end_process
 from ..clients import client_of
 from ..clients.base import is_asynchronous
 from ..clients.watch import watch_from_the_start
 from ..clients.watch.run import current_run
 from ..ground import clock
-from ..ground.deadline import application_alarm_suspended
+from ..ground.deadline import RESERVE, application_alarm_suspended
 from ..ground.driver import _finish
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.function import function_of, is_async_def, signature_of

@@ -10,10 +10,10 @@ import uuid
 from functools import partial
 from typing import Any
 
-from ..batch.invocation import RESERVE, Invocation, end_process
+from ..batch.invocation import Invocation, end_process
 from ..clients.base import Client, Link
 from ..ground import clock
-from ..ground.deadline import GRACE
+from ..ground.deadline import GRACE, RESERVE
 from ..ground.driver import _value
 from ..ground.errors import Unusable, first_line, sqlstate
 from ..ground.sql import _literal, _schema, from_hex

@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from ..batch.invocation import RESERVE, Invocation
+from ..batch.invocation import Invocation
 from ..clients.base import Client, Link, PlainLink
 from ..ground import clock
-from ..ground.deadline import GRACE, Deadline, called_after
+from ..ground.deadline import GRACE, RESERVE, Deadline, called_after
 from ..ground.driver import is_a, shut_socket
 from ..ground.errors import Unusable, sqlstate
 from ..outcome.actions import action_of

@@ -11,10 +11,11 @@ from functools import partial
 from typing import Any
 from uuid import UUID
 
-from ..batch.invocation import RESERVE, Invocation
+from ..batch.invocation import Invocation
 from ..clients.base import Client
 from ..clients.watch.run import Run, current_run
 from ..ground import clock
+from ..ground.deadline import RESERVE
 from ..ground.driver import _finish, _value
 from ..ground.errors import BoundaryViolation
 from ..settings import Settings

@@ -7,11 +7,11 @@ from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
-from ..batch.invocation import RESERVE, Invocation, Next, end_process
+from ..batch.invocation import Invocation, Next, end_process
 from ..batch.turns import SUSPECT
 from ..clients.standby import uncancelled
 from ..ground import clock
-from ..ground.deadline import GRACE, Deadline, called_after, time_to_clean_up
+from ..ground.deadline import GRACE, RESERVE, Deadline, called_after, time_to_clean_up
 from ..ground.driver import _below_session, _check, _execute, _finish, _first, _roll_back, _started
 from ..ground.errors import Duplicate, first_line, name_the_fix, sqlstate
 from ..ground.finalizers import finalize

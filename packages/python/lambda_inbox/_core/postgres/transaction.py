@@ -10,14 +10,14 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ..batch.invocation import RESERVE, Invocation, Next
+from ..batch.invocation import Invocation, Next
 from ..batch.report import _text
 from ..clients.base import Client, Link, PlainLink
 from ..clients.loan import Loan
 from ..clients.watch import watch
 from ..clients.watch.run import Run
 from ..ground import clock
-from ..ground.deadline import GRACE, Deadline
+from ..ground.deadline import GRACE, RESERVE, Deadline
 from ..ground.driver import _value, unwrapped
 from ..ground.errors import (
     BoundaryViolation,

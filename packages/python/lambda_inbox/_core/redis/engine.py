@@ -12,11 +12,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from ..batch.invocation import RESERVE
 from ..batch.report import _text
 from ..batch.turns import Turns, Waiting, in_order, is_patient, postpone
 from ..ground import clock
-from ..ground.deadline import Stopped, _stopped_after, clean_up_after, time_to_clean_up
+from ..ground.deadline import RESERVE, Stopped, _stopped_after, clean_up_after, time_to_clean_up
 from ..ground.driver import _finish
 from ..ground.errors import real_error
 from ..ground.log import Log

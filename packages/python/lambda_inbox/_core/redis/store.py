@@ -9,9 +9,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from ..batch.invocation import RESERVE
 from ..ground import clock
-from ..ground.deadline import Stopped
+from ..ground.deadline import RESERVE, Stopped
 from ..ground.errors import first_line
 
 # A copy of crates/lambda-inbox/src/redis/step.lua. It answers `ok`, or the value that is in the way.

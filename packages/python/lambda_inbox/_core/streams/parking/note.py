@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from ...batch.invocation import RESERVE
+from ...ground.deadline import RESERVE
 from ...ground.errors import could_not_connect, sqlstate
 from ...outcome.outcomes import Outcome
 from ...record.messages import Message, ParkingState
