@@ -7,7 +7,7 @@ const { test } = require('node:test');
 const { DynamoDB } = require('@aws-sdk/client-dynamodb');
 const { NotDone, Permanent, RetryAfter, createInbox } = require('lambda-inbox');
 const { createDynamoDBInbox } = require('lambda-inbox/dynamodb');
-const { deliver, deliverTwice } = require('lambda-inbox/testing');
+const { deliver, deliverTwice, deliverWithFailure, kinesisEvent } = require('lambda-inbox/testing');
 const { Client } = require('pg');
 const { cards, charging, stored } = require('./calls');
 const { FORMS, outcomes, shop } = require('./forms');
@@ -111,7 +111,7 @@ test('a check that fails, returns no string or only has NotDone as a cause keeps
 test('a check does not repeat the call if another delivery has replaced the attempt meanwhile', async () => {
   await leaveUnknown(timeOut);
   const check = () => deliverOne(charging({ call: loseAnswer, check: cards.find, checkAfterSeconds: 0 })).then(throttle);
-  assert.match((await deliverOne(charging({ check, checkAfterSeconds: 0 }))).reason, /another delivery has repeated/);
+  assert.match((await deliverOne(charging({ check, checkAfterSeconds: 0 }))).reason, /another delivery has started a new attempt/);
   assert.deepEqual(cards.charged, ['a']);
 });
 
@@ -146,12 +146,21 @@ test('a result that cannot be stored becomes empty with a warning, and no result
     long: 'secret'.repeat(100),
     nul: 'secret\0',
     object: { secret: 1 },
+    surrogate: 'secret\ud800',
   };
   await deliver(charging({ call: (id) => results[id] }), orders(...Object.keys(results)));
-  assert.deepEqual(await stored(), { none: '', null: '', full: results.full, long: '', nul: '', object: '' });
+  assert.deepEqual(await stored(), { none: '', null: '', full: results.full, long: '', nul: '', object: '', surrogate: '' });
   assert.deepEqual((await shop.booked()).filter(Boolean), [results.full]);
-  assert.equal(shop.logged.match(/result was replaced/g).length, 3);
-  assert.doesNotMatch(shop.logged, /secret/);
+  assert.equal(shop.logged.match(/an empty result was stored/g).length, 4);
+  assert.doesNotMatch(shop.logged, /secret|acted twice/);
+});
+
+test('if the call already has another result, that one is returned with a warning', async () => {
+  const call = () => shop.pool.query("UPDATE lambda_inbox.inbox_call SET result = 'earlier'").then(() => 'later');
+  await deliverOne(charging({ call }, inboxOn(shop.pool)));
+  assert.deepEqual(await shop.booked(), ['earlier']);
+  assert.match(shop.logged, /the service may have acted twice/);
+  assert.doesNotMatch(shop.logged, /empty result/);
 });
 
 test('a rerun after a deadlock, and a delivery after a failed COMMIT, get the stored result', async () => {
@@ -166,6 +175,11 @@ test('a rerun after a deadlock, and a delivery after a failed COMMIT, get the st
   });
   assert.deepEqual(outcomes(await deliverTwice(handler, orders('a'))), ['failed, retried', 'processed']);
   assert.match(shop.logged, /run again after a conflict/);
+  assert.deepEqual([cards.charged, await shop.booked()], [['a'], ['a-1']]);
+});
+
+test("a stream's record gets the stored result after a rollback", async () => {
+  await deliverWithFailure(charging(), kinesisEvent({ id: 'a' }));
   assert.deepEqual([cards.charged, await shop.booked()], [['a'], ['a-1']]);
 });
 
@@ -190,6 +204,41 @@ test('if begin_call loses both responses, no call is made and the attempt is del
   failQueries(t, 'begin_call', 2, FAULTS.response);
   assert.match((await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)))).reason, /was not made: .*Connection terminated/);
   assert.deepEqual([cards.charged, await stored()], [[], {}]);
+});
+
+test('a begin_call that the database refuses is neither repeated nor cleaned up', async (t) => {
+  let queries = 0;
+  failQueries(t, '_call(', Infinity, (send) => ++queries && send());
+  const { reason } = await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)), ' ');
+  assert.match(reason, /was not made: .*ID of 1 to 512 bytes/);
+  assert.equal(queries, 1);
+});
+
+test('a begin_call that gets no connection is neither repeated nor cleaned up', async (t) => {
+  const { db } = await open(t, 'pg');
+  let connect;
+  const { reason } = await inHandler((inbox) => {
+    connect = t.mock.method(db, 'connect', () => Promise.reject(new Error('too many clients'))).mock;
+    return inbox.once('charge', 'a', () => cards.charge('a')).finally(() => connect.restore());
+  }, db);
+  assert.match(reason, /was not made: .*too many clients/);
+  assert.deepEqual([connect.callCount(), cards.charged], [1, []]);
+  assert.doesNotMatch(shop.logged, /was not stored/);
+});
+
+test('if begin_call is refused after a lost response, the attempt is still deleted', async (t) => {
+  const faults = [FAULTS.response, () => shop.pool.query('DO $$ BEGIN RAISE insufficient_privilege; END $$')];
+  failQueries(t, 'begin_call', 2, (send) => faults.shift()(send));
+  await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)));
+  assert.deepEqual([faults, cards.charged, await stored()], [[], [], {}]);
+});
+
+test("the deletion of an attempt is repeated while the abandoned begin_call holds the call's lock", async (t) => {
+  const faults = [FAULTS.response, ...Array(6).fill(() => shop.pool.query('DO $$ BEGIN RAISE lock_not_available; END $$'))];
+  failQueries(t, '_call(', faults.length, (send) => faults.shift()(send));
+  await deliverOne(charging({}, inboxOn((await open(t, 'pg')).db)));
+  assert.deepEqual([faults, cards.charged, await stored()], [[], [], {}]);
+  assert.doesNotMatch(shop.logged, /was not stored/);
 });
 
 test('if end_call fails twice, the message commits, and the result is stored before the response', async (t) => {
@@ -223,6 +272,20 @@ test('a message waits for a call that its handler has not awaited, and fails wit
   );
   assert.deepEqual(outcomes(results), ['processed', 'failed, retried', 'failed, retried', 'processed']);
   assert.deepEqual(await stored(), { sent: 'sent-1' });
+});
+
+test('a message also waits for the calls that start while it waits for earlier work', async () => {
+  const inbox = inboxOn(shop.pool);
+  const send = (id) => inbox.once('email', id, () => cards.charge(id));
+  const acts = {
+    call: () => send('first').then(() => send('after a call')),
+    query: (tx) => tx.query('SELECT').then(() => send('after a query')),
+  };
+  const results = await deliver(
+    inbox.handler(({ body }, tx) => void acts[body.id](tx).catch(ignore)),
+    orders(...Object.keys(acts)),
+  );
+  assert.deepEqual([outcomes(results), cards.charged], [Array(2).fill('processed'), ['first', 'after a call', 'after a query']]);
 });
 
 test('invalid arguments fail before the call', async () => {
@@ -287,7 +350,7 @@ test("an adapter that runs all queries in the message's transaction is refused, 
     error = await inbox.once('charge', 'a', () => cards.charge('a')).catch((thrown) => thrown);
     await tx.query(insert('a'));
   }, shared);
-  assert.match(error.message, /a pool with a spare connection/);
+  assert.match(error.message, /once needs a second connection/);
   assert.deepEqual([cards.charged, await shop.booked()], [[], []]);
 });
 

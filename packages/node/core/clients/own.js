@@ -38,12 +38,18 @@ function query(client, sql, ms) {
 
 /**
  * Commits one statement in one round trip. On a connection that we hold, the session's default isolation level does not apply.
- * @type {(client: Adapter<any> | Driver, sql: string, ms: number) => Promise<unknown>}
+ * It calls `onSend` as soon as the statement may reach the server.
+ * @type {(client: Adapter<any> | Driver, sql: string, ms: number, onSend: () => void) => Promise<unknown>}
  */
-function queryAndCommit(client, sql, ms) {
-  if (!isDriver(client)) return query(client, sql, ms);
-  const transaction = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${sql}; COMMIT`;
-  return onAConnection(client, ms, ({ run }) => run(transaction)).catch((error) => query(fallback(client, error), sql, ms));
+function queryAndCommit(client, sql, ms, onSend) {
+  if (!isDriver(client)) {
+    onSend();
+    return query(client, sql, ms);
+  }
+  return onAConnection(client, ms, ({ run }) => {
+    onSend();
+    return run(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${sql}; COMMIT`);
+  }).catch((error) => queryAndCommit(fallback(client, error), sql, ms, onSend));
 }
 
 /** Returns the ORM's adapter if `error` says that we cannot reach its pool, and otherwise throws. @type {(driver: Driver, error: unknown) => Adapter<any>} */

@@ -67,7 +67,7 @@ class Run {
   awaitsCommit = false;
   hasWrittenOutside = false;
   startedAt = clock.now();
-  /** Its uses of `once`. @type {{ result: Promise<string> & { isAwaited: boolean }, isSettled: boolean }[]} */
+  /** Its calls of `once`, until the inbox waits for them. @type {{ result: Promise<string> & { isAwaited: boolean }, isSettled: boolean }[]} */
   calls = [];
   #isInHook = false;
   #isCounted = false;

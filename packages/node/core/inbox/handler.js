@@ -51,10 +51,15 @@ function handlerOf({ client, rules, publications, level }, call, { isBulk, origi
       };
       const work = async () => {
         const listed = checkResult(await call(message, tx, invocation), run, origin);
-        // The handler cannot have seen these calls fail.
-        const calls = run.calls.filter(({ result, isSettled }) => !isSettled || !result.isAwaited).map(({ result }) => result);
-        await Promise.all([...listed, ...calls, ...published.filter(({ isAwaited }) => !isAwaited)]);
+        // If the handler has awaited a call to its end, it has dealt with any error. Any other call must succeed before the COMMIT.
+        const calls = run.calls.splice(0).filter(({ result, isSettled }) => !isSettled || !result.isAwaited);
+        await Promise.all([...listed, ...calls.map(({ result }) => result), ...published.filter(({ isAwaited }) => !isAwaited)]);
         await queries.finish();
+        // Work that the handler has not awaited may have started more calls meanwhile.
+        while (run.calls.length) {
+          await Promise.all(run.calls.splice(0).map(({ result }) => result));
+          await queries.finish();
+        }
         if (queries.doubt) run.objectTo(queries.doubt);
       };
       try {

@@ -30,9 +30,9 @@ const NO_HANDLER =
 const ENDED =
   'once was called after its handler had ended or was stopped, so the call was not made: await it in the handler, and bind the ' +
   'callbacks of a shared queue or limiter with AsyncResource.bind';
-const REPLACED =
-  "a call's result was replaced: either it is not a string of at most 512 bytes, so an empty result was stored, or the call already had " +
-  'a different result';
+const EMPTY_RESULT = "a call's result is not text of at most 512 bytes, so an empty result was stored";
+const OTHER_RESULT =
+  'a call already has a different result, so the service may have acted twice: check checkAfterSeconds, and any resolution by an operator';
 
 /** See types/inbox.d.ts. @type {(client: Client, rules: HandlerRun['rules'], args: Arguments) => Promise<string>} */
 function once(client, rules, args) {
@@ -88,7 +88,7 @@ async function resultOf(call) {
     found = await whileRunning(call, tryCall(call, found.attempt));
   }
   if (found.state === 'done') return found.result;
-  throw new Error(found.state === 'retry' ? found.reason : `another delivery has repeated ${call.label}`);
+  throw new Error(found.state === 'retry' ? found.reason : `another delivery has started a new attempt of ${call.label}`);
 }
 
 /** Extends the handler's turn, and delays the response, until `work` has ended. @type {<T>(call: Prepared, work: Promise<T>) => Promise<T>} */
@@ -146,8 +146,10 @@ async function outcomeOf(ask) {
  */
 async function store(call, result) {
   const { run, calls, name, id } = call;
-  const stored = (await calls.end(call, typeof result === 'string' ? result : '')) ?? '';
-  if (stored !== (result ?? '')) run.rules.log('warn', REPLACED, { message_id: run.messageId, name, id });
+  // UTF-8 cannot encode an unpaired surrogate.
+  const isText = typeof result === 'string' && !/\p{Surrogate}/u.test(result);
+  const stored = (await calls.end(call, isText ? result : '')) ?? '';
+  if (stored !== (result ?? '')) run.rules.log('warn', stored ? OTHER_RESULT : EMPTY_RESULT, { message_id: run.messageId, name, id });
   return stored;
 }
 

@@ -24,7 +24,16 @@ const RESPONSE_MS = 3000;
 /** end_call stores an empty result in place of one that is longer than this. */
 const RESULT_BYTES_MAX = 512;
 
+/**
+ * The SQLSTATEs of an invalid argument, of a missing function or privilege, and of a query in an open transaction. If that transaction is
+ * the message's, a second try would roll it back.
+ */
+const REFUSALS = /^(22...|42...|25001)$/;
+
 const NEEDS_SPARE = 'once needs a free connection, in the pool and in any pooler, while each running message holds another';
+
+/** A query has certainly changed nothing, because it was not sent or the database has refused it. */
+class NotRecorded extends Error {}
 
 class Calls {
   /** The work from before each begin_call until after its end_call, with its handler's run. @type {Map<Promise<unknown>, unknown>} */
@@ -60,8 +69,7 @@ class Calls {
       this.#unrecorded.delete(call);
       return state;
     } catch (error) {
-      // These errors mean invalid arguments, or a missing function or privilege, so nothing was recorded.
-      if (hasState(error, /^(22|42)...$/)) this.#unrecorded.delete(call);
+      if (error instanceof NotRecorded) this.#unrecorded.delete(call);
       // It has no cause, because the SQLSTATE would be mistaken for an error of the message's transaction.
       // eslint-disable-next-line preserve-caught-error
       throw new Error(`${call.label} was not made: ${explain(error)}`);
@@ -89,10 +97,15 @@ class Calls {
     await endsWithin(ends - RESERVE_MS / 2 - clock.now(), Promise.allSettled(this.running.keys()));
     /** @type {Map<Call, string>} */
     const reasons = new Map();
-    const retries = [...this.#unrecorded].map(([call, result]) =>
-      this.#record(call, result).catch((error) => reasons.set(call, explain(error))),
-    );
-    await endsWithin(ends - RESERVE_MS / 4 - clock.now(), Promise.all(retries));
+    const leftMs = () => ends - RESERVE_MS / 4 - clock.now();
+    /** @type {(call: Call, result: string | null) => Promise<unknown>} */
+    const retry = (call, result) =>
+      this.#record(call, result).catch((error) => {
+        reasons.set(call, explain(error));
+        // An abandoned begin_call holds the call's lock while its COMMIT waits for a stalled synchronous standby.
+        if (hasState(error, /^55P03$/) && leftMs() > 0) return retry(call, result);
+      });
+    await endsWithin(leftMs(), Promise.all([...this.#unrecorded].map(([call, result]) => retry(call, result))));
     for (const [call, result] of this.#unrecorded) {
       const fields = { name: call.name, id: call.id, has_acted: result !== null, reason: reasons.get(call) ?? 'no time was left' };
       log('warn', 'the outcome of a call was not stored, so `inboxctl calls` may list it as unknown', fields);
@@ -115,20 +128,28 @@ class Calls {
     return stored.result;
   }
 
-  /** Both functions are idempotent, so a failed query is repeated once. @type {(name: string, call: Call, values: string[]) => Promise<any>} */
-  #query(name, call, values) {
+  /**
+   * Both functions are idempotent, so a query that may have committed is repeated once.
+   * @type {(sqlFunction: string, call: Call, values: string[]) => Promise<any>}
+   */
+  async #query(sqlFunction, call, values) {
     const { consumer, ends } = this.invocation;
-    const sql = `SELECT ${schema()}.${name}(${[...[consumer, call.name, call.id].map(literal), ...values].join(', ')})`;
+    const sql = `SELECT ${schema()}.${sqlFunction}(${[...[consumer, call.name, call.id].map(literal), ...values].join(', ')})`;
+    let wasSent = false;
     /** @param {number} ms */
-    const send = async (ms) => JSON.parse(String(first(await queryAndCommit(this.client, sql, ms))));
+    const send = (ms) => unwatched(async () => queryAndCommit(this.client, sql, ms, () => (wasSent = true)));
     const firstMs = Math.min(RESPONSE_MS, Math.max((ends - RESERVE_MS / 2 - clock.now()) / 2, RESERVE_MS / 4));
-    // 25001 means that the query ran in an open transaction. If that is the message's, a second try would roll it back.
-    return unwatched(() => send(firstMs).catch((error) => (hasState(error, /^25001$/) ? Promise.reject(error) : send(RESPONSE_MS))));
+    const rows = await send(firstMs).catch((cause) => {
+      if (!wasSent || hasState(cause, REFUSALS)) throw new NotRecorded('nothing was recorded', { cause });
+      return send(RESPONSE_MS);
+    });
+    return JSON.parse(String(first(rows)));
   }
 }
 
-/** @param {unknown} error */
+/** @type {(error: unknown) => string} */
 function explain(error) {
+  if (error instanceof NotRecorded) return explain(error.cause);
   if (hasState(error, /^(42883|42P01)$/))
     return "once needs version 26 of the inbox's tables, so run the migrations (`npx lambda-inbox migrate`)";
   if (error instanceof Late) return `the database did not respond in time; ${NEEDS_SPARE}`;

@@ -39,8 +39,9 @@ const HOOK_WRITE =
 const PROOF_FIX = "the COMMIT was refused; if the handler changes the role, grant that role USAGE on the inbox's schema";
 
 /**
- * When the server or the ORM ends a transaction, which is a little later than we stop waiting. A call of `once` can extend the turn, but we
- * know that only after the first call in this process. If that call outlasts its transaction, the next delivery gets its result.
+ * The timeout that the server or the ORM applies to a transaction. It is a little longer than the turn. After the inbox's first call of
+ * `once`, it lasts until the end of the invocation, because a call can extend the turn. If that first call outlasts its transaction, the
+ * message fails, and its next delivery gets the stored result.
  * @type {(invocation: PostgresInvocation, handler: Handler, limit: number) => number}
  */
 const transactionMsOf = ({ ends }, { rules }, limit) => Math.max(limit + RESERVE_MS, rules.usesOnce ? ends - clock.now() : 0);
