@@ -5,6 +5,7 @@ import uuid
 from concurrent.futures import Future
 from contextvars import copy_context
 
+from psycopg.conninfo import make_conninfo
 from python.calling import BOTH_KINDS, Calling, pay, raising
 from support import INBOX, Database
 from support.wire import Wire
@@ -88,7 +89,7 @@ class Outcomes(Calling):
 
     def test_not_done_from_the_call_deletes_the_attempt_and_keeps_a_retry_delay(self):
         def refuse():
-            raise NotDone from RetryAfter(60)
+            raise NotDone("status 429\nsecret") from RetryAfter(60)
 
         async def work(context):
             with self.assertRaises(RuntimeError) as caught:
@@ -97,7 +98,10 @@ class Outcomes(Calling):
             self.assertEqual(self.stored(), {})
             raise caught.exception
 
-        self.for_each(BOTH_KINDS, lambda name: self.assert_ends(self.send(self.function(name, work)), "failed", "did not act"))
+        def test(name):
+            self.assert_ends(self.send(self.function(name, work)), "failed", "did not act.*NotDone: status 429: RetryAfter")
+
+        self.for_each(BOTH_KINDS, test)
 
     def test_not_done_from_an_inner_call_says_nothing_about_the_outer_one(self):
         async def work(context):
@@ -125,6 +129,16 @@ class Outcomes(Calling):
             seen = self.send(function, id)
             self.assertEqual((results.pop(), self.stored()[str(id)], len(seen.warnings)), (stored, stored, warnings))
             self.assertNotIn("secret", seen.log)
+            self.assertTrue(all("not text of at most 512 bytes" in it and "twice" not in it for it in seen.warnings), seen.warnings)
+
+    def test_an_earlier_result_stays_and_gets_a_warning(self):
+        def charge():
+            self.sql("UPDATE lambda_inbox.inbox_call SET result = 'earlier'")
+            return self.charge()
+
+        seen = self.send(self.calling("connect", charge))
+        self.assertEqual(self.effects(), ["paid earlier"])
+        self.assertRegex("".join(seen.warnings), "may have acted twice")
 
     def test_a_coroutine_that_has_not_run_is_an_error_and_no_attempt(self):
         async def charge():
@@ -178,13 +192,13 @@ class LostQueries(Calling):
 
         self.for_each(BOTH_KINDS, test)
 
-    def failing(self, event, times):
+    def failing(self, event, times, error="io_error"):
         """Fails so many writes of this kind to the table."""
         self.addCleanup(self.sql, "DROP FUNCTION refuse CASCADE; DROP SEQUENCE tries")
         self.sql(
             f"""CREATE SEQUENCE tries;
             CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$
-            BEGIN IF nextval('public.tries') <= {times} THEN RAISE io_error; END IF; RETURN NEW; END $$;
+            BEGIN IF nextval('public.tries') <= {times} THEN RAISE {error}; END IF; RETURN coalesce(NEW, OLD); END $$;
             CREATE TRIGGER refuse BEFORE {event} ON lambda_inbox.inbox_call FOR EACH ROW EXECUTE FUNCTION refuse()"""
         )
 
@@ -217,6 +231,35 @@ class LostQueries(Calling):
             self.assert_ends(self.send(self.function(self.client(name, wire.url), work)), "failed", "was not made")
             self.assertEqual((self.charges, self.stored()), ([], {}))
 
+        self.for_each(BOTH_KINDS, test)
+
+    def test_an_attempt_without_an_answer_is_deleted_although_its_repetition_was_refused(self):
+        # Only a repeated begin_call updates the row.
+        self.failing("UPDATE", 100, "insufficient_privilege")
+        self.wire.loses_answer_to = b".begin_call("
+        self.assert_ends(self.send(self.function(self.client("connect", self.wire.url), pay)), "failed", "was not made")
+        self.assertEqual((self.charges, self.stored()), ([], {}))
+
+    def test_the_deletion_of_an_attempt_is_repeated_while_its_lock_is_held(self):
+        self.failing("DELETE", 7, "lock_not_available")
+        seen = self.send(self.function("connect", lambda context: context.once(raising(NotDone()))))
+        self.assertEqual((seen.outcomes, seen.warnings, self.stored()), (["failed"], [], {}))
+
+    def test_no_outcome_is_reported_as_unknown_if_no_spare_connection_opens(self):
+        async def work(context):
+            self.sql(f'ALTER ROLE "{role}" NOLOGIN')
+            self.sql(f"SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '{role}'")
+            await context.once()
+
+        def test(name):
+            self.sql(f'ALTER ROLE "{role}" LOGIN')
+            seen = self.send(self.function(self.client(name, make_conninfo(self.database.url, user=role, password=role)), work))
+            self.assert_ends(seen, "failed", "was not made")
+            self.assertEqual((self.charges, seen.warnings), ([], []))
+
+        role = uuid.uuid4().hex
+        self.sql(f"""CREATE ROLE "{role}" SUPERUSER PASSWORD '{role}'""")
+        self.addCleanup(self.sql, f'DROP ROLE "{role}"')
         self.for_each(BOTH_KINDS, test)
 
     def test_a_first_call_adds_two_round_trips_and_a_stored_result_one(self):

@@ -6,13 +6,16 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from contextlib import suppress
+from unittest import mock
 
 from python import still_clock
 from python.calling import BOTH_KINDS, Calling, pay
 from support import ROOT, TESTS, record
 from support.wire import Wire
 
+from lambda_inbox import NotDone  # isort: skip
 from lambda_inbox._core.ground.driver import _value  # isort: skip
 
 # The call's thread never ends. The argument says how the handler starts it.
@@ -86,6 +89,23 @@ class Time(Calling):
         # The longer call exceeds the first message's turn.
         for seconds in 7, 25:
             self.for_each(BOTH_KINDS, lambda name, seconds=seconds: test(name, seconds))
+
+    @still_clock.standing_still()
+    def test_after_the_first_call_the_server_keeps_a_transaction_open_for_the_whole_invocation(self):
+        async def work(context):
+            await context.write(await context.once())
+            await context.sql(
+                "INSERT INTO effect (id) SELECT setting FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout' "
+                f"AND '{context.id}' = '2'"
+            )
+
+        def test(name):
+            function = self.function(name, work)
+            self.send(function)
+            self.assert_ends(self.send(function, "2", "3"), "processed")
+            self.assertEqual(self.effects()[0], "30000")
+
+        self.for_each(BOTH_KINDS, test)
 
     @still_clock.standing_still()
     def test_no_call_starts_without_twice_the_longest_call_but_a_stored_result_is_returned(self):
@@ -216,6 +236,24 @@ class Time(Calling):
             self.assertNotIn("responded", ended.stdout)
 
         self.for_each(["to_thread", "call_in_thread", "once_in_thread"], test)
+
+    @still_clock.standing_still()
+    def test_a_background_thread_of_a_call_with_a_known_outcome_does_not_exit_the_process(self):
+        def refuse():
+            threading.Thread(target=has_ended.wait).start()
+            raise NotDone
+
+        async def work(context):
+            with suppress(RuntimeError):
+                await context.once(refuse)
+
+        has_ended = threading.Event()
+        self.addCleanup(has_ended.set)
+        function = self.function("connect", work)
+        # A wait for the thread would use up the invocation's time.
+        with mock.patch("time.sleep", still_clock.advance), mock.patch("lambda_inbox._core.postgres.calls.end_process") as end_process:
+            self.assert_ends(self.send(function), "processed")
+        end_process.assert_not_called()
 
     def test_a_stop_at_any_point_repeats_no_call_and_loses_an_outcome_only_around_the_call(self):
         """Python handles a signal when a function begins, and when a call into C returns."""

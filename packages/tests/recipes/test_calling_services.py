@@ -44,7 +44,7 @@ class Calls:
     def test_one_email_is_sent_after_a_rejection_a_rollback_and_a_redrive(self):
         function = self.start_mailer()
         self.assertEqual(self.deliver(function, "welcome.handler", [self.user]), [self.user])
-        self.assertIn("the service did not act", function.logged())
+        self.assertRegex(function.logged(), "the service did not act.*SES refused.*not verified")
         emulator.client("sesv2").create_email_identity(EmailIdentity=self.sender)
 
         results = self.invoke(function, "welcome.handler", [self.user], fails=True)["results"]

@@ -197,6 +197,8 @@ class Client:
     can_be_watched = True
     # Where the user's other code gets its connections: a pool, a synchronous engine, or an alias of Django.
     shared: Any = None
+    # Whether any handler of its inbox has used `once`.
+    has_used_once = False
 
     def apart(self) -> AbstractContextManager[None]:
         """If the client ties a connection or session to the thread, the thread has another within this block."""

@@ -7,7 +7,6 @@ import os
 import sys
 import threading
 import uuid
-from functools import partial
 from typing import Any
 
 from ..batch.invocation import Invocation, end_process
@@ -26,8 +25,8 @@ RESPONSE_TIMEOUT = 3.0
 # end_call stores an empty result in place of a longer one.
 RESULT_BYTES_MAX = 512
 
-# The SQLSTATE classes with which the server rejects a query's arguments, its caller or a missing function. Nothing is recorded then.
-REJECTIONS = ("0A", "22", "3F", "42")
+# The SQLSTATEs with which the server rejects a query's arguments, its caller, its transaction or a missing function.
+REJECTIONS = ("0A", "22", "25001", "3F", "42")
 
 # The outcomes of an attempt besides a result: the service has not acted, or there is nothing to tell the database.
 NOT_DONE = object()
@@ -36,9 +35,10 @@ NOTHING_TO_RECORD = object()
 NOT_MIGRATED = "once needs version 26 of the inbox's tables, so run the migrations (`python -m lambda_inbox migrate`)"
 NO_RESPONSE = "the database did not respond in time; once needs a free connection besides the message's, in the pool and in any pooler"
 SAME_CONNECTION = "once needs a connection besides the message's: make the pool or the adapter's `transaction` use a separate one each time"
-REPLACED = (
-    "a call's result was replaced: either it is not a string of at most 512 bytes, so an empty result was stored, or the call already had "
-    "a different result"
+EMPTY_RESULT = "a call's result is not text of at most 512 bytes, so an empty result was stored"
+DIFFERENT_RESULT = (
+    "a call already has a different result, so the service may have acted twice: check the delay before a check, and any resolution by an "
+    "operator"
 )
 NOT_STORED = "the outcome of a call was not stored, so `inboxctl calls` may list it as unknown"
 STILL_RUNNING = "a call of once is still running and cannot be cancelled, so the process exits to keep it from acting after a later check"
@@ -56,7 +56,30 @@ class CallAttempt:
         self.outcome: object = NOTHING_TO_RECORD
 
 
+class _Query:
+    """A call of begin_call or end_call, which may be sent more than once."""
+
+    def __init__(self, sql: str):
+        self._sql = sql
+        # How often it was sent and not rejected. After a failure, it may have committed unless this is zero.
+        self.tries_in_doubt = 0
+
+    async def send(self, link: Link) -> Any:
+        self.tries_in_doubt += 1
+        try:
+            return await link.query(self._sql)
+        except Exception as error:
+            if sqlstate(error).startswith(REJECTIONS):
+                self.tries_in_doubt -= 1
+            # The client has handed out the message's own connection. The lease would otherwise close it and try again.
+            if sqlstate(error) == "25001":
+                raise Unusable(SAME_CONNECTION) from None
+            raise
+
+
 class Calls:
+    """The calls of one invocation."""
+
     def __init__(self, invocation: Invocation, client: Client):
         self._invocation = invocation
         self._client = client
@@ -74,12 +97,13 @@ class Calls:
     async def begin(self, attempt: CallAttempt, has_time: bool, check_after: float, replaces: str | None) -> dict[str, str]:
         """Looks up the call, and records the attempt if the call may be made. Returns the answer of begin_call."""
         arguments = [f"'{attempt.uuid}'" if has_time else "NULL", f"'{check_after}'", _literal(replaces) if replaces else "NULL"]
+        query = self._new_query("begin_call", attempt, arguments)
         # If the response never arrives, the attempt may be recorded although no call was made.
         attempt.outcome = NOT_DONE if has_time else NOTHING_TO_RECORD
         try:
-            answer = await self._query_in_turn(self._sql("begin_call", attempt, arguments), self._invocation.ends - RESERVE)
+            answer = await self._send_with_lock(query, self._invocation.ends - RESERVE)
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
-            if _is_rejection(error):
+            if not query.tries_in_doubt:
                 attempt.outcome = NOTHING_TO_RECORD
             # As a cause, the driver's error would pass for a failure of the message's own transaction.
             raise RuntimeError(f"{attempt.label} was not made: {_reason_of(error)}") from None
@@ -96,19 +120,19 @@ class Calls:
             return result
         # One extra byte is enough to show that a result is too long.
         digits = None if outcome is NOT_DONE else result.encode(errors="surrogatepass")[: RESULT_BYTES_MAX + 1].hex()
-        sql = self._sql("end_call", attempt, [f"'{attempt.uuid}'", from_hex(digits)])
+        query = self._new_query("end_call", attempt, [f"'{attempt.uuid}'", from_hex(digits)])
         fields = {"call": attempt.name, "id": attempt.id}
         ends = self._invocation.ends
         try:
-            # A thread that hangs may hold the lock, so the last try does not wait for it.
-            answer = await (self._query(sql, ends - RESERVE / 5) if is_last_try else self._query_in_turn(sql, ends - RESERVE / 2))
+            answer = await (self._send_last(query, ends - RESERVE / 5) if is_last_try else self._send_with_lock(query, ends - RESERVE / 2))
         except Exception as error:  # noqa: BLE001 - each driver has its own errors
             if is_last_try:
                 self._invocation.log("warn", NOT_STORED, {**fields, "has_acted": outcome is not NOT_DONE, "reason": _reason_of(error)})
             return result
         attempt.outcome = NOTHING_TO_RECORD
-        if outcome is not NOT_DONE and answer["result"] != ("" if outcome is None else outcome):
-            self._invocation.log("warn", REPLACED, fields)
+        is_text = outcome is None or isinstance(outcome, str)
+        if outcome is not NOT_DONE and (answer["result"] != result or not is_text):
+            self._invocation.log("warn", DIFFERENT_RESULT if answer["result"] else EMPTY_RESULT, fields)
         return answer["result"]
 
     async def finish(self) -> None:
@@ -133,49 +157,45 @@ class Calls:
     def _unfinished(self) -> list[Any]:
         return [work for work in self.running.copy() if _is_running(work)]
 
-    def _sql(self, function: str, attempt: CallAttempt, arguments: list[str]) -> str:
+    def _new_query(self, function: str, attempt: CallAttempt, arguments: list[str]) -> _Query:
         key = map(_literal, [self._invocation.consumer, attempt.name, attempt.id])
-        return f"SELECT {_schema()}.{function}({', '.join([*key, *arguments])})"
+        return _Query(f"SELECT {_schema()}.{function}({', '.join([*key, *arguments])})")
 
-    async def _query_in_turn(self, sql: str, until: float) -> dict[str, str]:
+    async def _send_with_lock(self, query: _Query, until: float) -> dict[str, str]:
         if self._invocation.is_async:
             async with self._lock:
-                return await self._query(sql, until)
+                return await self._send(query, until)
         with self._lock:
-            return await self._query(sql, until)
+            return await self._send(query, until)
 
-    async def _query(self, sql: str, until: float) -> dict[str, str]:
-        """Both SQL functions are idempotent, so a failed query is repeated once."""
+    async def _send_last(self, query: _Query, until: float) -> dict[str, str]:
+        """Does not take our lock, which a thread that hangs may hold."""
+        while True:
+            try:
+                return await self._send(query, until)
+            except Exception as error:
+                # An abandoned begin_call holds the call's lock in the database while its COMMIT waits for a stalled standby.
+                if sqlstate(error) != "55P03":
+                    raise
+
+    async def _send(self, query: _Query, until: float) -> dict[str, str]:
+        """Both SQL functions are idempotent, so a query that may have committed is repeated once."""
         try:
-            return await self._query_once(sql, (until - clock.now()) / 2)
-        except Exception as error:
-            if _is_rejection(error):
+            return await self._send_once(query, (until - clock.now()) / 2)
+        except Exception:
+            if not query.tries_in_doubt:
                 raise
-        return await self._query_once(sql, until - clock.now())
+        return await self._send_once(query, until - clock.now())
 
-    async def _query_once(self, sql: str, seconds: float) -> dict[str, str]:
+    async def _send_once(self, query: _Query, seconds: float) -> dict[str, str]:
         if seconds <= 0:
             raise RuntimeError("the function has run out of time")
         # Outside of the handler's scope, the client neither joins the message's transaction nor reports a write outside of it.
         with within(None):
             lease = Lease(self._client.spare(), self._invocation.is_async)
-            text = await lease.run_within(min(seconds, RESPONSE_TIMEOUT), partial(_query_on, sql))
+            text = await lease.run_within(min(seconds, RESPONSE_TIMEOUT), query.send)
         answer: dict[str, str] = json.loads(text)
         return answer
-
-
-async def _query_on(sql: str, link: Link) -> Any:
-    try:
-        return await link.query(sql)
-    except Exception as error:
-        # The client has handed out the message's own connection. The lease would otherwise close it and try again.
-        if sqlstate(error) == "25001":
-            raise Unusable(SAME_CONNECTION) from None
-        raise
-
-
-def _is_rejection(error: Exception) -> bool:
-    return isinstance(error, Unusable) or sqlstate(error).startswith(REJECTIONS)
 
 
 def _is_running(work: Any) -> bool:

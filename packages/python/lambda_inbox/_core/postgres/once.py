@@ -17,7 +17,7 @@ from ..clients.watch.run import Run, current_run
 from ..ground import clock
 from ..ground.deadline import RESERVE
 from ..ground.driver import _finish, _value
-from ..ground.errors import BoundaryViolation
+from ..ground.errors import BoundaryViolation, _chain, first_line
 from ..settings import Settings
 from ..source.item import Permanent
 from .calls import NOT_DONE, NOTHING_TO_RECORD, Calls
@@ -69,7 +69,7 @@ def once(settings: Settings, client: Client, name: object, id: object, call: Any
     # If the handler drops the coroutine, the error about the missing `await` has this name.
     steps.__qualname__ = "inbox.once"
     run.checks.append(partial(_check_finished, weakref.ref(steps)))
-    run.uses_once = True
+    run.uses_once = client.has_used_once = True
     return steps if run.invocation.is_async else _finish(steps)
 
 
@@ -88,6 +88,7 @@ class _Once:
         self._attempt = self._calls.new_attempt(name, id)
         self._check_after = check_after
         self._is_cancelled = False
+        self._is_outcome_known = False
 
     async def run(self, call: Callable[[], Any], check: Callable[[], Any] | None) -> str:
         label = self._attempt.label
@@ -171,7 +172,8 @@ class _Once:
             return await self._call(call)
         except BaseException:
             # A thread of the call, as with asyncio.to_thread, continues after a stop or a timeout.
-            self._calls.running.update(self._run.running_threads() - threads_before)
+            if not self._is_outcome_known:
+                self._calls.running.update(self._run.running_threads() - threads_before)
             raise
         finally:
             turns.note_call(clock.now() - began)
@@ -182,12 +184,15 @@ class _Once:
             result = await _value(call()) if self._invocation.is_async else call()
         except NotDone as error:
             attempt.outcome = NOT_DONE
+            self._is_outcome_known = True
             await self._calls.end(attempt)
+            causes = ": ".join(first_line(it).removesuffix(": ") for it in _chain(error))
             # An enclosing `once` would take a NotDone for that of its own call.
-            raise RuntimeError(f"the service did not act on {attempt.label}") from error
+            raise RuntimeError(f"the service did not act on {attempt.label}: {causes}") from error
         # No function is called before a string is noted, because a stop could land there and lose it.
         if result is None or result.__class__ is str or not (inspect.isawaitable(result) or isinstance(result, Future)):
             attempt.outcome = result
+            self._is_outcome_known = True
             return await self._calls.end(attempt)
         if not inspect.iscoroutine(result) or inspect.getcoroutinestate(result) != inspect.CORO_CREATED:
             raise TypeError(f"{attempt.label} returned work that may still be running, so its outcome is unknown: wait for it in the call")

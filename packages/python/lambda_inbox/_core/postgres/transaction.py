@@ -182,6 +182,9 @@ class Transaction:
         return await link.begin(claim, self._invocation.settings.isolation_level)
 
     def _claim_sql(self, message: Message, limit: float, wait_ms: int) -> str:
+        # A call of `once` can extend the handler's turn.
+        if self._handling.client.has_used_once:
+            limit = max(limit, self._invocation.left)
         # The server ends the transaction a little later than we do.
         return claim_message_sql(self._invocation.consumer, message, limit + RESERVE, wait_ms, caller_commits=False)
 

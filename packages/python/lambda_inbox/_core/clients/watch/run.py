@@ -57,7 +57,7 @@ class Run(Scope):
         self.sessions: WeakKeyDictionary[Any, str | None] = WeakKeyDictionary()
         # Those to which it has added an object must not vanish before we have looked at them.
         self.kept: set[Any] = set()
-        # The attempts of `once` for which its turn is extended.
+        # The calls of `once` that are in progress. They extend the handler's turn.
         self.running_calls: set[object] = set()
 
     @property
