@@ -111,7 +111,9 @@ class Calling(Case):
     def send(self, function, *ids, seconds=30):
         """Delivers a new message for each of these IDs, or for "1"."""
         records = [id if isinstance(id, dict) else record(json.dumps(id)) for id in ids or ["1"]]
-        with redirect_stdout(io.StringIO()) as log, mock.patch("sys.stderr"):
+        # The context counts real time, which would shorten an invocation on the still clock if the machine is busy.
+        whole_timeout = mock.patch("lambda_inbox.testing._events.LambdaContext.get_remaining_time_in_millis", return_value=1000 * seconds)
+        with redirect_stdout(io.StringIO()) as log, mock.patch("sys.stderr"), whole_timeout:
             results = deliver(function, {"Records": records}, timeout=seconds)
         lines = [json.loads(line) for line in log.getvalue().splitlines()]
         return SimpleNamespace(
