@@ -42,6 +42,31 @@ class Clients(Calling):
         self.addCleanup(pooler.stop)
         self.for_each(["connect", "asyncpg"], lambda name: self.survives_a_rollback(self.client(name, pooler.url)))
 
+    def test_replacing_a_dead_spare_connection_leaves_the_messages_transaction_alone(self):
+        idle = "pg_stat_activity WHERE datname = current_database() AND state = 'idle' AND query LIKE 'SELECT \"lambda_inbox\".%_call(%'"
+
+        def charge():
+            self.assertTrue(self.sql(f"SELECT pg_terminate_backend(pid, 5000) FROM {idle}").fetchall())
+            return self.charge()
+
+        def test(name):
+            async def work(context):
+                await context.write("before")
+                await context.once(charge)
+                if joins:
+                    with (client.db.connection if name == "psycopg" else client.db.begin)() as connection:
+                        client.run(connection, "INSERT INTO effect VALUES ('after')")
+                else:
+                    await context.write("after")
+                self.assertEqual(self.effects(), [])
+
+            client = self.client(name)
+            joins = name in ("psycopg", "sqlalchemy on psycopg", "sqlalchemy on psycopg2")
+            self.assert_ends(self.send(self.function(client, work, join=joins)), "processed")
+            self.assertEqual((self.stored(), self.effects()), ({"1": "ch-1"}, ["after", "before"]))
+
+        self.for_each([name for name in NAMES if name != "own"], test)
+
     def test_a_pool_without_a_spare_connection_is_refused(self):
         def test(name):
             client = self.client(name, size=2 if "async" in name else 1)
