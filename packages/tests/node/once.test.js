@@ -292,7 +292,8 @@ test('invalid arguments fail before the call', async () => {
   const call = () => cards.charge('a');
   const cases = [
     ...[undefined, null, {}, 1.5, 2 ** 53].map((id) => [['charge', id, call], /ID that is a string or an integer/]),
-    [['charge', 'a', Promise.resolve('a')], /and a function/],
+    [['charge', 'a', 'ch-1'], /and a function/],
+    [['charge', 'a', Promise.resolve('a')], /HAS ALREADY STARTED/],
     [['charge', ' ', call], /ID of 1 to 512 bytes/],
     ...[{ checkAfter: 5 }, { check: 'a' }, { checkAfterSeconds: '5' }, ignore].map((options) => [
       ['charge', 'a', call, options],

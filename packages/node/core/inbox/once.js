@@ -24,6 +24,8 @@ const CHECK_AFTER_SECONDS = 120;
 
 const USAGE =
   "once takes a name, an ID that is a string or an integer, and a function: inbox.once('charge', order.id, () => charge(order))";
+const ALREADY_STARTED =
+  'once got a promise, so the call HAS ALREADY STARTED and is repeated with each retry: pass () => charge(order) instead of charge(order)';
 const NO_HANDLER =
   'once only works in a handler of the same inbox, so the call was not made: call it in inbox.handler(), and not in inbox.outside(). ' +
   "With exactlyOnce, switch to createInbox, and on Redis or DynamoDB, use the message's idempotency key";
@@ -54,6 +56,7 @@ function once(client, rules, args) {
 /** Throws if the call cannot be protected. @type {(client: Client, run: HandlerRun, args: Arguments) => Prepared} */
 function prepare(client, run, [name, id, request, options = {}]) {
   const isId = typeof id === 'string' || typeof id === 'bigint' || Number.isSafeInteger(id);
+  if (request instanceof Promise) throw new TypeError(ALREADY_STARTED);
   if (typeof name !== 'string' || !isId || typeof request !== 'function') throw new TypeError(USAGE);
   const { check, checkAfterSeconds = CHECK_AFTER_SECONDS, ...others } = options;
   const hasValidValues = (check === undefined || typeof check === 'function') && typeof checkAfterSeconds === 'number';

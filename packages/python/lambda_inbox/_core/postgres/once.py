@@ -49,7 +49,10 @@ def once(settings: Settings, client: Client, name: object, id: object, call: Any
             f"once takes a name and an ID that is a string, an integer or a UUID, but got {type(name).__name__} and {type(id).__name__}"
         )
     if not callable(call) or not (check is None or callable(check)):
-        raise TypeError("the call and the check of once must be functions, such as `lambda: cards.charge(order)`")
+        raise TypeError(
+            "the call and the check of once must be functions, such as `lambda: cards.charge(order)`: without the lambda, a "
+            "synchronous call HAS ALREADY RUN, and is repeated with each retry"
+        )
     if not isinstance(check_after_seconds, (int, float)) or isinstance(check_after_seconds, bool):
         raise TypeError("check_after_seconds must be a number")
     run = current_run()
