@@ -161,18 +161,9 @@ export interface Inbox<Tx, Body = unknown> {
    *
    * @param name What the call does, such as `charge`.
    * @param id What the call is for, such as an order's ID. Do not use `message.id`, which changes when a message is resent or redriven.
-   * @param call Returns a reference of up to 512 bytes, such as a charge ID, or nothing. If it throws `NotDone`, the next delivery calls
-   *   again. After any other error the outcome is unknown, so later deliveries use `check` or wait for an operator.
-   * @example
-   * export const handler = inbox.handler(async ({ body: order }, tx) => {
-   *   const check = async () => {
-   *     const found = await cards.find(order.id);
-   *     if (!found) throw new NotDone('the order has no charge');
-   *     return found;
-   *   };
-   *   const chargeId = await inbox.once('charge', order.id, () => cards.charge(order.id, order.amount), { check });
-   *   await tx.query('INSERT INTO payment (charge_id, amount) VALUES ($1, $2)', [chargeId, order.amount]);
-   * });
+   * @param call A function such as `() => cards.charge(order)`. It returns a reference of up to 512 bytes, such as a charge ID, or nothing.
+   *   If it throws `NotDone`, the next delivery calls again. After any other error the outcome is unknown, so later deliveries use
+   *   `check` or wait for an operator.
    */
   once(
     name: string,

@@ -324,7 +324,7 @@ test('outside of a running handler of the same inbox, once fails before the call
   await deliverOne(inbox.handler(() => void (late = later.then(charge))));
   later.open();
   await assert.rejects(late, /after its handler had ended/);
-  const dynamo = createDynamoDBInbox('short', new DynamoDB({ endpoint: 'http://127.0.0.1:31400' }), { table: 'inbox' });
+  const dynamo = createDynamoDBInbox('short', new DynamoDB({ endpoint: 'http://127.0.0.1:1' }), { table: 'inbox' });
   await assert.rejects(
     dynamo.once('charge', 'a', () => cards.charge('a')),
     /needs an inbox on Postgres/,

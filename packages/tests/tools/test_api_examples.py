@@ -29,7 +29,7 @@ class Examples(unittest.TestCase):
         """Runs the command with a new database, and then compares the result of each query."""
         database = Database()
         self.addCleanup(database.drop)
-        database.connection.execute("CREATE TABLE payment (account int, amount int, charge_id text)")
+        database.connection.execute("CREATE TABLE payment (account int, amount int)")
         variables = os.environ | PATHS | {"DATABASE_URL": database.url, "RECEIPTS_QUEUE": "arn:aws:sqs:us-east-1:123456789012:receipts"}
         result = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
@@ -55,13 +55,6 @@ class Node(Examples):
         const Payment = z.object({ account: z.int(), amount: z.int() });
     """
     INBOX = "const inbox = createInbox('payments', pool, { schema: Payment, strict: true });\n"
-    # For the example of `once`. The provider returns another ID for each charge.
-    CARDS = """
-        import { NotDone } from 'lambda-inbox';
-        const inbox = createInbox('payments', pool, { schema: Payment.extend({ id: z.string().default('order-1') }), strict: true });
-        let charges = 0;
-        const cards = { charge: async (id: string, amount: number) => `charge-${++charges}`, find: async (id: string) => undefined };
-    """
     DELIVER = """
         import assert from 'node:assert/strict';
         import { deliver, deliverWithFailure, sqsEvent } from 'lambda-inbox/testing';
@@ -80,7 +73,6 @@ class Node(Examples):
             "payments": (examples.pop("createInbox"), [PAYMENTS]),
             "handler": (setup + self.INBOX + examples.pop("handler"), [BALANCE]),
             "publish": (setup + self.INBOX + examples.pop("publish"), [PAYMENTS, PUBLISHED]),
-            "once": (setup + self.CARDS + examples.pop("once"), [("SELECT array_agg(charge_id) FROM payment", ["charge-1"])]),
             "join": (setup + examples.pop("join"), [PAYMENTS]),
             "own_transaction": (setup + examples.pop("exactlyOnce"), [PAYMENTS]),
         }

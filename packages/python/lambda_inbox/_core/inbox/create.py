@@ -236,19 +236,11 @@ class Inbox(Generic[Body, Tx, IsAsync]):
         Disable the service client's own retries, and give it a timeout. Put that timeout inside `call`, because cancelling `once` does not
         cancel a call that has started. If a call's thread is still running when the function must respond, the process exits.
 
-        Example::
-
-            @inbox.handler
-            def handler(message, tx):
-                order = message.body
-                charge_id = inbox.once("charge", order["id"], lambda: cards.charge(order), check=lambda: find_charge(order["id"]))
-                tx.execute("UPDATE orders SET charge_id = %s WHERE id = %s", [charge_id, order["id"]])
-
         Args:
             name: What the call does, such as "charge". It is stored, so do not change it.
             id: What the call is for, such as the order's ID. Do not use the message's ID, which changes in a redrive.
-            call: Makes the request, and returns a reference of at most 512 bytes, or None. If it raises `NotDone`, the message fails and
-                its next delivery calls again. After any other error, the outcome is unknown.
+            call: A function such as `lambda: cards.charge(order)`. It returns a reference of at most 512 bytes, or None. If it raises
+                `NotDone`, the message fails and its next delivery calls again. After any other error, the outcome is unknown.
             check: Finds out an unknown outcome. It returns the result if the service has acted, and raises `NotDone` if it has not.
                 Without it, such a message fails permanently until you resolve the call with `inboxctl calls`.
             check_after_seconds: How long an attempt may still be running, during which its message is only retried. It must exceed the
