@@ -27,13 +27,14 @@ class Database(unittest.TestCase, Refusing):
             self.assertEqual(found[name][policy], "Snapshot")
 
     @on_every_database
-    def test_storage_grows_by_itself_up_to_a_limit(self, parameters, found):
-        for size in (20, 6000):
-            (database,) = of_type(found, "AWS::RDS::DBInstance").values()
-            first, most = int(database["AllocatedStorage"]), int(database["MaxAllocatedStorage"])
-            self.assertEqual(most, 10 * first)
+    def test_storage_can_grow_to_ten_times_its_size(self, parameters, _found):
+        allowed = source(DATABASE)["Parameters"]["DatabaseStorage"]
+        for size in (allowed["MinValue"], allowed["MaxValue"]):
+            database = resources(parameters | {"DatabaseStorage": str(size)}, DATABASE)["Database"]["Properties"]
+            initial, limit = int(database["AllocatedStorage"]), int(database["MaxAllocatedStorage"])
+            self.assertEqual((initial, limit), (size, 10 * size))
             # RDS's limit.
-            self.assertLessEqual(10 * size, 65536)
+            self.assertLessEqual(limit, 65536)
 
     @on_every_database
     def test_its_outputs_are_parameters_of_the_consumers_stack(self, parameters, found):

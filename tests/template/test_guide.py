@@ -85,7 +85,13 @@ class Guide(unittest.TestCase):
             "outbox-ids.md": ["A time-ordered receiver"],
             "other-sources.md": ["A key from the content"],
             "parking.md": ["After a bad release", "Parked records"],
-            "deploying.md": ["Another source", "A broker's network", "Changing a broker's mapping", "The time-ordered layout"],
+            "deploying.md": [
+                "A table that was restored alone",
+                "Another source",
+                "A broker's network",
+                "Changing a broker's mapping",
+                "The time-ordered layout",
+            ],
             "../../deploy/README.md": ["Another source", "Deletion"],
             "../reference/deployment.md": ["Another source", "Deletion"],
         }
