@@ -114,8 +114,6 @@ class Project:
             # The tests and the functions then share most compiled dependencies, and nothing asks rustup for a target.
             host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
             self.variables |= {"CARGO_BUILD_TARGET": host, "CARGO_LAMBDA_COMPILER": "cargo", "RUSTUP_DIST_SERVER": "http://127.0.0.1:9"}
-            self.variables["CARGO_INSTALL_ROOT"] = str(self._tools)
-            folders.insert(0, str(self._tools / "bin"))
             # Only the compiled dependencies are kept from one run to the next.
             (TARGET / "deploy-rust").mkdir(exist_ok=True)
             shutil.rmtree(TARGET / "deploy-rust/venv", ignore_errors=True)

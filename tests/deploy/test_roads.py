@@ -119,8 +119,7 @@ def reader_in(project: Project) -> Reader:
         "sam deploy": "sam deploy --no-confirm-changeset",
         # SAM cannot parse the URL of a nested template in the emulator's S3.
         "sam delete": "delete_stack",
-        # These two save compiling.
-        "cargo install": "cargo install --target-dir target",
+        # This saves compiling.
         " --release": "",
     }
     reader = Reader(project, changes if IS_ARM else changes | {"--arm64": "--x86-64"})

@@ -17,7 +17,7 @@ VERSION = subprocess.check_output([ROOT / "scripts/dev/version"], text=True).str
 README = (ROOT / "README.md").read_text()
 GUIDE = (ROOT / "docs/guide/installing.md").read_text()
 ADDRESS = re.search("export INBOX_REPO=.*", README)[0]
-COMMANDS = {"Node": "npx --no-install lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "inboxctl"}
+COMMANDS = {"Node": "npx --no-install lambda-inbox", "Python": "python -m lambda_inbox", "Rust": "../clone/scripts/quickstart"}
 SAMPLES = {"Node": "index.js", "Python": "index.py", "Rust": "src/main.rs"}
 SHOWN_IN = {"Node": "packages/node/README.md", "Python": "packages/python/README.md", "Rust": "README.md"}
 IMPORTS = {"Node": "node -e \"require('lambda-inbox/testing')\"", "Python": "python -c 'import lambda_inbox.testing'"}
@@ -35,6 +35,15 @@ def install_lines(what):
     """From git, and from a package."""
     tables = GUIDE.partition("## From git")[2].partition("## The tables")[0]
     return re.findall(rf"^\| \[?{what}\b.*`(.*)` \|$", tables, re.MULTILINE)
+
+
+def with_inboxctl(install):
+    """The replacements that turn Rust's quickstart into the one in the crate's README."""
+    return [
+        (quickstart("Rust").splitlines()[0], install),
+        ('"$quickstart"', "inboxctl"),
+        ("cargo run --example migrate", "inboxctl migrate --yes"),
+    ]
 
 
 class Install(unittest.TestCase):
@@ -99,11 +108,14 @@ class Install(unittest.TestCase):
     def test_rust_from_git(self):
         self.books_once("Rust")
 
+    def test_rust_with_inboxctl_from_git(self):
+        self.books_once("Rust", *with_inboxctl(f"{install_lines('inboxctl')[0]} --debug"))
+
     def test_rust_from_packages_with_inboxctl_from_its_wheel(self):
-        compiled, wheel, _ = install_lines("inboxctl")
+        _, wheel, _ = install_lines("inboxctl")
         self.books_once(
             "Rust",
-            (f"{compiled} --debug", f"python3 -m venv .venv && . .venv/bin/activate && {wheel}"),
+            *with_inboxctl(f"python3 -m venv .venv && . .venv/bin/activate && {wheel}"),
             (install_lines("Rust")[0], re.search(r"mkdir -p \.cargo[^`]*", GUIDE)[0]),
         )
 

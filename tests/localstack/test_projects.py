@@ -82,7 +82,7 @@ class Generated(Case):
 
     def test_python_installs_the_tool_from_git(self):
         project = Project(self.folder(), "python")
-        self.assertIn("1 passed", project.run(project.command))
+        self.assertRegex(project.run(project.command), "(?s)Collecting localstack.*1 passed")
         self.assertFalse((project.folder / "dist").exists())
         self.enterContext(project.edited("src/handler.py", ", strict=True", ""))
         self.assert_finds(

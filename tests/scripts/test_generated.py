@@ -1,4 +1,4 @@
-"""The generated files that need no compiler: the version, the copies and the bundle of `init`."""
+"""The generated files that need no compiler: the version, the copies, and the bundle and sample template of `init`."""
 
 import shutil
 import subprocess
@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-CHECKS = ["version", "copies --check", "bundle-init --check"]
+CHECKS = ["version", "copies --check", "bundle-init --check", "sample-template --check"]
 
 
 def run(root, line):
@@ -77,6 +77,7 @@ class Copy(unittest.TestCase):
             ("copies", "crates/lambda-inbox-edi/LICENSE-MIT"),
             ("copies", "packages/node/functions/consumer-role.json"),
             ("bundle-init", "packages/python/lambda_inbox/_cli/init/templates.json"),
+            ("sample-template", "deploy/generated-project.yaml"),
         ]:
             self.replace(name, "e", "a")
             self.fails(f"{script} --check", f"{name} .*make generate")

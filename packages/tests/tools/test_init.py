@@ -161,6 +161,25 @@ class EachProgram(Case):
             self.assertIn("run: sh localstack.sh cargo test --test stack", printed)
             self.assertEqual(config.read_text(), "[net]")
 
+    def test_the_stack_test_is_printed_before_the_deployment(self):
+        for program in PROGRAMS:
+            self.assertRegex(self.init(program, self.folder(), "--from", URL).stdout, "(?s)on LocalStack.*sam deploy")
+
+    def test_only_a_workflow_that_needs_a_local_clone_gets_a_warning(self):
+        for program in PROGRAMS:
+            for place, tool, warnings in (str(ROOT), "sam", 1), (str(ROOT), "cdk", 0), (URL, "sam", 0), (self.dist(), "sam", 0):
+                printed = self.init(program, self.folder(), "--tool", tool, "--from", place).stdout
+                self.assertEqual(printed.count("GitHub can't reach"), warnings, (program, place, tool))
+
+    def test_only_a_project_in_a_cargo_workspace_is_told_to_move_its_patches(self):
+        for program in PROGRAMS:
+            workspace = self.folder()
+            (workspace / "Cargo.toml").write_text("[workspace]\n")
+            for path, is_inside in ("services/billing", True), ("../billing", False):
+                printed = self.init(program, workspace, path, "--language", "rust", "--from", self.dist()).stdout
+                self.assertEqual("move [patch.crates-io]" in printed, is_inside, (program, path))
+                self.assertEqual("[profile.release]\n" in (workspace / path / "Cargo.toml").read_text(), not is_inside)
+
     def test_the_localstack_wheel_is_optional(self):
         for program in PROGRAMS:
             self.init(program, self.folder(), "--from", self.dist())

@@ -3,6 +3,7 @@
 // Turns the templates into a project's texts. scripts/dev/bundle-init explains the templates.
 
 const { existsSync, readFileSync } = require('node:fs');
+const { dirname, resolve } = require('node:path');
 
 /** @import { Origin } from './origin.js' */
 /** @typedef {{ name: string, language: string, tool: string, source: string, store: string }} Choices */
@@ -16,6 +17,8 @@ function render({ name, language, tool, source, store }, { dist, url = '', commi
   const words = [language, tool, source, `on-${store}`, dist ? 'dist' : 'git', commit && 'pinned'];
   const cargoConfig = `${destination}/.cargo/config.toml`;
   if (existsSync(cargoConfig) && !readFileSync(cargoConfig).includes('test-stack')) words.push('own-cargo-config');
+  if (url.startsWith('file:')) words.push('local-clone');
+  if (language === 'rust' && isInWorkspace(resolve(destination))) words.push('in-workspace');
   /** @type {Record<string, string>} */
   const values = { name, Name: name.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase()), url, commit };
   const vendor = [];
@@ -34,6 +37,14 @@ function render({ name, language, tool, source, store }, { dist, url = '', commi
   const next = files.get('NEXT');
   files.delete('NEXT');
   return { files, vendor, next };
+}
+
+/** @type {(folder: string) => boolean} */
+function isInWorkspace(folder) {
+  const parent = dirname(folder);
+  if (parent === folder) return false;
+  const manifest = `${parent}/Cargo.toml`;
+  return (existsSync(manifest) && readFileSync(manifest).includes('[workspace]')) || isInWorkspace(parent);
 }
 
 /** @type {(template: string, words: string[], values: Record<string, string>) => string} */

@@ -5,7 +5,7 @@ use super::origin::Origin;
 use crate::call::Error;
 use regex_lite::{Captures, Regex};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Component, Path};
 
 const TEMPLATES: &str = include_str!("../../../init/templates.json");
 
@@ -43,6 +43,8 @@ pub(super) fn render(
     if cargo_config.is_ok_and(|text| !text.contains("test-stack")) {
         tags.push("own-cargo-config");
     }
+    tags.extend(origin.url.starts_with("file:").then_some("local-clone"));
+    tags.extend(is_in_workspace(destination)?.then_some("in-workspace"));
     let capitalize = |word: &str| word[..1].to_uppercase() + &word[1..];
     let mut values = StringMap::from([
         ("name".into(), name.to_owned()),
@@ -79,6 +81,21 @@ pub(super) fn render(
         vendor,
         next,
     })
+}
+
+fn is_in_workspace(destination: &Path) -> Result<bool, Error> {
+    // The folder may not exist yet, so `canonicalize` can't resolve `..`.
+    let mut folder = std::env::current_dir()?;
+    for component in destination.components() {
+        match component {
+            Component::ParentDir => _ = folder.pop(),
+            _ => folder.push(component),
+        }
+    }
+    Ok(folder.ancestors().skip(1).any(|parent| {
+        let manifest = std::fs::read_to_string(parent.join("Cargo.toml"));
+        manifest.is_ok_and(|text| text.contains("[workspace]"))
+    }))
 }
 
 /// Renders one template. A `%% if` block is kept if it lists any of the `tags`, and each `@@name@@`

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 from pathlib import Path
 from typing import NamedTuple
@@ -24,6 +25,10 @@ def render(name: str, language: str, tool: str, source: str, store: str, origin:
     cargo_config = Path(destination, ".cargo/config.toml")
     if cargo_config.exists() and b"test-stack" not in cargo_config.read_bytes():
         words.add("own-cargo-config")
+    if origin.url.startswith("file:"):
+        words.add("local-clone")
+    if language == "rust" and any(map(_is_workspace, Path(os.path.abspath(destination)).parents)):
+        words.add("in-workspace")
     values = {"name": name, "Name": "".join(map(str.capitalize, name.split("-"))), "url": origin.url, "commit": origin.commit}
     settings = re.findall(r"(?m)^(\w+)=(.*)", _fill(templates["values"], words, values))
     values.update(settings)
@@ -37,6 +42,11 @@ def render(name: str, language: str, tool: str, source: str, store: str, origin:
     commands = files.pop("NEXT")
     vendor = [value for key, value in settings if key == "vendor" or (key == "vendor_if_present" and Path(origin.dist, value).exists())]
     return Project(files, vendor, commands)
+
+
+def _is_workspace(folder: Path) -> bool:
+    manifest = folder / "Cargo.toml"
+    return manifest.exists() and b"[workspace]" in manifest.read_bytes()
 
 
 def _fill(template: str, words: set[str], values: dict[str, str]) -> str:
