@@ -180,6 +180,24 @@ class Init(unittest.TestCase):
         (folder / "whole.json").write_text(json.dumps(template))
         self.assertEqual(differences(deployed(folder, "whole.json", Operate="arm64"), "sqs", ["outbox", *OPERATE_RIGHTS]), [])
 
+    def test_the_guides_login_passes_the_linter_and_takes_the_owners_secret_from_the_consumer(self):
+        folder = self.projects["sqs"]
+        page = (ROOT / "docs/guide/installing.md").read_text()
+        addition = yaml_parse(re.search(r"(?s)```yaml\n(.*?)```", page)[1])
+        template = merged(yaml_parse((folder / "template.yaml").read_text()), {"Resources": addition})
+        policy, function = re.search(r"Delete `!Ref (\w+)` from the policies of `(\w+)`", page).groups()
+        template["Resources"][function]["Properties"]["Policies"].remove({"Ref": policy})
+        (folder / "login.json").write_text(json.dumps(template))
+        subprocess.run([ROOT / "scripts/tool", "cfn-lint", folder / "login.json"], check=True)
+
+        found = deployed(folder, "login.json", DatabaseSecretArn="owners-secret")
+        self.assertNotRegex(str([found["Consumer"], found["ConsumerRole"]]), "owners-secret|DatabaseAccess")
+        role = variables(found, "Migrate")["LAMBDA_INBOX_CONSUMER_ROLES"]
+        self.assertEqual(variables(found, "Consumer")["LAMBDA_INBOX_DB_USER"], role)
+        connect, deny = found["ConsumerRole"]["Properties"]["Policies"][-1]["PolicyDocument"]["Statement"]
+        self.assertRegex(connect["Resource"], f":dbuser:.*/{role}$")
+        self.assertIn(deny, found["DatabaseAccess"]["Properties"]["PolicyDocument"]["Statement"])
+
     def test_the_comparison_notices_what_is_changed(self):
         def policy(found):
             return found["DatabaseAccess"]["Properties"]["PolicyDocument"]["Statement"][0]
