@@ -2,20 +2,34 @@
 //!
 //! CloudWatch extracts the metrics from the log, so no invocation waits for another service, and
 //! nothing is lost when the execution environment is frozen after the response.
+//!
+//! On Lambda, the inbox's metrics are written once per invocation, however you start the runtime:
+//!
+//! - [`run`](crate::run) installs [`Emf`], which also publishes the metrics that your code records.
+//! - With another runtime, [`InboxService`](crate::InboxService) writes only the inbox's metrics,
+//!   for as long as the process has no recorder.
+//! - If you install your own recorder, it receives the metrics instead. So to disable them, start
+//!   `main` with this line, which needs version 0.24 of the `metrics` crate:
+//!
+//! ```
+//! metrics::set_global_recorder(metrics::NoopRecorder)?;
+//! # Ok::<(), lambda_inbox::BoxError>(())
+//! ```
 
 // We do not use the tower layer from `metrics_cloudwatch_embedded`, because it panics if a line
 // cannot be written and its future is not `Send`. We also avoid the `metrics_cloudwatch` crate,
 // because it sends metrics through the AWS SDK in the background.
 
-use lambda_inbox_connect::table::AWS_LAMBDA_FUNCTION_NAME;
+use lambda_inbox_connect::table::{AWS_LAMBDA_FUNCTION_NAME, AWS_LAMBDA_RUNTIME_API};
 use metrics_cloudwatch_embedded::{Builder, Collector};
-use serde_json::json;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::io::Write;
 use std::pin::Pin;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 use tower::{Layer, Service};
@@ -40,13 +54,20 @@ const PENDING_VALUES_MAX: usize = 80;
 static INSTALLED: OnceLock<Emf> = OnceLock::new();
 /// The number of histogram values that have been recorded since the metrics were last written.
 static PENDING_VALUES: AtomicUsize = AtomicUsize::new(0);
+/// The inbox's metrics that no recorder has received, by consumer. The service keeps them here
+/// instead of installing a recorder, because the application could then no longer install its own.
+static UNRECORDED: Mutex<BTreeMap<String, Values<'static>>> = Mutex::new(BTreeMap::new());
+
+/// Metric values by name: a number, or an array for a histogram.
+type Values<'a> = BTreeMap<&'a str, Value>;
 
 /// Writes an invocation's metrics to standard output before the response is sent. It writes one
 /// line for each set of labels, or several for a large batch. If you record more than 100 values in
 /// one of your own histograms between two writes, the extra values are lost.
 ///
 /// With the `emf` feature, [`run`](crate::run) does this automatically, unless the process has
-/// another recorder. In other functions, use this type as a tower layer, or call [`Emf::write`].
+/// another recorder. If you install this recorder and start the runtime yourself, use it as a tower
+/// layer, or call [`Emf::write`].
 ///
 /// Source: Amazon CloudWatch User Guide, "Embedding metrics within logs".
 #[derive(Clone, Copy)]
@@ -110,24 +131,60 @@ impl Emf {
 
     /// Like [`write_only`](Self::write_only), but on behalf of the function with the given name.
     pub(crate) fn write_for(function: &str, values: &[(&str, f64)]) {
-        let names: Vec<_> = values
-            .iter()
-            .map(|(name, _)| json!({ "Name": name }))
-            .collect();
-        let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let mut line = json!({
-            "_aws": {
-                "Timestamp": since_epoch.as_secs() * 1000,
-                "CloudWatchMetrics": [{ "Namespace": NAMESPACE, "Dimensions": [[FUNCTION_DIMENSION]], "Metrics": names }],
-            },
-            FUNCTION_DIMENSION: function,
-        });
-        for (name, value) in values {
-            line[*name] = json!(value);
-        }
-        if let Err(error) = writeln!(std::io::stdout().lock(), "{line}") {
-            tracing::warn!(%error, "metrics were not written");
-        }
+        let values = values.iter().map(|(name, value)| (*name, json!(value)));
+        write_line(json!({ FUNCTION_DIMENSION: function }), values.collect());
+    }
+}
+
+/// Adds the values and their definitions to `line`, which names the function, and writes it.
+fn write_line(mut line: Value, values: Values<'_>) {
+    let names: Vec<_> = values.keys().map(|name| json!({ "Name": name })).collect();
+    let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    line["_aws"] = json!({
+        "Timestamp": since_epoch.as_secs() * 1000,
+        "CloudWatchMetrics": [{ "Namespace": NAMESPACE, "Dimensions": [[FUNCTION_DIMENSION]], "Metrics": names }],
+    });
+    for (name, value) in values {
+        line[name] = value;
+    }
+    if let Err(error) = writeln!(std::io::stdout().lock(), "{line}") {
+        tracing::warn!(%error, "metrics were not written");
+    }
+}
+
+/// Returns whether a recorder is installed, even if it is a `NoopRecorder`.
+///
+/// The `metrics` crate has no function for this. Its placeholder is a zero-sized static, whereas an
+/// installed recorder is boxed, and a zero-sized box has its alignment as its address.
+fn has_recorder() -> bool {
+    metrics::with_recorder(|recorder| {
+        size_of_val(recorder) > 0 || std::ptr::from_ref(recorder).addr() == align_of_val(recorder)
+    })
+}
+
+/// On Lambda without a recorder, updates a value for [`write_unrecorded`]. It starts as null.
+pub(crate) fn update_unrecorded(name: &'static str, consumer: &str, update: impl Fn(&mut Value)) {
+    static ON_LAMBDA: LazyLock<bool> = LazyLock::new(|| AWS_LAMBDA_RUNTIME_API.in_env().is_some());
+    if !*ON_LAMBDA || has_recorder() {
+        return;
+    }
+    let mut unrecorded = UNRECORDED.lock().unwrap_or_else(PoisonError::into_inner);
+    let values = unrecorded.entry(consumer.to_owned()).or_default();
+    let value = values.entry(name).or_default();
+    update(value);
+    if value.as_array().map_or(0, Vec::len) >= PENDING_VALUES_MAX {
+        drop(unrecorded);
+        write_unrecorded();
+    }
+}
+
+/// Writes the metrics that no recorder has received, in the same form as [`Emf::write`].
+pub(crate) fn write_unrecorded() {
+    let mut unrecorded = UNRECORDED.lock().unwrap_or_else(PoisonError::into_inner);
+    while let Some((consumer, values)) = unrecorded.pop_first() {
+        let function = AWS_LAMBDA_FUNCTION_NAME.in_env().unwrap_or_default();
+        let line = json!({ FUNCTION_DIMENSION: function, "consumer": consumer });
+        write_line(line, values);
     }
 }
 

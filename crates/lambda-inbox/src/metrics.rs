@@ -64,7 +64,7 @@ pub(crate) fn count_outcomes(consumer: &Consumer, outcomes: impl Iterator<Item =
         *counts.entry(counter_name(outcome)).or_default() += 1;
     }
     for (name, count) in counts {
-        metrics::counter!(name, "consumer" => consumer.as_str().to_owned()).increment(count);
+        add(name, consumer.as_str(), count);
     }
 }
 
@@ -83,7 +83,15 @@ fn counter_name(outcome: Outcome) -> &'static str {
 }
 
 pub(crate) fn increment(name: &'static str, consumer: &str) {
-    metrics::counter!(name, "consumer" => consumer.to_owned()).increment(1);
+    add(name, consumer, 1);
+}
+
+fn add(name: &'static str, consumer: &str, count: u64) {
+    metrics::counter!(name, "consumer" => consumer.to_owned()).increment(count);
+    #[cfg(feature = "emf")]
+    crate::emf::update_unrecorded(name, consumer, |sum| {
+        *sum = (sum.as_u64().unwrap_or(0) + count).into();
+    });
 }
 
 pub(crate) fn record_process_duration(consumer: &str, elapsed: Duration) {
@@ -98,4 +106,9 @@ fn record_duration(name: &'static str, consumer: &str, elapsed: Duration) {
     metrics::histogram!(name, "consumer" => consumer.to_owned()).record(elapsed.as_secs_f64());
     #[cfg(feature = "emf")]
     crate::emf::count_histogram_value();
+    #[cfg(feature = "emf")]
+    crate::emf::update_unrecorded(name, consumer, |value| match value.as_array_mut() {
+        Some(durations) => durations.push(elapsed.as_secs_f64().into()),
+        None => *value = vec![elapsed.as_secs_f64()].into(),
+    });
 }

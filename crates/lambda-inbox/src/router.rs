@@ -28,7 +28,8 @@ use tower::Service;
 /// unless every record has either committed or been parked (set aside in a table).
 ///
 /// Start it with [`run`](crate::run()). You can wrap it in tower layers of your own, which see the
-/// undecoded event and the response.
+/// undecoded event and the response. With the `emf` feature, it writes its CloudWatch metrics even
+/// if you start Lambda's runtime yourself.
 ///
 /// # Cancellation
 /// If a call is dropped, its connections are closed, so that the server rolls back. A COMMIT that
@@ -102,6 +103,8 @@ impl Service<LambdaEvent<InboxEvent>> for InboxService {
         let trace = event.context.xray_trace_id.clone();
         let request_id = event.context.request_id.clone();
         let invocation = with_request_id(request_id, self.clone().route(event));
+        #[cfg(feature = "emf")]
+        let invocation = invocation.inspect(|_| crate::emf::write_unrecorded());
         with_trace(trace, invocation).boxed()
     }
 }

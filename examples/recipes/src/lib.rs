@@ -12,5 +12,6 @@ pub mod other_client;
 pub mod record;
 pub mod sea;
 pub mod setup;
+pub mod traces;
 pub mod welcome;
 pub mod wrapper;

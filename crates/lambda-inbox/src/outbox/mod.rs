@@ -35,10 +35,10 @@
 //! detects messages that a handler publishes again after a database restore, no matter how much
 //! time has passed.
 //!
-//! If [`InboxBuilder::send_outbox`](crate::InboxBuilder::send_outbox) is enabled, the consumer
-//! sends its messages before it returns. Any remaining messages are sent by the
-//! `lambda-inbox-operate` function, which runs every minute, or by your own call to `relay`. An
-//! application that polls its queue outside of Lambda sends all messages itself.
+//! **Nothing is sent until you set up a relay.** Schedule the `lambda-inbox-operate` function, or
+//! call `relay` yourself. If `InboxBuilder::send_outbox` is enabled, the consumer sends its
+//! messages before it returns, and the relay only sends those that remain. Both need the `sqs`
+//! feature. An application that polls its queue outside of Lambda sends all messages itself.
 
 mod dated;
 #[cfg(feature = "sqs")]
@@ -218,12 +218,16 @@ impl Outgoing {
             return Err(PublishError::Attributes);
         }
         let body = self.body.map_err(PublishError::Body)?;
-        let attributes = Value::Object(self.attributes).to_string();
+        let attributes = Value::Object(self.attributes.clone()).to_string();
         let size = estimated_size(&body, &attributes);
         let max = self.size_max.unwrap_or_else(|| address.bytes_max());
         if body.is_empty() || size > max {
             return Err(PublishError::Size { size, max });
         }
+        #[cfg(feature = "otel")]
+        let attributes = with_traceparent(self.attributes)
+            .filter(|traced| estimated_size(&body, traced) <= max)
+            .unwrap_or(attributes);
         Ok(OutboxRow {
             id: String::new(),
             destination: address.arn(),
@@ -236,6 +240,23 @@ impl Outgoing {
             refusals: 0,
         })
     }
+}
+
+/// Returns the attributes as JSON, with the active span as `traceparent` unless they have one.
+/// Returns `None` if no span is active, or if there would be too many attributes.
+#[cfg(feature = "otel")]
+fn with_traceparent(mut attributes: Map<String, Value>) -> Option<String> {
+    use opentelemetry::{Context, trace::TraceContextExt as _};
+    use tracing_opentelemetry::OpenTelemetrySpanExt as _;
+
+    // A `tracing` span is OpenTelemetry's current span too, unless context activation is disabled.
+    let contexts = [Context::current(), tracing::Span::current().context()];
+    let spans = contexts.map(|context| context.span().span_context().clone());
+    let span = spans.iter().find(|span| span.is_valid())?;
+    let flags = u8::from(span.is_sampled());
+    let header = format!("00-{}-{}-{flags:02x}", span.trace_id(), span.span_id());
+    attributes.entry("traceparent").or_insert(header.into());
+    (attributes.len() < ATTRIBUTES_MAX).then(|| Value::Object(attributes).to_string())
 }
 
 /// Replaces NUL characters with U+FFFD. They can occur in customers' data, and must not make the
@@ -266,6 +287,9 @@ fn estimated_size(body: &str, attributes: &str) -> usize {
 /// The X-Ray trace header is forwarded to queues, but not to topics. Lambda uses it to stop a
 /// recursive loop after about 16 invocations, but may miss a loop whose batches have several
 /// messages.
+///
+/// With the `otel` feature, the active span is added as the attribute `traceparent`, unless you set
+/// that attribute or the message has no room for it. It does not affect the message's id.
 ///
 /// Control characters are accepted, so that a customer's data cannot make your transaction fail.
 /// SQS rejects such a message later, and it is then parked (set aside for an operator).

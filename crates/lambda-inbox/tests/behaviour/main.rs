@@ -9,6 +9,7 @@ mod core_path;
 mod durability;
 #[cfg(all(feature = "dynamodb", feature = "redis"))]
 mod engines;
+mod features;
 mod handlers;
 mod keys;
 mod observability;

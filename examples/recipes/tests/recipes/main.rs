@@ -8,6 +8,7 @@ mod orders;
 mod other_client;
 mod setup;
 mod snippets;
+mod telemetry;
 
 use lambda_inbox::sqlx;
 use lambda_inbox::tables::{Schema, migrate};

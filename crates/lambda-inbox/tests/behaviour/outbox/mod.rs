@@ -4,3 +4,5 @@ mod group_order;
 mod ids_on_rerun;
 mod lasting_ids;
 mod publishing;
+#[cfg(feature = "otel")]
+mod traceparent;
