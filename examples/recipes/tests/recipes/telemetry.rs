@@ -38,8 +38,8 @@ async fn handle(message: &Message<String>, tx: &mut PgConnection) -> Result<(), 
 /// If this process is the function, runs it until it is killed.
 async fn run_if_function() {
     if let Ok(setup) = env::var("SETUP") {
-        // The test harness may not have ended its line.
-        writeln!(io::stdout()).unwrap();
+        // The test harness may not have ended its line, and it captures `println!`.
+        io::stdout().write_all(b"\n").unwrap();
         let service = Inbox::from_env("sales").unwrap().text_handler(handle);
         panic!("the runtime has ended: {:?}", run(&setup, service).await);
     }
