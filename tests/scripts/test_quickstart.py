@@ -24,6 +24,6 @@ class Quickstart(unittest.TestCase):
         self.assertNotIn("inboxctl", printed.partition(stack_test)[0])
         self.assertRegex((self.folder / "payments/Cargo.toml").read_text(), 'git = "file://.*", rev = "[0-9a-f]{40}"')
 
-    def test_a_misspelled_option_starts_nothing(self) -> None:
-        ran = subprocess.run([ROOT / "scripts/quickstart", "sandbox", "--stpo"], cwd=self.folder, capture_output=True, check=False)
+    def test_an_unknown_option_starts_nothing(self) -> None:
+        ran = subprocess.run([ROOT / "scripts/quickstart", "sandbox", "--halt"], cwd=self.folder, capture_output=True, check=False)
         self.assertEqual((ran.returncode, list(self.folder.iterdir())), (2, []))
