@@ -21,7 +21,7 @@ Transform: AWS::Serverless-2016-10-31
 Parameters:
   Name: { Type: String, Default: none }
 Resources:
-  Queue: { Type: AWS::SQS::Queue }
+  Queue: { Type: AWS::SQS::Queue, Properties: { VisibilityTimeout: 360 } }
   Echo:
     Type: AWS::Serverless::Function
     Properties:

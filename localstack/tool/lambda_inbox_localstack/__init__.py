@@ -6,6 +6,14 @@ import sys
 START_ONLY = '"lambda-inbox-localstack: start only"'
 # A message with this attribute is delivered again after its first success.
 REDELIVER = "inbox-stack-redeliver"
+# LocalStack takes a key in this bucket as a local folder. That saves zipping, and a debug build may exceed Lambda's size limit.
+LOCAL_BUCKET = "hot-reload"
+# The server leaves out a resource with this description.
+NOT_PACKAGED = "lambda-inbox-localstack: not packaged"
+# A function's environment variable with the folders of its layers.
+LAYERS_VARIABLE = "INBOX_STACK_LAYERS"
+SAM_BUILD = "If SAM builds the function, run `sam build` and pass --template .aws-sam/build/template.yaml."
+USE_BEFORE = "If another stack owns it, define it in a template and pass that with --before."
 
 
 class Failure(Exception):

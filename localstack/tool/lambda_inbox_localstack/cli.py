@@ -1,7 +1,8 @@
 """Deploys a SAM template to LocalStack with a new Postgres database, runs a command, and removes everything.
 
-The command gets each stack output as an environment variable, the database as DATABASE_URL, and the program
-`inbox-stack`, which sends a message and waits for its result. Without a command, the stack stays up until Ctrl-C.
+The command gets each stack output and each queue's URL (under its logical ID) as an environment variable, the
+database as DATABASE_URL, and the program `inbox-stack`, which sends a message and waits for its result. Without a
+command, the stack stays up until Ctrl-C.
 
 The database is created on the server in DATABASE_URL if that is on localhost, and otherwise on a temporary server.
 The exit code is the command's, or 3 if the stack could not be set up.
@@ -10,6 +11,7 @@ The exit code is the command's, or 3 if the stack could not be set up.
 import argparse
 import json
 import os
+import re
 import shlex
 import shutil
 import sys
@@ -51,18 +53,22 @@ def _run(arguments: argparse.Namespace, state: Path, cleanup: ExitStack) -> int:
     if arguments.command and not shutil.which(arguments.command[0]):
         raise Failure(f"the command {arguments.command[0]} was not found. Install it, or give its path.")
     builds = {Path(os.path.abspath(arguments.template.parent / uri)): Path(build) for uri, build in arguments.code}
-    template = Packager(state / "code", builds).package(arguments.template)
-    parameters = deployment.choose_parameters(template, dict(arguments.parameter))
+    templates = {"before": Packager(state / "before", {}).package(arguments.before)} if arguments.before else {}
+    templates[deployment.STACK] = Packager(state / "code", builds).package(arguments.template)
+    parameters = deployment.choose_parameters(templates, dict(arguments.parameter))
 
     login = cleanup.enter_context(database.temporary(state))
     say("Starting LocalStack ...")
     settings = runtimes.prepare(state) | {"INBOX_STACK": str(state), "INBOX_STACK_DATABASE": json.dumps(login)}
-    variables = cleanup.enter_context(emulator.running(state, **settings)) | NO_PROFILES
+    variables = cleanup.enter_context(emulator.running(state, arguments.region, **settings)) | NO_PROFILES
     os.environ.update(variables)
 
     say(f"Deploying {arguments.template} ...")
-    outputs = deployment.deploy(template, parameters, login)
-    deployment.migrate(template, outputs)
+    try:
+        outputs = deployment.deploy(templates, parameters, login)
+    finally:
+        logs.print_distinct(state / "deployment.log")
+    deployment.migrate(templates[deployment.STACK], outputs)
     say("Starting the functions ...")
     deployment.start_functions()
 
@@ -81,9 +87,9 @@ def _stay_up(state: Path, outputs: dict[str, str], variables: dict[str, str]) ->
         f'export PATH={shlex.quote(str(state / "bin"))}:"$PATH"\n',
     ]
     (state / "env").write_text("\n".join(lines))
-    queues = [f'"${name}"' for name, value in outputs.items() if "/queue/" in value]
+    queues = [f'"${name}"' for name, value in outputs.items() if "/queue/" in value and deployment.is_consumed(value)]
     say(f"""
-The stack is up. Its outputs are {", ".join(outputs) or "empty"}.
+The stack is up. Its queues and outputs are {", ".join(outputs) or "empty"}.
 To send a message, run this in another shell, with a body that your handler accepts:
 
   . {shlex.quote(str(state / "env"))}
@@ -119,7 +125,10 @@ def _parse_arguments() -> argparse.Namespace:
 
     parser = argparse.ArgumentParser("lambda-inbox-localstack", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--version", action="version", version=f"%(prog)s {version(parser.prog)}")
-    parser.add_argument("--template", type=Path, default="template.yaml", metavar="FILE", help="the template (default: template.yaml)")
+    found = next(filter(os.path.exists, ["template.yaml", "template.yml", "template.json"]), "template.yaml")
+    parser.add_argument("--template", type=Path, default=found, metavar="FILE", help="the template (default: template.yaml, .yml or .json)")
+    parser.add_argument("--before", type=Path, metavar="FILE", help="a template to deploy first, with what your other stacks provide")
+    parser.add_argument("--region", default=emulator.REGION, help="the AWS Region (default: %(default)s)")
     for option, metavar, text in [
         ("--parameter", "NAME=VALUE", "a parameter; {url}, {host}, {port}, {dbname}, {username}, {password} and {secret} are filled in"),
         ("--code", "CODE_URI=BUILD", "take the code at or below CODE_URI from BUILD, as in target/lambda=target/debug"),
@@ -127,6 +136,8 @@ def _parse_arguments() -> argparse.Namespace:
         parser.add_argument(option, type=pair, action="append", default=[], metavar=metavar, help=f"{text} (repeatable)")
     parser.add_argument("command", nargs=argparse.REMAINDER, help="the test command and its arguments")
     arguments = parser.parse_args()
+    if not re.fullmatch(r"[a-z]+(-[a-z]+)+-\d", arguments.region):
+        parser.error("--region needs the name of an AWS Region, such as us-east-1")
     if arguments.command[:1] == ["--"]:
         del arguments.command[0]
     return arguments

@@ -111,7 +111,7 @@ def _post(service: str, path: str, body: str, headers: dict[str, str]) -> Any:
 
 def _not_empty(text: str) -> str:
     if not text:
-        raise argparse.ArgumentTypeError("it is empty. Check that your template has the output that you passed.")
+        raise argparse.ArgumentTypeError("it is empty. Check that your template has the queue or output that you passed.")
     return text
 
 
@@ -131,6 +131,11 @@ def main() -> None:
     sending.add_argument("--group", default="test", help="the message group on a FIFO queue (default: test)")
     sending.add_argument("--redeliver", action="store_true", help="deliver the message again after it has committed")
     sending.add_argument("--fail-commit", metavar="KEY", help="fail each commit of this key, after the handler has run")
+    if not os.path.isdir(os.environ.get("INBOX_STACK", "")) and not {"-h", "--help"} & set(sys.argv):
+        sys.exit(
+            "error: INBOX_STACK does not name a running stack. Run your test as `lambda-inbox-localstack COMMAND`, "
+            "or start that tool without a command and load the variables that it prints."
+        )
     arguments = vars(parser.parse_args())
     try:
         print(json.dumps(arguments.pop("action")(**arguments)))

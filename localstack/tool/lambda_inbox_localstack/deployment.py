@@ -11,7 +11,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from . import START_ONLY, Failure, say
+from . import START_ONLY, USE_BEFORE, Failure, say
 from .emulator import REGION
 from .template import NESTED, Template, properties_of
 
@@ -31,37 +31,42 @@ PROVIDED = {
 NETWORK = {"SubnetIds": "subnet-00000000", "SecurityGroupIds": "sg-00000000"}
 
 
-def choose_parameters(template: Template, given: dict[str, str]) -> dict[str, str]:
-    declared = template.get("Parameters") or {}
-    if unknown := given.keys() - declared.keys():
-        raise Failure(f"the template has no parameter {min(unknown)}. Its parameters are: {', '.join(declared) or 'none'}.")
+def choose_parameters(templates: dict[str, Template], given: dict[str, str]) -> dict[str, dict[str, str]]:
+    """Returns the parameters of each stack. A given value goes to every template that declares the parameter."""
+    declared = {stack: template.get("Parameters") or {} for stack, template in templates.items()}
+    names = {name: None for parameters in declared.values() for name in parameters}
+    if unknown := given.keys() - names.keys():
+        raise Failure(f"the template has no parameter {min(unknown)}. Its parameters are: {', '.join(names) or 'none'}.")
+    return {stack: _choose(parameters, given) for stack, parameters in declared.items()}
+
+
+def _choose(declared: dict[str, Any], given: dict[str, str]) -> dict[str, str]:
     required = {name for name, parameter in declared.items() if "Default" not in parameter}
     chosen = {name: value for name, value in PROVIDED.items() if name in declared}
-    chosen |= {name: value for name, value in NETWORK.items() if name in required} | given
+    chosen |= {name: value for name, value in NETWORK.items() if name in required}
+    chosen = {name: value for name, value in chosen.items() if not _is_from_ssm(declared[name])} | given
     if missing := sorted(required - chosen.keys()):
         raise Failure(f"the template needs more parameters. Pass {' '.join(f'--parameter {name}=VALUE' for name in missing)}.")
-    return chosen
+    return {name: value for name, value in chosen.items() if name in declared}
 
 
-def deploy(template: Template, parameters: dict[str, str], database: dict[str, str]) -> dict[str, str]:
-    """Returns the stack's outputs."""
+def deploy(templates: dict[str, Template], parameters: dict[str, dict[str, str]], database: dict[str, str]) -> dict[str, str]:
+    """Deploys the stacks in order. Returns their outputs, and the URL of each queue under its logical ID."""
     login = {name: value for name, value in database.items() if name != "url"} | {"port": int(database["port"])}
     values = database | {
         "secret": _aws("secretsmanager").create_secret(Name=database["dbname"], SecretString=json.dumps(login))["ARN"],
         "topic": _aws("sns").create_topic(Name="local-alarms")["TopicArn"],
     }
-    filled = {name: re.sub(r"\{(\w+)\}", lambda found: values.get(found[1], found[0]), value) for name, value in parameters.items()}
-    _aws("s3").create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
-    try:
-        _aws("cloudformation").create_stack(
-            StackName=STACK,
-            TemplateURL=_upload(template),
-            Parameters=[{"ParameterKey": name, "ParameterValue": value} for name, value in filled.items()],
-            Capabilities=["CAPABILITY_NAMED_IAM", "CAPABILITY_AUTO_EXPAND"],
-        )
-    except ClientError as error:
-        raise _not_deployed([error.response["Error"]["Message"]]) from None
-    return {output["OutputKey"]: str(output["OutputValue"]) for output in _wait_for_stack().get("Outputs", [])}
+    _aws("s3", REGION).create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
+
+    def fill(text: str) -> str:
+        return re.sub(r"\{(\w+)\}", lambda found: values.get(found[1], found[0]), text)
+
+    outputs: dict[str, str] = {}
+    for stack, template in templates.items():
+        outputs |= _create(stack, template, {name: fill(value) for name, value in parameters[stack].items()})
+        values |= outputs
+    return _queue_urls() | outputs
 
 
 def migrate(template: Template, outputs: dict[str, str]) -> None:
@@ -75,6 +80,8 @@ def migrate(template: Template, outputs: dict[str, str]) -> None:
                 functions.append(names.get(logical_id))
     if not any(functions):
         say("Skipping the migration, because the template has no Custom::LambdaInboxTables resource or MigrateFunctionName output.")
+    elif "Custom::LambdaInboxTables" not in str(template):
+        say("warning: only an output names the migration, so a deployment to AWS won't run it. Add a Custom::LambdaInboxTables resource.")
     for function in dict.fromkeys(filter(None, functions)):
         say("Running the migration ...")
         if error := _error_of(function, "{}"):
@@ -96,9 +103,14 @@ def start_functions() -> None:
             say(f"warning: {function} cannot start: {error}")
 
 
+def is_consumed(queue_url: str) -> bool:
+    mappings = _aws("lambda").list_event_source_mappings()["EventSourceMappings"]
+    return any(mapping["EventSourceArn"].endswith(f":{queue_url.rpartition('/')[2]}") for mapping in mappings)
+
+
 @functools.cache
-def _aws(service: str) -> Any:
-    return boto3.client(service, config=Config(read_timeout=1000, retries={"total_max_attempts": 1}))
+def _aws(service: str, region: str | None = None) -> Any:
+    return boto3.client(service, region, config=Config(read_timeout=1000, retries={"total_max_attempts": 1}))
 
 
 def _upload(template: Template) -> str:
@@ -110,28 +122,65 @@ def _upload(template: Template) -> str:
     return f"{_aws('s3').meta.endpoint_url}/{BUCKET}/{name}"
 
 
-def _wait_for_stack() -> dict[str, Any]:
-    stacks = _aws("cloudformation")
+def _create(stack: str, template: Template, parameters: dict[str, str]) -> dict[str, str]:
+    for name, declared in (template.get("Parameters") or {}).items():
+        path = parameters.get(name, declared.get("Default"))
+        # LocalStack would say that the parameter has no value.
+        if _is_from_ssm(declared) and not _aws("ssm").get_parameters(Names=[path])["Parameters"]:
+            raise _not_deployed(f"Parameters.{name}: the SSM parameter {path} does not exist. {USE_BEFORE}")
+    try:
+        _aws("cloudformation").create_stack(
+            StackName=stack,
+            TemplateURL=_upload(template),
+            Parameters=[{"ParameterKey": name, "ParameterValue": value} for name, value in parameters.items()],
+            Capabilities=["CAPABILITY_NAMED_IAM", "CAPABILITY_AUTO_EXPAND"],
+        )
+    except ClientError as error:
+        raise _not_deployed(error.response["Error"]["Message"]) from None
+    return {output["OutputKey"]: str(output["OutputValue"]) for output in _wait_for_stack(stack).get("Outputs", [])}
+
+
+def _is_from_ssm(parameter: dict[str, Any]) -> bool:
+    return parameter.get("Type", "").startswith("AWS::SSM::Parameter::Value")
+
+
+def _wait_for_stack(name: str) -> dict[str, Any]:
     until = time.monotonic() + DEPLOY_SECONDS
     while True:
-        [stack] = stacks.describe_stacks(StackName=STACK)["Stacks"]
-        if stack["StackStatus"] == "CREATE_COMPLETE":
-            return stack
+        [stack] = _aws("cloudformation").describe_stacks(StackName=name)["Stacks"]
         if not stack["StackStatus"].endswith("IN_PROGRESS") or time.monotonic() > until:
             break
         time.sleep(0.5)
-    reasons = [
-        f"{event['LogicalResourceId']}: {event['ResourceStatusReason']}"
-        for each in stacks.describe_stacks()["Stacks"]
-        for event in stacks.describe_stack_events(StackName=each["StackId"])["StackEvents"]
-        if "FAILED" in event["ResourceStatus"] and event.get("ResourceStatusReason")
+    # LocalStack also reports CREATE_COMPLETE after some failures. The first failure is the cause of the others.
+    for event in _events():
+        if re.search("FAILED|ROLLBACK", event["ResourceStatus"]) and (reason := event.get("ResourceStatusReason")):
+            raise _not_deployed(f"{event['LogicalResourceId']}: {reason}".removeprefix(f"{STACK}: "))
+    if stack["StackStatus"] != "CREATE_COMPLETE":
+        raise _not_deployed(f"The stack is {stack['StackStatus']}.")
+    return stack
+
+
+def _events() -> list[dict[str, Any]]:
+    """Returns the events of all stacks, including nested stacks, oldest first."""
+    stacks = _aws("cloudformation")
+    events = [
+        event
+        for stack in stacks.describe_stacks()["Stacks"]
+        for event in reversed(stacks.describe_stack_events(StackName=stack["StackId"])["StackEvents"])
     ]
-    raise _not_deployed(reasons or [f"The stack is {stack['StackStatus']}."])
+    return sorted(events, key=lambda event: event["Timestamp"])
 
 
-def _not_deployed(reasons: list[str]) -> Failure:
-    fix = "Correct the template or its parameters. If only LocalStack rejects a resource, give that resource a Condition."
-    return Failure("\n  ".join(["the deployment failed:", *dict.fromkeys(reasons)]) + f"\n{fix}")
+def _queue_urls() -> dict[str, str]:
+    """If several stacks use a logical ID, the main stack's queue wins."""
+    events = sorted(_events(), key=lambda event: event["StackName"] == STACK)
+    created = [event for event in events if (event["ResourceType"], event["ResourceStatus"]) == ("AWS::SQS::Queue", "CREATE_COMPLETE")]
+    return {event["LogicalResourceId"]: event["PhysicalResourceId"] for event in created}
+
+
+def _not_deployed(reason: str) -> Failure:
+    fix = "Correct the template, --parameter or --region. If only LocalStack rejects a resource, give that resource a Condition."
+    return Failure(f"the deployment failed:\n  {reason}" + ("" if USE_BEFORE in reason else f"\n{fix}"))
 
 
 def _error_of(function: str, event: str) -> str | None:

@@ -19,7 +19,7 @@ REGION = "eu-central-1"
 
 
 @contextmanager
-def running(state: Path, **settings: str) -> Iterator[dict[str, str]]:
+def running(state: Path, region: str = REGION, **settings: str) -> Iterator[dict[str, str]]:
     """Keeps LocalStack's files in `state`, and yields the environment variables that direct an AWS client to it."""
     port = _free_port()
     for folder in "home", "tmp", "processes":
@@ -41,8 +41,8 @@ def running(state: Path, **settings: str) -> Iterator[dict[str, str]]:
         no_proxy = ",".join(filter(None, [os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1"]))
         yield {
             "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
-            "AWS_REGION": REGION,
-            "AWS_DEFAULT_REGION": REGION,
+            "AWS_REGION": region,
+            "AWS_DEFAULT_REGION": region,
             "AWS_ACCESS_KEY_ID": "test",
             "AWS_SECRET_ACCESS_KEY": "test",
             "AWS_EC2_METADATA_DISABLED": "true",

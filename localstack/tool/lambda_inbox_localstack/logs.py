@@ -1,9 +1,11 @@
 """Shows the functions' output, which the server collects in one file."""
 
+import json
 import re
 import time
+from contextlib import suppress
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from . import say
 
@@ -19,9 +21,14 @@ def print_errors(log: Path) -> None:
     distinct: dict[str, str] = {}
     for line in log.read_text("utf-8", errors="replace").splitlines():
         if METRICS not in line and not ROUTINE.search(line):
-            distinct.setdefault(NUMBERS.sub("", line.partition(" | ")[2]), line)
+            distinct.setdefault(NUMBERS.sub("", line.partition(" | ")[2]), _with_traceback(line))
     if distinct:
         say("\n  ".join(["\nThe functions' errors and warnings, without repetitions:", *list(distinct.values())[-LINES_MAX:]]))
+
+
+def print_distinct(log: Path) -> None:
+    if log.exists():
+        say("\n".join(dict.fromkeys(log.read_text("utf-8").splitlines())))
 
 
 def follow(log: Path) -> NoReturn:
@@ -30,4 +37,21 @@ def follow(log: Path) -> NoReturn:
             if not (line := lines.readline()):
                 time.sleep(0.1)
             elif METRICS not in line:
-                print(line, end="", flush=True)
+                print(_with_traceback(line.rstrip("\n")), flush=True)
+
+
+def _with_traceback(line: str) -> str:
+    """A JSON log entry has its traceback in one string. Moves all but the first line of such a string below the entry."""
+    function, _, entry = line.partition(" | ")
+    below: list[str] = []
+
+    def shorten(fields: dict[str, Any]) -> dict[str, Any]:
+        for name, value in fields.items():
+            if isinstance(value, str) and "\n" in value:
+                fields[name], *rest = value.splitlines()
+                below.extend(re.sub(r"[\x00-\x1f\x7f-\x9f]", " ", text) for text in rest)
+        return fields
+
+    with suppress(ValueError):
+        entry = json.dumps(json.loads(entry, object_hook=shorten))
+    return "\n    ".join([f"{function} | {entry}", *below]) if below else line

@@ -3,14 +3,20 @@
 import importlib.util
 import os
 import platform
+import shutil
 import subprocess
 import sys
+import tempfile
 from contextlib import suppress
 from pathlib import Path
+
+from .. import LAYERS_VARIABLE, SAM_BUILD
 
 HERE = Path(__file__).parent
 BOTO3 = "boto3 botocore s3transfer jmespath dateutil urllib3 six".split()
 REBUILD = "Build it for this machine in a separate folder, and pass --code CODE_URI=BUILD."
+# From "Experimental Node.js features" in the AWS Lambda Developer Guide. An older Node has neither the features nor the options.
+NODE_OPTIONS = ["--no-experimental-require-module", "--no-experimental-detect-module"]
 
 
 def prepare(state: Path) -> dict[str, str]:
@@ -27,11 +33,28 @@ def prepare(state: Path) -> dict[str, str]:
         if (sdk := project / "node_modules/@aws-sdk").is_dir():
             (state / "node_modules/@aws-sdk").symlink_to(sdk)
             break
+    known_options = f"{NODE_OPTIONS}.filter((option) => process.allowedNodeEnvironmentFlags.has(option)).join(' ')"
     # A version manager's shim needs the user's home and project, which functions don't see.
     return {
         "INBOX_STACK_NODE": _output("node", "--print", "process.execPath"),
+        "INBOX_STACK_NODE_OPTIONS": _output("node", "--print", known_options),
         "INBOX_STACK_PYTHON": _output("python3", "-c", "import sys; print(sys.executable)"),
     }
+
+
+def set_up(runtime: str, variables: dict[str, str]) -> None:
+    """Adds Node's options and the function's layers to the variables of a new execution environment."""
+    if runtime.startswith("nodejs"):
+        # The later option wins, so a function can enable a feature again, as on Lambda.
+        variables["NODE_OPTIONS"] = f"{os.environ.get('INBOX_STACK_NODE_OPTIONS', '')} {variables.get('NODE_OPTIONS', '')}".strip()
+    if layers := variables.pop(LAYERS_VARIABLE, None):
+        root = Path(tempfile.mkdtemp())
+        for layer in layers.split(os.pathsep):
+            shutil.copytree(layer, root / "opt", dirs_exist_ok=True)
+        # ES modules ignore NODE_PATH, so the layers' modules must be in a parent folder of the code.
+        (root / "node_modules").symlink_to("opt/nodejs/node_modules")
+        variables["LAMBDA_TASK_ROOT"] = str(shutil.copytree(variables["LAMBDA_TASK_ROOT"], root / "task"))
+        variables["PATH"] += f"{os.pathsep}{root}/opt/bin"
 
 
 def command(runtime: str, code: Path) -> list[str]:
@@ -39,7 +62,9 @@ def command(runtime: str, code: Path) -> list[str]:
     if runtime.startswith("nodejs"):
         return [os.environ.get("INBOX_STACK_NODE") or "node", str(HERE / "bootstrap.cjs")]
     if runtime.startswith("python"):
-        return [_python(), "-S", "-u", str(HERE / "bootstrap.py"), os.path.join(os.environ.get("INBOX_STACK", ""), "python")]
+        layers = code.parent / "opt/python"
+        libraries = [layers / "lib" / runtime / "site-packages", layers, Path(os.environ.get("INBOX_STACK", ""), "python")]
+        return [_python(), "-S", "-u", str(HERE / "bootstrap.py"), *map(str, libraries)]
     if not runtime.startswith("provided"):
         raise OSError(f"the runtime {runtime} is not supported")
     return [str(code / "bootstrap")]
@@ -58,7 +83,7 @@ def advice(runtime: str, code: Path, error: str) -> str:
             return f"The function was built for {min(built)}, but your python3 is {needed}. {REBUILD}"
     if "@aws-sdk/" in error:
         return "Lambda provides the AWS SDK, but here it comes from your node_modules. Add the client with npm install --save-dev."
-    return "Check the function's Runtime, Handler and variables, and that its build includes every library that it imports."
+    return f"Check the function's Runtime, Handler and variables, and that its build includes every library that it imports.\n{SAM_BUILD}"
 
 
 def _python() -> str:

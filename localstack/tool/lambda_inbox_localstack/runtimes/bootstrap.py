@@ -1,4 +1,4 @@
-"""Runs a Python handler against the Runtime API, on the user's interpreter. The argument is the folder that has boto3."""
+"""Runs a Python handler against the Runtime API, on the user's interpreter. The arguments are the folders of the layers and boto3."""
 
 import importlib
 import json
@@ -42,7 +42,7 @@ def context_of(headers: Message) -> SimpleNamespace:
 
 
 def main() -> None:
-    sys.path[:1] = [environ["LAMBDA_TASK_ROOT"], sys.argv[1]]
+    sys.path[:1] = [environ["LAMBDA_TASK_ROOT"], *sys.argv[1:]]
     level = environ.get("AWS_LAMBDA_LOG_LEVEL", "WARN").upper().replace("TRACE", "DEBUG")
     logging.basicConfig(level=level, format="[%(levelname)s] %(message)s")
     module, _, name = environ["_HANDLER"].replace("/", ".").rpartition(".")

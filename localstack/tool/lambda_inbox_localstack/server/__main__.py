@@ -41,5 +41,5 @@ gc.set_threshold(100_000)
 # Python 3.14 no longer creates the event loop that LocalStack expects.
 asyncio.set_event_loop(asyncio.new_event_loop())
 if "INBOX_STACK" in os.environ:
-    from . import patches  # noqa: F401 - importing applies them
+    from . import patches, references, resources  # noqa: F401 - importing applies them
 main()

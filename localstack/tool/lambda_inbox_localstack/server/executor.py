@@ -29,6 +29,7 @@ class ProcessExecutor(RuntimeExecutor):
         self._variables = {name: os.environ[name] for name in PASSED_ON if name in os.environ}
         self._variables |= stack.with_database({name: str(value) for name, value in env_vars.items()})
         self._variables["LAMBDA_TASK_ROOT"] = str(self.function_version.config.code.get_unzipped_code_location())
+        runtimes.set_up(self.function_version.config.runtime, self._variables)
         self._begin()
 
     def stop(self):

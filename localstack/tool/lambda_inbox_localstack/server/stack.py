@@ -27,3 +27,9 @@ def log(function: str, lines: list[str]) -> None:
     if lines and "INBOX_STACK" in os.environ:
         with open(os.path.join(os.environ["INBOX_STACK"], "functions.log"), "ab", buffering=0) as file:
             file.write("".join(f"{function} | {line}\n" for line in lines).encode())
+
+
+def report(line: str) -> None:
+    """The tool prints these lines when the deployment ends."""
+    with open(os.path.join(os.environ["INBOX_STACK"], "deployment.log"), "a", encoding="utf-8") as file:
+        print(line, file=file)

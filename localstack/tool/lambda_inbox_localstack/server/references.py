@@ -1,0 +1,80 @@
+"""Corrects how LocalStack's CloudFormation resolves the values in a template, and reports the values that it can't resolve."""
+
+import json
+import re
+from collections.abc import Callable
+from typing import Any
+
+from botocore.exceptions import ClientError
+from localstack.services.cloudformation.engine import transformers
+from localstack.services.cloudformation.engine.v2.change_set_model import is_nothing
+from localstack.services.cloudformation.engine.v2.change_set_model_executor import ChangeSetModelExecutor
+from localstack.services.cloudformation.engine.v2.change_set_model_transform import ChangeSetModelTransform
+from localstack.services.cloudformation.engine.v2.change_set_model_validator import ChangeSetModelValidator
+from localstack.services.cloudformation.engine.v2.resolving import REGEX_DYNAMIC_REF
+from localstack.services.cloudformation.v2 import provider
+from localstack.utils.patch import patch
+
+from .. import USE_BEFORE, Failure
+from . import stack
+
+
+class Executor(ChangeSetModelExecutor):
+    def visit(self, change_set_entity: Any) -> Any:
+        """Records an error as an event with its location. LocalStack would report the unfinished stack as complete."""
+        try:
+            return super().visit(change_set_entity)
+        except Exception as error:
+            self._change_set.stack.set_stack_status("CREATE_FAILED", f"{_location(change_set_entity)}: {error}")
+            raise
+
+    def visit_node_intrinsic_function_fn_import_value(self, node: Any) -> Any:
+        value = super().visit_node_intrinsic_function_fn_import_value(node)
+        if is_nothing(value.after):
+            stack.report(
+                f"warning: {_location(node)} is dropped, because no stack exports {self.visit(node.arguments).after}. {USE_BEFORE}"
+            )
+        return value
+
+    def _perform_dynamic_replacements(self, text: str) -> str:
+        """LocalStack would replace all references in a string, such as a URL's user and password, with the value of the first."""
+        return REGEX_DYNAMIC_REF.sub(lambda found: self._look_up(found[0]), text)
+
+    def _look_up(self, reference: str) -> str:
+        # A parameter from --before has only one version, and LocalStack needs a colon after SecretString.
+        latest = re.sub(r"(resolve:ssm.*):\d+}}", r"\1}}", reference).replace(":SecretString}}", ":SecretString:}}")
+        try:
+            return super()._perform_dynamic_replacements(latest)
+        except ClientError:
+            raise Failure(f"{reference} does not exist. {USE_BEFORE}") from None
+
+
+provider.ChangeSetModelExecutor = Executor
+# The executor finds the same errors, and also knows their location.
+ChangeSetModelValidator.validate = lambda _: None
+
+
+@patch(ChangeSetModelTransform._execute_local_transforms)
+def run_macros(original: Callable, transform: Any) -> None:
+    """This pass precedes the SAM transform, so it rejects references to resources that SAM generates, such as a function's role."""
+    if "Fn::Transform" in json.dumps(transform._after_template):
+        original(transform)
+
+
+@patch(transformers.expand_fn_foreach, pass_target=False)
+def expand_loop(loop: list, context: Any) -> dict[str, Any]:
+    """LocalStack's own version leaves the other variables of an Fn::Sub unresolved."""
+    name, items, body = loop
+    expanded = {}
+    for item in map(str, context.resolve(items)):
+        text = json.dumps(body).replace(json.dumps({"Ref": name}), json.dumps(item))
+        text = text.replace(f"${{{name}}}", json.dumps(item)[1:-1]).replace(f"&{{{name}}}", re.sub(r"[\W_]", "", item))
+        # An Fn::Sub without variables becomes a string, because it may be the logical ID in a Ref.
+        text = re.sub(r'{"Fn::Sub": ("[^"$]*")}', r"\1", text)
+        expanded.update(transformers.apply_language_extensions_transform(json.loads(text), context))
+    return expanded
+
+
+def _location(node: Any) -> str:
+    """For example, Worker.Environment.Variables.LEVEL."""
+    return re.sub(r"^/(Resources/)?|/Properties\b|/(Fn::|Ref\b|args\b).*", "", node.scope).replace("/", ".")

@@ -1,0 +1,72 @@
+# A template with the features that teams use around their consumers. test_existing.py deploys it.
+Transform: [AWS::LanguageExtensions, AWS::Serverless-2016-10-31]
+Parameters:
+  QueueArn: { Type: String }
+  Sites: { Type: CommaDelimitedList, Default: Unused }
+  Level: { Type: "AWS::SSM::Parameter::Value<String>", Default: /shop/level }
+Mappings:
+  Regions:
+    us-east-1: { Currency: USD }
+Globals:
+  Function:
+    Runtime: python3.13
+    Handler: app.handler
+    Timeout: 30
+    Layers: [!Ref Common, "arn:aws:lambda:us-east-1:111122223333:layer:Profiler:4"]
+Resources:
+  Common: { Type: AWS::Serverless::LayerVersion, Properties: { ContentUri: common } }
+  Overrides: { Type: AWS::Serverless::LayerVersion, Properties: { ContentUri: overrides } }
+  Picker:
+    Type: AWS::Serverless::Function
+    Properties:
+      FunctionName: picker
+      AutoPublishAlias: live
+      Layers: [!Ref Overrides]
+      Policies: [DynamoDBCrudPolicy: { TableName: !Ref Shelves }]
+      Environment:
+        Variables:
+          CURRENCY: !FindInMap [Regions, !Ref "AWS::Region", Currency]
+          LEVELS: !Sub "${Level} {{resolve:ssm:/shop/level:3}}"
+          IMPORTED: !ImportValue shop-orders
+          CARRIER: !ImportValue carrier-url
+          ROLE: !Ref PackerRole
+          SHARED_URL: "{{resolve:secretsmanager:shop/database:SecretString}}"
+          INSTANCE: !Sub "{{resolve:secretsmanager:${Attached}:SecretString:username}} {{resolve:secretsmanager:${Password}:SecretString:dbname}} ${Instance.Endpoint.Port}"
+          CLUSTER: !Sub "{{resolve:secretsmanager:${Cluster.MasterUserSecret.SecretArn}:SecretString:dbname}} ${Cluster.Endpoint.Address}"
+      Events:
+        Orders: { Type: SQS, Properties: { Queue: !Ref QueueArn } }
+        Changes: { Type: DynamoDB, Properties: { Stream: !GetAtt Shelves.StreamArn, StartingPosition: LATEST } }
+        Web: { Type: Api, Properties: { RestApiId: !Ref Portal, Path: /picks, Method: get } }
+  Packer:
+    Type: AWS::Serverless::Function
+    Properties: { FunctionName: packer, Runtime: nodejs24.x }
+  Fn::ForEach::Sites:
+    - Site
+    - !Ref Sites
+    - ${Site}Queue: { Type: AWS::SQS::Queue }
+      ${Site}Worker:
+        Type: AWS::Serverless::Function
+        Properties:
+          FunctionName: !Sub "${AWS::Region}-${Site}"
+          Events:
+            Work: { Type: SQS, Properties: { Queue: { Fn::GetAtt: [!Sub "${Site}Queue", Arn] } } }
+  Scanner:
+    Type: AWS::Lambda::Function
+    Properties: { PackageType: Image, Code: { ImageUri: scanner }, Role: !GetAtt PackerRole.Arn }
+  ScannerVersion: { Type: AWS::Lambda::Version, Properties: { FunctionName: !Ref Scanner } }
+  Shelves: { Type: AWS::Serverless::SimpleTable }
+  Portal: { Type: AWS::Serverless::Api, Properties: { StageName: live, DefinitionUri: portal.yaml } }
+  Forwarder:
+    Type: AWS::Serverless::Application
+    Properties:
+      Location: { ApplicationId: "arn:aws:serverlessrepo:us-east-1:111122223333:applications/forwarder", SemanticVersion: 1.0.0 }
+  Password: { Type: AWS::SecretsManager::Secret, Properties: { GenerateSecretString: {} } }
+  Instance: { Type: AWS::RDS::DBInstance, Properties: { Engine: postgres } }
+  Attached:
+    Type: AWS::SecretsManager::SecretTargetAttachment
+    Properties: { SecretId: !Ref Password, TargetId: !Ref Instance, TargetType: AWS::RDS::DBInstance }
+  Cluster: { Type: AWS::RDS::DBCluster, Properties: { Engine: aurora-postgresql, ManageMasterUserPassword: true } }
+Outputs:
+  EastQueue: { Value: the output wins }
+  MigrateFunctionName: { Value: !Ref Picker }
+  Stage: { Value: !Ref Portal.Stage }
