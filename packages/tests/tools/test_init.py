@@ -165,6 +165,14 @@ class EachProgram(Case):
         for program in PROGRAMS:
             self.assertRegex(self.init(program, self.folder(), "--from", URL).stdout, "(?s)on LocalStack.*sam deploy")
 
+    def test_the_json_starts_with_the_three_commands_and_ends_with_the_stack_test(self):
+        (self.root / "Cargo.toml").write_text("[workspace]\n")
+        commands = r"\A.* install.*\nDATABASE_URL=.*\n.* && sam deploy --guided"
+        for language in "rust", "typescript", "python":
+            for source, notes in ("kinesis", ""), ("sqs", r"\n\nThen prove(.*\n)+\nTo test the whole stack.*"):
+                ran = self.init("inboxctl", self.folder(), "--json", "--language", language, "--source", source, "--from", str(ROOT))
+                self.assertRegex("\n".join(json.loads(ran.stdout)["next"]), rf"{commands}{notes}\Z")
+
     def test_only_a_workflow_that_needs_a_local_clone_gets_a_warning(self):
         for program in PROGRAMS:
             for place, tool, warnings in (str(ROOT), "sam", 1), (str(ROOT), "cdk", 0), (URL, "sam", 0), (self.dist(), "sam", 0):

@@ -76,7 +76,7 @@ impl Init {
         let paths = write::write(&self.folder, &project, Path::new(&origin.dist))?;
 
         if common.json {
-            let next: Vec<_> = project.next.lines().map(str::trim).collect();
+            let next = next_for_json(&project.next);
             print::json(&serde_json::json!({ "name": name, "files": paths, "next": next }))?;
         } else {
             let location = match self.folder.to_string_lossy().as_ref() {
@@ -128,6 +128,20 @@ impl Init {
             )
         }))
     }
+}
+
+/// Returns the lines of the next steps in the order that scripts rely on: the commands to install,
+/// test and deploy come first, and the note on the stack test comes last.
+fn next_for_json(text: &str) -> Vec<&str> {
+    let mut parts = vec![text];
+    if let Some((before, deployment)) = text.split_once("\nTo deploy to AWS:\n")
+        && let Some((install_and_test, stack_test)) = before.split_once("\n\n")
+    {
+        parts = vec![install_and_test, deployment, "\n", stack_test];
+    }
+    let lines = parts.into_iter().flat_map(str::lines);
+    let from_first_command = lines.skip_while(|line| !line.starts_with("  "));
+    from_first_command.map(str::trim).collect()
 }
 
 /// Derives the default consumer name from a folder's name. For example, `My Shop` becomes
