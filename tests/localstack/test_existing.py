@@ -62,6 +62,7 @@ class QuickToolOnExistingProject(Case):
                 "common/python/lib/python3.13/site-packages/units.py": "NAME = 'kg'",
                 "common/nodejs/node_modules/box/index.js": "module.exports = 'a box from the layer';",
                 "overrides/python/tax.py": "RATE = 19",
+                "restock.json": '{"StartAt": "Done", "States": {"Done": {"Type": "Succeed"}}}',
                 "test.sh": """
                     inbox-stack send "$Orders" {}
                     inbox-stack send "$WestQueue" {}
@@ -76,7 +77,11 @@ class QuickToolOnExistingProject(Case):
         options = "--before before.yaml --parameter 'QueueArn={OrdersArn}' --parameter Sites=East,West --region us-east-1"
         output = self.shell(f"{TOOL} {options} sh -e test.sh")
         self.assertRegex(output, '(?s)"deleted".*"deleted".*a box from the layer.*the output wins')
-        self.assertCountEqual(re.findall(r"Leaving out (\w+),", output), ["Scanner", "Shelves", "Portal", "PickerChanges", "Forwarder"])
+        # Whether LocalStack can create the state machine depends on its Python.
+        self.assertCountEqual(
+            re.findall(r"Leaving out (?!Restock)(\w+),", output),
+            ["Scanner", "Shelves", "Portal", "PickerChanges", "Forwarder", "ScannerRetries", "Scans"],
+        )
         self.assertEqual(output.count("layer:Profiler:4"), 1)
         self.assertRegex(output, r"warning: Picker\S+CARRIER .*carrier-url.*--before")
         self.assertIn("only an output names the migration", output)
@@ -85,6 +90,7 @@ class QuickToolOnExistingProject(Case):
         url = urlsplit((self.folder / "url").read_text())
         expected = {
             "layers": [19, "kg"],
+            "SCHEMA": "stock",
             "CURRENCY": "USD",
             "LEVELS": "info info",
             "SHARED_URL": url.geturl(),
@@ -107,7 +113,7 @@ class ToolOnExistingProject(Case):
         from_ssm = {"Parameters": {"Zone": {"Type": "AWS::SSM::Parameter::Value<String>", "Default": "/depot/zone"}}}
         foreign_queue = {"Orders": {"Type": "SQS", "Properties": {"Queue": "arn:aws:sqs:eu-central-1:111122223333:returns"}}}
         for text, expected in [
-            (template(Timeuot=5), "Picker.*Timeuot"),
+            (template(Deadline=5), "Picker.*Deadline"),
             (template(Description={"Ref": "Absent"}), "Picker.*Absent"),
             (template(sections={"Outputs": {"Url": {"Value": {"Ref": "Absent"}}}}), "Outputs.Url.*Absent"),
             (template(sections=nested), "Depot.*Picker.*carrier/token.*--before"),
@@ -119,6 +125,11 @@ class ToolOnExistingProject(Case):
             with self.subTest(expected):
                 self.write({"template.json": text})
                 self.assertRegex(self.shell(f"{TOOL} true", code=3), f"deployment failed:\n.*{expected}")
+
+    def test_a_stack_whose_only_consumer_is_remote_is_refused(self):
+        remote = {"Type": "AWS::CloudFormation::Stack", "Properties": {"TemplateURL": "s3://stacks/picker.yaml"}}
+        self.write({"template.json": json.dumps({"Resources": {"Picker": remote}})})
+        self.assertRegex(self.shell(f"{TOOL} true", code=3), "(?s)Leaving out Picker.*no function consumes a queue")
 
     def test_node_loads_modules_with_lambdas_options(self):
         self.use_deployed_runtimes()
@@ -197,7 +208,7 @@ class ToolOnExistingProject(Case):
     def test_a_handlers_traceback_is_printed_as_lines(self):
         project = Project(self.folder / "shop", "python")
         project.use_installed_tool()
-        with project.edited("src/handler.py", "= message.body", "= message.boddy"):
+        with project.edited("src/handler.py", "= message.body", "= message.content"):
             self.assertRegex(
-                project.run(project.command, code=1), r'\n +File ".*handler.py", line \d+, in handler\n +payment = message.boddy'
+                project.run(project.command, code=1), r'\n +File ".*handler.py", line \d+, in handler\n +payment = message.content'
             )

@@ -12,8 +12,8 @@ LOCAL_BUCKET = "hot-reload"
 NOT_PACKAGED = "lambda-inbox-localstack: not packaged"
 # A function's environment variable with the folders of its layers.
 LAYERS_VARIABLE = "INBOX_STACK_LAYERS"
-SAM_BUILD = "If SAM builds the function, run `sam build` and pass --template .aws-sam/build/template.yaml."
-USE_BEFORE = "If another stack owns it, define it in a template and pass that with --before."
+SAM_BUILD_HINT = "If SAM builds the function, run `sam build` and pass --template .aws-sam/build/template.yaml."
+BEFORE_HINT = "If another stack owns it, define it in a template and pass that with --before."
 
 
 class Failure(Exception):

@@ -70,7 +70,7 @@ def _run(arguments: argparse.Namespace, state: Path, cleanup: ExitStack) -> int:
         logs.print_distinct(state / "deployment.log")
     deployment.migrate(templates[deployment.STACK], outputs)
     say("Starting the functions ...")
-    deployment.start_functions()
+    deployment.start_functions(templates[deployment.STACK])
 
     variables |= outputs | {"DATABASE_URL": login["url"], "INBOX_STACK": str(state)}
     if not arguments.command:

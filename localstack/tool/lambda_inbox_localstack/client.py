@@ -134,7 +134,7 @@ def main() -> None:
     if not os.path.isdir(os.environ.get("INBOX_STACK", "")) and not {"-h", "--help"} & set(sys.argv):
         sys.exit(
             "error: INBOX_STACK does not name a running stack. Run your test as `lambda-inbox-localstack COMMAND`, "
-            "or start that tool without a command and load the variables that it prints."
+            "or as `sh localstack.sh COMMAND` in a generated project."
         )
     arguments = vars(parser.parse_args())
     try:

@@ -11,7 +11,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from . import START_ONLY, USE_BEFORE, Failure, say
+from . import BEFORE_HINT, START_ONLY, Failure, say
 from .emulator import REGION
 from .template import NESTED, Template, properties_of
 
@@ -88,7 +88,7 @@ def migrate(template: Template, outputs: dict[str, str]) -> None:
             raise Failure(f"the migration failed in {function}: {error}")
 
 
-def start_functions() -> None:
+def start_functions(template: Template) -> None:
     """Fails if a consumer can't start. Any other function only gets a warning, because the test may not need it."""
     consumers = set()
     for mapping in _aws("lambda").list_event_source_mappings()["EventSourceMappings"]:
@@ -96,6 +96,10 @@ def start_functions() -> None:
         consumers.add(function)
         if ":sqs:" in mapping.get("EventSourceArn", "") and not mapping.get("FunctionResponseTypes"):
             say(f"warning: Lambda deletes the failed messages of {function}. Add FunctionResponseTypes: [ReportBatchItemFailures].")
+    if not consumers:
+        if "Custom::NotPackaged" in str(template):
+            raise Failure("no function consumes a queue. If the consumer is in a nested stack, that stack must be a local file.")
+        say("warning: no function consumes a queue. Check the template's Events and Conditions.")
     for function in _aws("lambda").get_paginator("list_functions").paginate().search("Functions[].FunctionName"):
         if error := _error_of(function, START_ONLY):
             if function in consumers:
@@ -127,7 +131,7 @@ def _create(stack: str, template: Template, parameters: dict[str, str]) -> dict[
         path = parameters.get(name, declared.get("Default"))
         # LocalStack would say that the parameter has no value.
         if _is_from_ssm(declared) and not _aws("ssm").get_parameters(Names=[path])["Parameters"]:
-            raise _not_deployed(f"Parameters.{name}: the SSM parameter {path} does not exist. {USE_BEFORE}")
+            raise _not_deployed(f"Parameters.{name}: the SSM parameter {path} does not exist. {BEFORE_HINT}")
     try:
         _aws("cloudformation").create_stack(
             StackName=stack,
@@ -179,8 +183,10 @@ def _queue_urls() -> dict[str, str]:
 
 
 def _not_deployed(reason: str) -> Failure:
+    # Lambda's error for oversized variables ends with their values, which include the password.
+    reason = reason.partition(" String measured")[0]
     fix = "Correct the template, --parameter or --region. If only LocalStack rejects a resource, give that resource a Condition."
-    return Failure(f"the deployment failed:\n  {reason}" + ("" if USE_BEFORE in reason else f"\n{fix}"))
+    return Failure(f"the deployment failed:\n  {reason}" + ("" if BEFORE_HINT in reason else f"\n{fix}"))
 
 
 def _error_of(function: str, event: str) -> str | None:

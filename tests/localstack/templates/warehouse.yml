@@ -4,6 +4,9 @@ Parameters:
   QueueArn: { Type: String }
   Sites: { Type: CommaDelimitedList, Default: Unused }
   Level: { Type: "AWS::SSM::Parameter::Value<String>", Default: /shop/level }
+  Packing: { Type: String, Default: "true" }
+Conditions:
+  IsPacking: !Equals [!Ref Packing, true]
 Mappings:
   Regions:
     us-east-1: { Currency: USD }
@@ -20,6 +23,7 @@ Resources:
     Type: AWS::Serverless::Function
     Properties:
       FunctionName: picker
+      VpcConfig: { SubnetIds: !Split [",", !ImportValue subnets], SecurityGroupIds: [!ImportValue firewall] }
       AutoPublishAlias: live
       Layers: [!Ref Overrides]
       Policies: [DynamoDBCrudPolicy: { TableName: !Ref Shelves }]
@@ -32,6 +36,7 @@ Resources:
           ROLE: !Ref PackerRole
           SHARED_URL: "{{resolve:secretsmanager:shop/database:SecretString}}"
           INSTANCE: !Sub "{{resolve:secretsmanager:${Attached}:SecretString:username}} {{resolve:secretsmanager:${Password}:SecretString:dbname}} ${Instance.Endpoint.Port}"
+          SCHEMA: !Sub "{{resolve:secretsmanager:${Password}:SecretString:schema}}"
           CLUSTER: !Sub "{{resolve:secretsmanager:${Cluster.MasterUserSecret.SecretArn}:SecretString:dbname}} ${Cluster.Endpoint.Address}"
       Events:
         Orders: { Type: SQS, Properties: { Queue: !Ref QueueArn } }
@@ -39,6 +44,7 @@ Resources:
         Web: { Type: Api, Properties: { RestApiId: !Ref Portal, Path: /picks, Method: get } }
   Packer:
     Type: AWS::Serverless::Function
+    Condition: IsPacking
     Properties: { FunctionName: packer, Runtime: nodejs24.x }
   Fn::ForEach::Sites:
     - Site
@@ -54,13 +60,23 @@ Resources:
     Type: AWS::Lambda::Function
     Properties: { PackageType: Image, Code: { ImageUri: scanner }, Role: !GetAtt PackerRole.Arn }
   ScannerVersion: { Type: AWS::Lambda::Version, Properties: { FunctionName: !Ref Scanner } }
+  Scans:
+    Type: AWS::S3::Bucket
+    Properties: { NotificationConfiguration: { LambdaConfigurations: [{ Event: "s3:ObjectCreated:*", Function: !GetAtt Scanner.Arn }] } }
+  ScannerRetries:
+    Type: AWS::Logs::SubscriptionFilter
+    Properties: { LogGroupName: !Ref Logs, FilterPattern: retry, DestinationArn: !GetAtt Scanner.Arn }
+  Logs: { Type: AWS::Logs::LogGroup }
+  Restock: { Type: AWS::Serverless::StateMachine, Properties: { DefinitionUri: restock.json, Role: !GetAtt PackerRole.Arn } }
   Shelves: { Type: AWS::Serverless::SimpleTable }
   Portal: { Type: AWS::Serverless::Api, Properties: { StageName: live, DefinitionUri: portal.yaml } }
   Forwarder:
     Type: AWS::Serverless::Application
     Properties:
       Location: { ApplicationId: "arn:aws:serverlessrepo:us-east-1:111122223333:applications/forwarder", SemanticVersion: 1.0.0 }
-  Password: { Type: AWS::SecretsManager::Secret, Properties: { GenerateSecretString: {} } }
+  Password:
+    Type: AWS::SecretsManager::Secret
+    Properties: { GenerateSecretString: { SecretStringTemplate: '{"username": "admin", "schema": "stock"}', GenerateStringKey: password } }
   Instance: { Type: AWS::RDS::DBInstance, Properties: { Engine: postgres } }
   Attached:
     Type: AWS::SecretsManager::SecretTargetAttachment

@@ -10,7 +10,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from .. import LAYERS_VARIABLE, SAM_BUILD
+from .. import LAYERS_VARIABLE, SAM_BUILD_HINT
 
 HERE = Path(__file__).parent
 BOTO3 = "boto3 botocore s3transfer jmespath dateutil urllib3 six".split()
@@ -83,7 +83,9 @@ def advice(runtime: str, code: Path, error: str) -> str:
             return f"The function was built for {min(built)}, but your python3 is {needed}. {REBUILD}"
     if "@aws-sdk/" in error:
         return "Lambda provides the AWS SDK, but here it comes from your node_modules. Add the client with npm install --save-dev."
-    return f"Check the function's Runtime, Handler and variables, and that its build includes every library that it imports.\n{SAM_BUILD}"
+    return (
+        f"Check the function's Runtime, Handler and variables, and that its build includes every library that it imports.\n{SAM_BUILD_HINT}"
+    )
 
 
 def _python() -> str:

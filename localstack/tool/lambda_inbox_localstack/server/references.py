@@ -15,7 +15,7 @@ from localstack.services.cloudformation.engine.v2.resolving import REGEX_DYNAMIC
 from localstack.services.cloudformation.v2 import provider
 from localstack.utils.patch import patch
 
-from .. import USE_BEFORE, Failure
+from .. import BEFORE_HINT, Failure
 from . import stack
 
 
@@ -31,10 +31,19 @@ class Executor(ChangeSetModelExecutor):
     def visit_node_intrinsic_function_fn_import_value(self, node: Any) -> Any:
         value = super().visit_node_intrinsic_function_fn_import_value(node)
         if is_nothing(value.after):
-            stack.report(
-                f"warning: {_location(node)} is dropped, because no stack exports {self.visit(node.arguments).after}. {USE_BEFORE}"
-            )
+            export = self.visit(node.arguments).after
+            stack.report(f"warning: {_location(node)} lacks its value, because no stack exports {export}. {BEFORE_HINT}")
+            # LocalStack drops the value, so these functions would fail with a misleading error.
+            if re.search("/Fn::(Split|Sub)/", node.scope):
+                value.after = "subnet-00000000" if "/SubnetIds/" in node.scope else "unknown"
         return value
+
+    def visit_node_intrinsic_function_fn_equals(self, node: Any) -> Any:
+        """CloudFormation compares strings, so an unquoted true in YAML equals a parameter's "true"."""
+        result = super().visit_node_intrinsic_function_fn_equals(node)
+        left, right = (value if isinstance(value, str) else json.dumps(value) for value in self.visit(node.arguments).after)
+        result.after = result.after or left == right
+        return result
 
     def _perform_dynamic_replacements(self, text: str) -> str:
         """LocalStack would replace all references in a string, such as a URL's user and password, with the value of the first."""
@@ -46,7 +55,7 @@ class Executor(ChangeSetModelExecutor):
         try:
             return super()._perform_dynamic_replacements(latest)
         except ClientError:
-            raise Failure(f"{reference} does not exist. {USE_BEFORE}") from None
+            raise Failure(f"{reference} does not exist. {BEFORE_HINT}") from None
 
 
 provider.ChangeSetModelExecutor = Executor
@@ -56,7 +65,7 @@ ChangeSetModelValidator.validate = lambda _: None
 
 @patch(ChangeSetModelTransform._execute_local_transforms)
 def run_macros(original: Callable, transform: Any) -> None:
-    """This pass precedes the SAM transform, so it rejects references to resources that SAM generates, such as a function's role."""
+    """Skips this pass unless it is needed, because it rejects references to resources that SAM has yet to generate."""
     if "Fn::Transform" in json.dumps(transform._after_template):
         original(transform)
 

@@ -4,6 +4,7 @@ import json
 import os
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -11,14 +12,16 @@ from localstack.aws.connect import connect_to
 from localstack.services.cloudformation.engine.v2.change_set_model_executor import ChangeSetModelExecutor
 from localstack.utils.patch import patch
 
-from .. import LAYERS_VARIABLE, LOCAL_BUCKET, NOT_PACKAGED, USE_BEFORE, Failure
+from .. import BEFORE_HINT, LAYERS_VARIABLE, LOCAL_BUCKET, NOT_PACKAGED, Failure
 from . import stack
 
 NEEDS_SERVER = ("AWS::DynamoDB::", "AWS::Kinesis::", "AWS::OpenSearchService::", "AWS::Elasticsearch::")
 # LocalStack ignores these types too, but the tool runs the migration itself, and nothing in a test depends on the others.
 NOT_REPORTED = ("Custom::LambdaInboxTables", "AWS::Logs::", "AWS::CloudWatch::", "AWS::EC2::", "AWS::RDS::")
 # A resource is left out together with the resource that one of these properties refers to.
-OWNERS = ("FunctionName", "TargetFunctionArn", "RestApiId", "ApiId", "LayerVersionArn")
+PARENT_PROPERTIES = ("FunctionName", "TargetFunctionArn", "RestApiId", "ApiId", "LayerVersionArn")
+# A failure of one of these types always stops the deployment.
+ESSENTIAL = ("AWS::Lambda::Function", "AWS::Lambda::EventSourceMapping", "AWS::IAM::Role", "AWS::SQS::", "AWS::CloudFormation::Stack")
 LEFT_OUT = "left-out-"
 
 Properties = dict[str, Any]
@@ -54,7 +57,7 @@ def create(original: Callable, executor: Any, **request: Any) -> Any:
         case "AWS::Lambda::Function", {"Layers": _}:
             _attach_layers(properties)
         case "AWS::Lambda::LayerVersion", {"Content": content}:
-            arn = f"arn:aws:lambda:{region}:000000000000:layer:{LEFT_OUT}{name}:{len(_layer_folders) + 1}"
+            arn = f"arn:aws:lambda:{region}:000000000000:layer:{name}:{len(_layer_folders) + 1}"
             if content["S3Bucket"] == LOCAL_BUCKET:
                 _layer_folders[arn] = content["S3Key"]
             return substitute(arn, {"LayerVersionArn": arn})
@@ -67,11 +70,10 @@ def create(original: Callable, executor: Any, **request: Any) -> Any:
                 return leave_out("its engine is not PostgreSQL")
             return substitute(name, _database_attributes(aws, kind))
         case "AWS::SecretsManager::Secret", _ if _is_database_secret(name, executor._change_set.processed_template):
-            properties.pop("GenerateSecretString", None)
-            properties["SecretString"] = _database_secret(aws)["SecretString"]
+            _put_login(properties, json.loads(_database_secret(aws)["SecretString"]))
         case "AWS::SecretsManager::SecretTargetAttachment", {"SecretId": secret}:
             return substitute(secret, {})
-        case _ if any(LEFT_OUT in str(properties.get(key)) for key in OWNERS):
+        case _ if any(LEFT_OUT in str(properties.get(key)) for key in PARENT_PROPERTIES):
             return leave_out(None)
         case _ if kind.startswith(NEEDS_SERVER):
             return leave_out("LocalStack would download a server for it")
@@ -79,9 +81,12 @@ def create(original: Callable, executor: Any, **request: Any) -> Any:
             return leave_out(None if kind.startswith(NOT_REPORTED) else f"LocalStack doesn't support {kind}")
 
     event = original(executor, **request)
-    is_essential = kind in ("AWS::Lambda::Function", "AWS::IAM::Role", "AWS::SQS::Queue", "AWS::CloudFormation::Stack")
-    if event.status.name == "FAILED" and not is_essential and (needed := re.search(rf"{LEFT_OUT}(\w+)", str(properties))):
-        return leave_out(f"it needs {needed[1]}")
+    if event.status.name == "FAILED" and not kind.startswith(ESSENTIAL):
+        # Neither failure shows a mistake in the template. For example, LocalStack's Step Functions don't load before Python 3.13.
+        if "(InternalError)" in str(event.message):
+            return leave_out(f"LocalStack had an internal error ({event.message.rpartition('): ')[2]})")
+        if needed := re.search(rf"{LEFT_OUT}(\w+)", str(properties)):
+            return leave_out(f"it refers to {needed[1]}, and LocalStack rejected it ({event.message})")
     return event
 
 
@@ -103,7 +108,7 @@ def _check_mapping(aws: Any, mapping: Properties) -> None:
     try:
         url = aws.sqs.get_queue_url(QueueName=source.rpartition(":")[2])["QueueUrl"]
     except ClientError:
-        raise Failure(f"the queue {source} does not exist. {USE_BEFORE}") from None
+        raise Failure(f"the queue {source} does not exist. {BEFORE_HINT}") from None
     queue = aws.sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"]
     # The template's ARN may have the ID of a real account.
     if source.startswith("arn:"):
@@ -125,6 +130,15 @@ def _database_attributes(aws: Any, kind: str) -> Properties:
     login = json.loads(secret["SecretString"])
     endpoint = login["host"] if kind == "AWS::RDS::DBProxy" else {"Address": login["host"], "Port": str(login["port"])}
     return {"Endpoint": endpoint, "ReadEndpoint": endpoint, "MasterUserSecret": {"SecretArn": secret["ARN"]}}
+
+
+def _put_login(secret: Properties, login: Properties) -> None:
+    """A JSON secret keeps its other fields, and a generated string becomes the password."""
+    generator = secret.pop("GenerateSecretString", None) or {}
+    text = secret.setdefault("SecretString", generator.get("SecretStringTemplate", login["password"]))
+    with suppress(ValueError, TypeError):
+        generated = {generator.get("GenerateStringKey", "password"): login["password"]}
+        secret["SecretString"] = json.dumps(json.loads(text) | login | generated)
 
 
 def _is_database_secret(name: str, template: Properties) -> bool:
