@@ -90,6 +90,7 @@ class QuickToolOnExistingProject(Case):
         url = urlsplit((self.folder / "url").read_text())
         expected = {
             "layers": [19, "kg"],
+            "ESCAPED": "${user} ${stage.name}",
             "SCHEMA": "stock",
             "CURRENCY": "USD",
             "LEVELS": "info info",

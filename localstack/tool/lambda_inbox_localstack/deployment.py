@@ -1,5 +1,6 @@
 """Deploys a packaged template, runs its migration, and starts its functions."""
 
+import copy
 import functools
 import json
 import re
@@ -97,7 +98,7 @@ def start_functions(template: Template) -> None:
         if ":sqs:" in mapping.get("EventSourceArn", "") and not mapping.get("FunctionResponseTypes"):
             say(f"warning: Lambda deletes the failed messages of {function}. Add FunctionResponseTypes: [ReportBatchItemFailures].")
     if not consumers:
-        if "Custom::NotPackaged" in str(template):
+        if "Custom::RemoteStack" in str(template):
             raise Failure("no function consumes a queue. If the consumer is in a nested stack, that stack must be a local file.")
         say("warning: no function consumes a queue. Check the template's Events and Conditions.")
     for function in _aws("lambda").get_paginator("list_functions").paginate().search("Functions[].FunctionName"):
@@ -135,7 +136,7 @@ def _create(stack: str, template: Template, parameters: dict[str, str]) -> dict[
     try:
         _aws("cloudformation").create_stack(
             StackName=stack,
-            TemplateURL=_upload(template),
+            TemplateURL=_upload(copy.deepcopy(template)),
             Parameters=[{"ParameterKey": name, "ParameterValue": value} for name, value in parameters.items()],
             Capabilities=["CAPABILITY_NAMED_IAM", "CAPABILITY_AUTO_EXPAND"],
         )

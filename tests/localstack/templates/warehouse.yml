@@ -18,12 +18,15 @@ Globals:
     Layers: [!Ref Common, "arn:aws:lambda:us-east-1:111122223333:layer:Profiler:4"]
 Resources:
   Common: { Type: AWS::Serverless::LayerVersion, Properties: { ContentUri: common } }
+  Sharing:
+    Type: AWS::Lambda::LayerVersionPermission
+    Properties: { LayerVersionArn: !Ref Common, Action: "lambda:GetLayerVersion", Principal: "*" }
   Overrides: { Type: AWS::Serverless::LayerVersion, Properties: { ContentUri: overrides } }
   Picker:
     Type: AWS::Serverless::Function
     Properties:
       FunctionName: picker
-      VpcConfig: { SubnetIds: !Split [",", !ImportValue subnets], SecurityGroupIds: [!ImportValue firewall] }
+      VpcConfig: { SubnetIds: [!Select [1, !Split [",", !ImportValue subnets]]], SecurityGroupIds: [!ImportValue firewall] }
       AutoPublishAlias: live
       Layers: [!Ref Overrides]
       Policies: [DynamoDBCrudPolicy: { TableName: !Ref Shelves }]
@@ -36,6 +39,7 @@ Resources:
           ROLE: !Ref PackerRole
           SHARED_URL: "{{resolve:secretsmanager:shop/database:SecretString}}"
           INSTANCE: !Sub "{{resolve:secretsmanager:${Attached}:SecretString:username}} {{resolve:secretsmanager:${Password}:SecretString:dbname}} ${Instance.Endpoint.Port}"
+          ESCAPED: !Sub "${!user} ${!stage.name}"
           SCHEMA: !Sub "{{resolve:secretsmanager:${Password}:SecretString:schema}}"
           CLUSTER: !Sub "{{resolve:secretsmanager:${Cluster.MasterUserSecret.SecretArn}:SecretString:dbname}} ${Cluster.Endpoint.Address}"
       Events:

@@ -5,12 +5,14 @@ We observe the poller and not the function's response, because the mapping's set
 """
 
 import os
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from botocore.exceptions import ClientError
+from localstack.services.lambda_ import provider
 from localstack.services.lambda_.event_source_mapping.pollers.sqs_poller import SqsPoller
 from localstack.services.lambda_.provider import LambdaProvider
 from localstack.services.sqs.models import FifoQueue, StandardQueue
@@ -66,6 +68,10 @@ patch(FifoQueue.put)(put)
 def resolve_vpc_id(*_: object) -> str:
     """Accepts any subnet, because a template may name those of the user's account."""
     return "vpc-00000000"
+
+
+# The ID is a dummy value if it comes from a missing export or a resource that was left out.
+provider.SUBNET_ID_REGEX = re.compile("")
 
 
 def _record(message: dict, event: str) -> None:

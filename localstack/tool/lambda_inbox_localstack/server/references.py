@@ -9,6 +9,7 @@ from botocore.exceptions import ClientError
 from localstack.services.cloudformation.engine import transformers
 from localstack.services.cloudformation.engine.v2.change_set_model import is_nothing
 from localstack.services.cloudformation.engine.v2.change_set_model_executor import ChangeSetModelExecutor
+from localstack.services.cloudformation.engine.v2.change_set_model_preproc import PreprocEntityDelta
 from localstack.services.cloudformation.engine.v2.change_set_model_transform import ChangeSetModelTransform
 from localstack.services.cloudformation.engine.v2.change_set_model_validator import ChangeSetModelValidator
 from localstack.services.cloudformation.engine.v2.resolving import REGEX_DYNAMIC_REF
@@ -17,6 +18,9 @@ from localstack.utils.patch import patch
 
 from .. import BEFORE_HINT, Failure
 from . import stack
+
+# Long enough to select a subnet for any Availability Zone.
+DUMMY_LIST = ",".join(["unknown"] * 6)
 
 
 class Executor(ChangeSetModelExecutor):
@@ -35,7 +39,7 @@ class Executor(ChangeSetModelExecutor):
             stack.report(f"warning: {_location(node)} lacks its value, because no stack exports {export}. {BEFORE_HINT}")
             # LocalStack drops the value, so these functions would fail with a misleading error.
             if re.search("/Fn::(Split|Sub)/", node.scope):
-                value.after = "subnet-00000000" if "/SubnetIds/" in node.scope else "unknown"
+                value.after = DUMMY_LIST if "/Fn::Select/" in node.scope else "unknown"
         return value
 
     def visit_node_intrinsic_function_fn_equals(self, node: Any) -> Any:
@@ -44,6 +48,17 @@ class Executor(ChangeSetModelExecutor):
         left, right = (value if isinstance(value, str) else json.dumps(value) for value in self.visit(node.arguments).after)
         result.after = result.after or left == right
         return result
+
+    def _resolve_reference(self, logical_id: str) -> Any:
+        """LocalStack lacks Fn::Sub's escape, as in ${!aws:username}."""
+        if logical_id.startswith("!"):
+            return PreprocEntityDelta(after=f"${{{logical_id[1:]}}}")
+        return super()._resolve_reference(logical_id)
+
+    def _resolve_attribute(self, arguments: Any, select_before: bool) -> Any:
+        if str(arguments).startswith("!"):
+            return self._resolve_reference(arguments).after
+        return super()._resolve_attribute(arguments, select_before)
 
     def _perform_dynamic_replacements(self, text: str) -> str:
         """LocalStack would replace all references in a string, such as a URL's user and password, with the value of the first."""

@@ -19,7 +19,7 @@ NEEDS_SERVER = ("AWS::DynamoDB::", "AWS::Kinesis::", "AWS::OpenSearchService::",
 # LocalStack ignores these types too, but the tool runs the migration itself, and nothing in a test depends on the others.
 NOT_REPORTED = ("Custom::LambdaInboxTables", "AWS::Logs::", "AWS::CloudWatch::", "AWS::EC2::", "AWS::RDS::")
 # A resource is left out together with the resource that one of these properties refers to.
-PARENT_PROPERTIES = ("FunctionName", "TargetFunctionArn", "RestApiId", "ApiId", "LayerVersionArn")
+PARENT_PROPERTIES = ("FunctionName", "TargetFunctionArn", "RestApiId", "ApiId")
 # A failure of one of these types always stops the deployment.
 ESSENTIAL = ("AWS::Lambda::Function", "AWS::Lambda::EventSourceMapping", "AWS::IAM::Role", "AWS::SQS::", "AWS::CloudFormation::Stack")
 LEFT_OUT = "left-out-"
@@ -73,7 +73,7 @@ def create(original: Callable, executor: Any, **request: Any) -> Any:
             _put_login(properties, json.loads(_database_secret(aws)["SecretString"]))
         case "AWS::SecretsManager::SecretTargetAttachment", {"SecretId": secret}:
             return substitute(secret, {})
-        case _ if any(LEFT_OUT in str(properties.get(key)) for key in PARENT_PROPERTIES):
+        case _ if kind == "AWS::Lambda::LayerVersionPermission" or any(LEFT_OUT in str(properties.get(key)) for key in PARENT_PROPERTIES):
             return leave_out(None)
         case _ if kind.startswith(NEEDS_SERVER):
             return leave_out("LocalStack would download a server for it")
