@@ -138,7 +138,7 @@ def _put_login(secret: Properties, login: Properties) -> None:
     text = secret.setdefault("SecretString", generator.get("SecretStringTemplate", login["password"]))
     with suppress(ValueError, TypeError):
         generated = {generator.get("GenerateStringKey", "password"): login["password"]}
-        secret["SecretString"] = json.dumps(json.loads(text) | login | generated)
+        secret["SecretString"] = json.dumps(json.loads(str(text)) | login | generated)
 
 
 def _is_database_secret(name: str, template: Properties) -> bool:
