@@ -87,9 +87,10 @@ fn is_in_workspace(destination: &Path) -> Result<bool, Error> {
     // The folder may not exist yet, so `canonicalize` can't resolve `..`.
     let mut folder = std::env::current_dir()?;
     for component in destination.components() {
-        match component {
-            Component::ParentDir => _ = folder.pop(),
-            _ => folder.push(component),
+        if component == Component::ParentDir {
+            folder.pop();
+        } else {
+            folder.push(component);
         }
     }
     Ok(folder.ancestors().skip(1).any(|parent| {
