@@ -39,10 +39,9 @@ const HELP = `Usage: npx --no-install lambda-inbox COMMAND
 
 Set LAMBDA_INBOX_SCHEMA to use a schema other than lambda_inbox.
 The sandbox downloads PostgreSQL if it finds none. To use your own, set POSTGRES_BIN to its folder.
-Exit codes: 0 success, 1 a message would be redelivered, 2 invalid arguments, 3 the command failed,
-141 success, but the output's pipe was closed`;
+Exit codes: 0 success, 1 a message would be redelivered, 2 invalid arguments, 3 the command failed`;
 
-/** Shells report the same code for SIGPIPE. */
+/** The sandbox's script exits with this code if it has succeeded, but its output's pipe was closed. */
 const EXIT_CLOSED_PIPE = 141;
 
 /** The commands that only inboxctl has. */
@@ -107,7 +106,7 @@ function sandbox(args) {
   const words = ['-c', script, 'npx --no-install lambda-inbox sandbox', values.stop ? 'stop' : 'start', ...files];
   const { error, status } = spawnSync('bash', words, { stdio: 'inherit' });
   if (error) throw new Error('the sandbox needs bash (on Windows, use WSL)');
-  return status === 0 || status === EXIT_CLOSED_PIPE ? status : 3;
+  return status === 0 || status === EXIT_CLOSED_PIPE ? 0 : 3;
 }
 
 /** @type {(problem: string) => number} */
@@ -134,7 +133,7 @@ process.stderr.on('error', () => {});
 /** @type {(code: number) => never} */
 function exit(code) {
   if (stdoutError && stdoutError.code !== 'EPIPE') process.exit(fail(stdoutError));
-  process.exit(code || (stdoutError ? EXIT_CLOSED_PIPE : 0));
+  process.exit(code);
 }
 
 run(process.argv[2], process.argv.slice(3))

@@ -13,6 +13,8 @@ from support import ROOT, Database, record
 from support.commands import INBOXCTL, PATHS
 
 PACKAGES = {"node": ["node", ROOT / "packages/node/cli/main.js"], "python": [sys.executable, "-m", "lambda_inbox"]}
+# The exit code of a successful command whose output was lost. Scripts with `pipefail` rely on Node's 0.
+SUCCESS = {"node": 0, "python": 141, "inboxctl": 141}
 
 # Both handlers print to both streams, and fail the message whose body is false.
 HANDLERS = {
@@ -52,14 +54,30 @@ class ClosedPipe(unittest.TestCase):
         variables = os.environ | PATHS | {"DATABASE_URL": url, "INBOX_REPO": ROOT.as_uri()}
         return subprocess.run(arguments, cwd=self.folder, env=variables, text=True, timeout=120, check=False, **pipes)
 
-    def test_a_successful_command_ends_quietly_with_141(self) -> None:
+    def test_a_successful_command_ends_quietly(self) -> None:
         database = Database()
         self.addCleanup(database.drop)
         for name, program in PACKAGES.items():
             for line in "migrate", "migrate --print", f"init {name}-shop", "prune --consumer shop --retention 28d --source-retention 18d":
                 with self.subTest(name, command=line):
                     ran = self.run_with_closed(["stdout"], [*program, *line.split()], database.url)
-                    self.assertEqual((ran.returncode, [text for text in ran.stderr.splitlines() if "warning:" not in text]), (141, []))
+                    self.assertEqual(
+                        (ran.returncode, [text for text in ran.stderr.splitlines() if "warning:" not in text]), (SUCCESS[name], [])
+                    )
+
+    def test_pythons_command_writes_to_streams_in_memory(self) -> None:
+        program = """
+import io, runpy, sys
+sys.stdout, sys.stderr = io.StringIO(), io.TextIOWrapper(io.BytesIO())
+captured = sys.stdout
+try:
+    runpy.run_module("lambda_inbox", run_name="__main__")
+finally:
+    print(captured.getvalue(), file=sys.__stdout__)
+"""
+        ran = self.run_with_closed([], [sys.executable, "-c", program, "--version"])
+        self.assertEqual(ran.returncode, 0)
+        self.assertIn("0.1.", ran.stdout)
 
     def test_an_error_keeps_its_exit_code(self) -> None:
         for name, program in PACKAGES.items():
@@ -73,7 +91,7 @@ class ClosedPipe(unittest.TestCase):
         for file, text in HANDLERS.items():
             (self.folder / file).write_text(text)
         for name, program in PACKAGES.items():
-            for streams, last, code in (["stdout", "stderr"], True, 141), (["stdout", "stderr"], False, 1), (["stderr"], True, 0):
+            for streams, last, code in (["stdout", "stderr"], True, SUCCESS[name]), (["stdout", "stderr"], False, 1), (["stderr"], True, 0):
                 with self.subTest(name, closed=streams, code=code):
                     (self.folder / "event.json").write_text(
                         json.dumps({"Records": [record(json.dumps(body)) for body in (True, True, last)]})
@@ -87,7 +105,7 @@ class ClosedPipe(unittest.TestCase):
         self.addCleanup(self.run_with_closed, [], stop)
         for name, program in (PACKAGES | {"inboxctl": [INBOXCTL]}).items():
             with self.subTest(name):
-                self.assertEqual(self.run_with_closed(["stdout", "stderr"], [*program, "sandbox"]).returncode, 141)
+                self.assertEqual(self.run_with_closed(["stdout", "stderr"], [*program, "sandbox"]).returncode, SUCCESS[name])
         url = self.run_with_closed(["stderr"], [INBOXCTL, "sandbox"]).stdout.strip()
         self.assertIn("@127.0.0.1:", url)
         psycopg.connect(url).close()

@@ -29,9 +29,10 @@ class Output(io.FileIO):
 
 
 def tolerate_closed_pipe(name: str) -> Output | None:
-    """Replaces `sys.stdout` or `sys.stderr`, unless it is a terminal, which needs Python's own stream on Windows."""
+    """Replaces `sys.stdout` or `sys.stderr`, unless the caller has redirected it, or it is a terminal, which needs Python's own stream
+    on Windows."""
     stream = getattr(sys, name)
-    if stream is None or stream.isatty():
+    if stream is None or stream is not getattr(sys, f"__{name}__") or stream.isatty():
         return None
     output = Output(stream.fileno(), "w", closefd=False)
     setattr(sys, name, io.TextIOWrapper(io.BufferedWriter(output), stream.encoding, stream.errors, line_buffering=True))
