@@ -25,17 +25,10 @@ use crate::connection::{Connection, Session};
 use sqlx::postgres::PgTransactionManager;
 use sqlx::{AssertSqlSafe, Connection as _, SqlSafeStr};
 use sqlx_core::transaction::{TransactionManager, commit_ansi_transaction_sql};
-use std::future::{Future, poll_fn};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Poll;
 
 /// The value that sqlx's transaction depth is raised to. Each failed `begin()` lowers it by one, so
 /// the transaction stays protected for up to 15 failures.
 const RAISED_DEPTH: usize = 16;
-
-/// How many of a process's connections raise the depth in a single round trip. Each of them leaks
-/// about 10 KB, so later connections take one round trip for each level instead.
-const PIPELINED_CONNECTIONS_MAX: u64 = 100;
 
 /// The state of sqlx's transaction depth after a handler has run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,27 +43,17 @@ pub(crate) enum Depth {
 
 impl Session {
     /// Runs `begin`, which must open a transaction, and raises the depth. Call this once for each
-    /// connection, and close the connection after an error.
+    /// connection, and close the connection after an error. Each level takes one round trip.
     ///
     /// sqlx creates a savepoint for each level. The next query must [release
     /// them](release_savepoints_sql) or end the transaction.
     pub(crate) async fn begin_and_raise_depth(&mut self, begin: String) -> sqlx::Result<()> {
-        static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
-        let is_pipelined = CONNECTIONS.fetch_add(1, Ordering::Relaxed) < PIPELINED_CONNECTIONS_MAX;
         let mut begin = Some(AssertSqlSafe(begin).into_sql_str());
         for _ in 0..RAISED_DEPTH {
-            let mut future = Box::pin(PgTransactionManager::begin(&mut self.pg, begin.take()));
-            match poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await {
-                Poll::Ready(result) => result?,
-                // sqlx raises the depth before it waits, and lowers it again if the future is
-                // dropped. Forgetting the future prevents that, but leaks its memory.
-                Poll::Pending if is_pipelined => std::mem::forget(future),
-                Poll::Pending => future.await?,
-            }
+            PgTransactionManager::begin(&mut self.pg, begin.take()).await?;
         }
         self.has_raised_depth = true;
-        // Read all responses, and return the first error among them.
-        self.pg.flush().await
+        Ok(())
     }
 }
 

@@ -1,10 +1,9 @@
 //! With a network, speed is the number of round trips. Timings are never asserted; these are.
 
-use crate::support::{MINUTE, World, invoke, many, one, store_effect};
+use crate::support::{MINUTE, World, many, one, store_effect};
 use lambda_inbox::sqlx::{self, Connection, PgConnection};
 use lambda_inbox::{Message, handler_fn};
 use lambda_inbox_testkit::event::{Record, event};
-use std::process::Command;
 use std::time::Duration;
 
 /// Sends `ids` over a warm connection and counts.
@@ -112,41 +111,14 @@ async fn first_message_round_trips(world: &World, id: &str, delay: Duration) -> 
     proxy.round_trips() - connecting
 }
 
-/// Reruns a test in a process of its own, unless it already has one, as it does with nextest.
-/// Returns whether it has done so.
-fn reruns_alone(test: &str) -> bool {
-    if std::env::args().any(|argument| argument == "--exact") {
-        return false;
-    }
-    let (_, module) = module_path!().split_once("::").unwrap();
-    let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", &format!("{module}::{test}")])
-        .output()
-        .unwrap();
-    let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(printed.contains("ok. 1 passed"), "{printed}");
-    true
-}
-
-/// The fast set-up leaks memory, so a process uses it only 100 times. The soak measures the memory.
 #[tokio::test]
-async fn the_first_100_connections_are_set_up_in_one_round_trip() {
-    if reruns_alone("the_first_100_connections_are_set_up_in_one_round_trip") {
-        return;
-    }
+async fn a_new_connection_takes_15_round_trips_to_raise_the_transaction_depth() {
     let world = World::new().await;
-    for number in 1..100 {
-        let service = world.inbox().build().unwrap().text_handler(store_effect);
-        let answer = invoke(&service, MINUTE, one(&format!("m-{number}"))).await;
-        assert_eq!(answer, Ok(vec![]));
-    }
     // The set-up with BEGIN and PREPARE, claim, effect, settle, and one more for the effect's first use.
-    let fast = first_message_round_trips(&world, "m-100", Duration::from_millis(250)).await;
-    assert_eq!(fast, 4 + 1);
-    let slow = first_message_round_trips(&world, "m-101", Duration::from_millis(50)).await;
-    assert_eq!(slow, fast + 15);
+    let count = first_message_round_trips(&world, "m-1", Duration::from_millis(50)).await;
+    assert_eq!(count, 4 + 1 + 15);
 
-    // The slow set-up also keeps a failed `begin()` from ending the message's transaction.
+    // The raised depth keeps a failed `begin()` from ending the message's transaction.
     let handler = handler_fn(async |message: &Message<String>, tx| {
         assert!(
             sqlx::raw_sql("SELECT 1 / 0")
@@ -158,7 +130,7 @@ async fn the_first_100_connections_are_set_up_in_one_round_trip() {
         store_effect(message, tx).await
     });
     let service = world.inbox().build().unwrap().text_handler(handler);
-    let answer = world.deliver(&service, MINUTE, one("m-102")).await;
-    assert_eq!(answer, Ok(vec!["m-102".to_owned()]));
-    assert_eq!((world.keys().await, world.effects().await), (101, 101));
+    let answer = world.deliver(&service, MINUTE, one("m-2")).await;
+    assert_eq!(answer, Ok(vec!["m-2".to_owned()]));
+    assert_eq!((world.keys().await, world.effects().await), (1, 1));
 }
