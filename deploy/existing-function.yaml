@@ -71,7 +71,7 @@ Resources:
       Policies: [!Ref DatabaseAccess]
       Environment:
         Variables:
-          LAMBDA_INBOX_PROBES: "on" # Without the quotes, YAML reads this as true.
+          LAMBDA_INBOX_PROBES: "on"
       Events:
         Messages:
           Type: SQS

@@ -52,7 +52,13 @@ impl Setting {
             Rule::Text(_) => raw.trim().to_owned(),
             Rule::Word(_) => raw.trim().to_ascii_lowercase(),
         };
-        (!value.is_empty()).then_some(value)
+        // YAML turns an unquoted `on` or `off` into `true` or `false`.
+        match (self.default, value.to_ascii_lowercase().as_str()) {
+            (_, "") => None,
+            ("on" | "off", "true") => Some("on".to_owned()),
+            ("on" | "off", "false") => Some("off".to_owned()),
+            _ => Some(value),
+        }
     }
 
     /// Returns the normalized value from this process's environment, if the variable is set.

@@ -84,7 +84,7 @@ impl Target {
             .value()
             .copied()
             .unwrap_or_default();
-        let is_on = ["on", "true", "yes", "1"]
+        let is_on = ["on", "yes", "1"]
             .iter()
             .any(|word| word.eq_ignore_ascii_case(probes));
         Ok(Self {

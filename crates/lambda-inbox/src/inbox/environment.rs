@@ -227,6 +227,23 @@ mod tests {
     }
 
     #[test]
+    fn true_and_false_mean_on_and_off_but_only_for_a_switch() {
+        for (word, is_on) in [("true", true), (" True", true), ("false", false)] {
+            let variables = [
+                URL,
+                (FAILURE_LOG, word),
+                (DB_POOLED, word),
+                (SEND_OUTBOX, "FALSE"),
+                (SCHEMA, "true"),
+            ];
+            let settings = build(&variables).unwrap().settings;
+            let is_pooled = settings.table.profile == lambda_inbox_store::Profile::Pooled;
+            assert_eq!((settings.failure_log, is_pooled), (is_on, is_on), "{word}");
+            assert_eq!(settings.table.schema.name(), "true");
+        }
+    }
+
+    #[test]
     fn the_tables_defaults_are_those_of_the_public_types() {
         let settings = build(&[URL]).unwrap().settings;
         assert_eq!(settings.table, Table::default());
