@@ -94,9 +94,11 @@ def if_inbox_commits(message: Message, attempt: Attempt) -> Verdict:
             return DUPLICATE
         if message.is_ignored:
             return Verdict("ignored", "this is a probe or S3's test message, so there is nothing to process")
+        if error is None:
+            return PROCESSED
         # On a connection that we hold, the error is that of the next claim. Otherwise it may be from a hook of the user's.
         is_ours = attempt.is_chained or attempt.was_stopped or (is_disconnect(error) and not isinstance(error, OSError))
-        return PROCESSED if error is None or is_ours else _failed_afterwards(error)
+        return PROCESSED if is_ours else _failed_afterwards(error)
     if error is not None and is_hopeless(message):
         return _poison(error)
     if is_busy(attempt):
